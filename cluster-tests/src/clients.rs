@@ -2,7 +2,7 @@
 //!
 //! Each function fails if its client is missing or out of date. The error says how to install it.
 
-use crate::driver::Program;
+use crate::driver::ClientProgram;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use stentor_testkit::tools::{missing, require};
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
 
 /// The command that starts a client for [`crate::driver`]. `name` is its folder in `clients/`.
-pub fn program(name: &str) -> Result<Program, String> {
+pub fn program(name: &str) -> Result<ClientProgram, String> {
     match name {
         "slixmpp" => Ok(vec![slixmpp_python()?, Path::new(SOURCES).join("slixmpp/client.py")]),
         "xmpp-js" => Ok(vec![PathBuf::from("node"), npm_packages(name)?.join("client.js")]),
@@ -54,7 +54,7 @@ pub fn target_folder() -> Result<PathBuf, String> {
 }
 
 /// The command that starts the Python driver of a client, which needs these programs.
-fn python_driver(name: &str, programs: &[&str]) -> Result<Program, String> {
+fn python_driver(name: &str, programs: &[&str]) -> Result<ClientProgram, String> {
     require("python3")?;
     for program in programs {
         require(program)?;

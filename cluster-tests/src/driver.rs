@@ -9,51 +9,51 @@ use std::process::{ChildStdin, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
-use stentor_testkit::process::{Process, bound_to_us, last_lines};
-use stentor_testkit::server::Tls;
+use stentor_testkit::process::{ChildProcess, child_command, last_lines};
+use stentor_testkit::server::TlsMode;
 use tempfile::TempDir;
 
 /// The time after which waiting for an event fails. On a busy machine, a client with windows takes half a minute to start.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The command that starts a client: the program and its first arguments.
-pub type Program = Vec<PathBuf>;
+pub type ClientProgram = Vec<PathBuf>;
 
 /// The account and the server for a login.
 #[derive(Clone, Copy, Debug)]
-pub struct Login<'a> {
+pub struct LoginParams<'a> {
     /// The address to connect to.
     pub address: SocketAddr,
     /// How TLS starts at this address.
-    pub tls: Tls,
+    pub tls: TlsMode,
     /// The bare or full JID.
     pub jid: &'a str,
     /// The account's password.
     pub password: &'a str,
     /// The PEM file with the only trusted certificate authority.
-    pub authority: &'a Path,
+    pub ca_cert: &'a Path,
 }
 
 /// A running client.
 #[derive(Debug)]
-pub struct Driver {
+pub struct ClientDriver {
     commands: ChildStdin,
     events: Receiver<Value>,
     /// Events that no call has asked for yet, oldest first. Chat messages are in `messages` instead.
-    waiting: Vec<Value>,
+    pending_events: Vec<Value>,
     messages: Vec<(String, String)>,
-    cannot: Vec<String>,
-    process: Process,
+    unsupported: Vec<String>,
+    process: ChildProcess,
     folder: TempDir,
 }
 
-impl Driver {
+impl ClientDriver {
     /// Starts the client. Its home directory is an empty folder of its own.
-    pub fn start(program: &Program, login: Login<'_>) -> Result<Self, String> {
+    pub fn start(program: &ClientProgram, login: LoginParams<'_>) -> Result<Self, String> {
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let log = File::create(folder.path().join("log")).map_err(|e| e.to_string())?;
         let (first, arguments) = program.split_first().ok_or("no program")?;
-        let mut command = bound_to_us(first);
+        let mut command = child_command(first);
         command.args(arguments);
         command.args([
             &login.address.ip().to_string(),
@@ -61,19 +61,19 @@ impl Driver {
             login.jid,
             login.password,
         ]);
-        command.arg(login.authority).arg(match login.tls {
-            Tls::Starttls => "starttls",
-            Tls::Direct => "direct",
+        command.arg(login.ca_cert).arg(match login.tls {
+            TlsMode::Starttls => "starttls",
+            TlsMode::Direct => "direct",
         });
         // The variables for the trusted certificates: OpenSSL, Go and rustls-native-certs use the first two, Node the
         // third.
         command
-            .env("SSL_CERT_FILE", login.authority)
+            .env("SSL_CERT_FILE", login.ca_cert)
             .env("SSL_CERT_DIR", folder.path())
-            .env("NODE_EXTRA_CA_CERTS", login.authority);
+            .env("NODE_EXTRA_CA_CERTS", login.ca_cert);
         command.env("HOME", folder.path()).env_remove("XDG_CONFIG_HOME").env_remove("XDG_DATA_HOME");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
-        let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
+        let mut process = ChildProcess::spawn(&mut command).map_err(|e| e.to_string())?;
         let commands = process.child().stdin.take().ok_or("no standard input")?;
         let output = process.child().stdout.take().ok_or("no standard output")?;
         let (sender, events) = mpsc::channel();
@@ -89,49 +89,49 @@ impl Driver {
         let mut driver = Self {
             commands,
             events,
-            waiting: Vec::new(),
+            pending_events: Vec::new(),
             messages: Vec::new(),
-            cannot: Vec::new(),
+            unsupported: Vec::new(),
             process,
             folder,
         };
         let hello = driver.expect(&json!({"event": "hello"}))?;
         let words = hello.get("cannot").and_then(Value::as_array).into_iter().flatten();
-        driver.cannot = words.filter_map(|word| word.as_str().map(str::to_owned)).collect();
+        driver.unsupported = words.filter_map(|word| word.as_str().map(str::to_owned)).collect();
         Ok(driver)
     }
 
     /// Returns whether the client lacks `ability`, one of the words that `clients/README.md` lists for `cannot`.
-    pub fn cannot(&self, ability: &str) -> bool {
-        self.cannot.iter().any(|word| word == ability)
+    pub fn unsupported(&self, ability: &str) -> bool {
+        self.unsupported.iter().any(|word| word == ability)
     }
 
     /// Sends a command to the client.
-    pub fn tell(&mut self, command: Value) -> Result<(), String> {
+    pub fn send_command(&mut self, command: Value) -> Result<(), String> {
         writeln!(self.commands, "{command}").map_err(|e| format!("{command}: {e}"))
     }
 
     /// Waits for an event that has all fields of `wanted`, and returns it. A `from` without a resource matches every
     /// resource.
     pub fn expect(&mut self, wanted: &Value) -> Result<Value, String> {
-        let end = Instant::now() + DEADLINE;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            if let Some(found) = self.waiting.iter().position(|event| matches(event, wanted)) {
-                return Ok(self.waiting.remove(found));
+            if let Some(found) = self.pending_events.iter().position(|event| matches(event, wanted)) {
+                return Ok(self.pending_events.remove(found));
             }
             self.receive(end)
-                .map_err(|e| format!("{e}, waiting for {wanted}; unasked: {:?}", self.waiting))?;
+                .map_err(|e| format!("{e}, waiting for {wanted}; unasked: {:?}", self.pending_events))?;
         }
     }
 
     /// Waits for the next `count` events with this name, and returns them in the order in which they came.
-    pub fn next(&mut self, event: &str, count: usize) -> Result<Vec<Value>, String> {
+    pub fn next_events(&mut self, event: &str, count: usize) -> Result<Vec<Value>, String> {
         (0..count).map(|_| self.expect(&json!({"event": event}))).collect()
     }
 
     /// Waits until the client has received exactly `bodies` from `from`, in this order and without any other message.
     pub fn expect_messages(&mut self, from: &str, bodies: &[String]) -> Result<(), String> {
-        let end = Instant::now() + DEADLINE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let received = self.messages.iter().filter(|(sender, _)| bare(sender) == from);
             let received: Vec<_> = received.map(|(_, body)| body).collect();
@@ -147,18 +147,18 @@ impl Driver {
     }
 
     /// Drops the presence events received so far. So the next expected presence is one that comes later.
-    pub fn forget_presence(&mut self) -> Result<(), String> {
+    pub fn clear_presence(&mut self) -> Result<(), String> {
         while let Ok(event) = self.events.try_recv() {
-            self.keep(event)?;
+            self.buffer_event(event)?;
         }
-        self.waiting.retain(|event| event.get("event").is_none_or(|name| name != "presence"));
+        self.pending_events.retain(|event| event.get("event").is_none_or(|name| name != "presence"));
         Ok(())
     }
 
     /// Logs out and waits until the program ends.
     pub fn quit(&mut self) -> Result<(), String> {
-        self.tell(json!({"do": "quit"}))?;
-        match self.process.wait(DEADLINE) {
+        self.send_command(json!({"do": "quit"}))?;
+        match self.process.wait(TIMEOUT) {
             Some(status) if status.success() => Ok(()),
             Some(status) => Err(format!("ended with {status}")),
             None => Err("does not end".to_owned()),
@@ -177,15 +177,15 @@ impl Driver {
             mpsc::RecvTimeoutError::Timeout => "nothing came".to_owned(),
             mpsc::RecvTimeoutError::Disconnected => "the client ended".to_owned(),
         })?;
-        self.keep(event)
+        self.buffer_event(event)
     }
 
     /// Keeps an event for the call that asks for it.
-    fn keep(&mut self, event: Value) -> Result<(), String> {
+    fn buffer_event(&mut self, event: Value) -> Result<(), String> {
         match event.get("event").and_then(Value::as_str) {
             Some("error") => return Err(format!("the client failed: {event}")),
             Some("message") => self.messages.push((text(&event, "from"), text(&event, "body"))),
-            _ => self.waiting.push(event),
+            _ => self.pending_events.push(event),
         }
         Ok(())
     }

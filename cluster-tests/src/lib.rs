@@ -4,8 +4,8 @@
 //! - [`clients`] finds the third-party clients.
 //! - [`load`] runs many clients that chat in a cluster, with accounts that [`accounts`] creates.
 //! - [`scenario`] runs one story with two clients, and counts its steps.
-//! - [`killed`] runs such stories while members of the cluster are killed.
-//! - [`story`] runs a story that is written in another language.
+//! - [`member_kills`] runs such stories while members of the cluster are killed.
+//! - [`scripted_scenario`] runs a story that is written in another language.
 //! - [`verdict`] checks whether the cluster kept its promises to the clients of the load.
 //!
 //! Everything waits for a condition with a deadline. A child process dies with the thread that started it.
@@ -13,8 +13,8 @@
 pub mod accounts;
 pub mod clients;
 pub mod driver;
-pub mod killed;
 pub mod load;
+pub mod member_kills;
 pub mod scenario;
-pub mod story;
+pub mod scripted_scenario;
 pub mod verdict;

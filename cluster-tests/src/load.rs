@@ -8,38 +8,38 @@ use std::process::{ChildStdin, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use stentor_testkit::process::{self, Process};
-use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::process::{self, ChildProcess};
+use stentor_testkit::server::{DOMAIN, TestCluster, TestServer, TlsMode};
 
 /// The time after which waiting fails. It only stops tests that would hang.
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running `stentor-load`.
-pub struct Load {
-    process: Process,
+pub struct LoadProcess {
+    process: ChildProcess,
     input: Option<ChildStdin>,
     /// The progress lines of `stentor-load`.
     progress: Receiver<String>,
     report: Option<JoinHandle<String>>,
 }
 
-impl Load {
+impl LoadProcess {
     /// Starts `stentor-load` with the first `clients` accounts. They log in at the members `names` in turn.
     pub fn start(
-        cluster: &Cluster,
+        cluster: &TestCluster,
         names: &[&str],
         scenario: &str,
         clients: u32,
         arguments: &[&str],
     ) -> Result<Self, String> {
-        let mut command = process::bound_to_us(process::built("stentor-load")?);
-        let addresses = names.iter().map(|name| cluster.address_of(name, Tls::Starttls).to_string());
+        let mut command = process::child_command(process::built_program("stentor-load")?);
+        let addresses = names.iter().map(|name| cluster.client_address(name, TlsMode::Starttls).to_string());
         command.args([scenario, "--domain", DOMAIN, "--password", PASSWORD, "--json", "--connect"]);
         command.arg(addresses.collect::<Vec<_>>().join(","));
-        command.arg("--ca").arg(cluster.authority());
+        command.arg("--ca").arg(cluster.ca_file());
         command.args(["--clients", &clients.to_string()]).args(arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
+        let mut process = ChildProcess::spawn(&mut command).map_err(|e| e.to_string())?;
         let child = process.child();
         let input = child.stdin.take();
         let (Some(mut output), Some(errors)) = (child.stdout.take(), child.stderr.take()) else {
@@ -63,7 +63,7 @@ impl Load {
 
     /// Waits for a progress line in which the number after `words` is at least `least`.
     pub fn wait_until(&mut self, words: &str, least: u64) -> Result<(), String> {
-        let end = Instant::now() + DEADLINE;
+        let end = Instant::now() + TIMEOUT;
         let mut last = String::new();
         loop {
             let left = end.saturating_duration_since(Instant::now());
@@ -88,7 +88,7 @@ impl Load {
 
     /// Waits until the load ends, and returns its report.
     pub fn report(&mut self) -> Result<Value, String> {
-        if self.process.wait(DEADLINE).is_none() {
+        if self.process.wait(TIMEOUT).is_none() {
             let last = self.progress.try_iter().last();
             return Err(format!("the load does not end: {last:?}"));
         }

@@ -12,7 +12,7 @@ pub const FAILED: &str = "failed with h";
 /// Checks that no message was lost, doubled, reordered or changed. Also checks that exactly the accounts in
 /// `expected` lost their connection, and came back in that way. Contacts must have been informed once of each client
 /// that stayed away, and of no other.
-pub fn holds(report: &Value, expected: &BTreeMap<u32, &str>) -> Result<(), String> {
+pub fn check_failover(report: &Value, expected: &BTreeMap<u32, &str>) -> Result<(), String> {
     let at = |pointer: &str| report.pointer(pointer).cloned().unwrap_or_default();
     let mut wrong = Vec::new();
     let mut check = |what: &str, expected: Value| {

@@ -10,11 +10,11 @@ use std::env;
 use std::thread;
 use std::time::Instant;
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::driver::Program;
-use stentor_cluster_tests::killed;
-use stentor_cluster_tests::scenario::{self, Outcome};
+use stentor_cluster_tests::driver::ClientProgram;
+use stentor_cluster_tests::member_kills;
+use stentor_cluster_tests::scenario::{self, StepOutcome};
 use stentor_testkit::process;
-use stentor_testkit::server::{self, Cluster, Mechanisms, Server};
+use stentor_testkit::server::{self, OfferedMechanisms, TestCluster, TestServer};
 
 /// The pairs of clients. All libraries are paired with each other, and each program with two clients that behave
 /// differently.
@@ -36,7 +36,7 @@ const MEMBERS: &str = "members";
 const KILLED: &str = "killed";
 
 /// The command that starts each client, by the client's name.
-type Programs = BTreeMap<&'static str, Program>;
+type InstalledClients = BTreeMap<&'static str, ClientProgram>;
 
 #[test]
 #[ignore = "needs PostgreSQL, slixmpp, xmpp.js, tokio-xmpp, Profanity, go-sendxmpp"]
@@ -46,27 +46,31 @@ fn pairs_of_clients_chat() -> Result<(), String> {
         pairs.retain(|(a, b)| client == *a || client == *b);
         assert!(!pairs.is_empty(), "no pair has the client {client}");
     }
-    let mut programs = Programs::new();
+    let mut clients = InstalledClients::new();
     for name in pairs.iter().flat_map(|&(a, b)| [a, b]) {
-        programs.insert(name, clients::program(name)?);
+        clients.insert(name, clients::program(name)?);
     }
     let server = env::var("STENTOR_AGAINST").ok();
     let names = server.as_deref().map_or(SERVERS.to_vec(), |name| vec![name]);
-    let outcomes: Vec<Outcome> = names.iter().flat_map(|name| against(name, &programs, &pairs)).collect();
-    let count = |kind: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| kind(outcome)).count();
-    let failed = count(|outcome| matches!(outcome, Outcome::Failed(_)));
-    let passed = count(|outcome| *outcome == Outcome::Passed);
-    println!("{} not applicable", count(|outcome| matches!(outcome, Outcome::NotApplicable(_))));
+    let outcomes: Vec<StepOutcome> = names.iter().flat_map(|name| against(name, &clients, &pairs)).collect();
+    let count = |kind: fn(&StepOutcome) -> bool| outcomes.iter().filter(|outcome| kind(outcome)).count();
+    let failed = count(|outcome| matches!(outcome, StepOutcome::Failed(_)));
+    let passed = count(|outcome| *outcome == StepOutcome::Passed);
+    println!("{} not applicable", count(|outcome| matches!(outcome, StepOutcome::NotApplicable(_))));
     println!("{passed} passed, {failed} failed, 0 skipped");
     assert_eq!(failed, 0, "some steps failed");
     Ok(())
 }
 
 /// Runs all pairs at the same time against the server with this name.
-fn against(name: &str, programs: &Programs, pairs: &[(&'static str, &'static str)]) -> Vec<Outcome> {
+fn against(
+    name: &str,
+    clients: &InstalledClients,
+    pairs: &[(&'static str, &'static str)],
+) -> Vec<StepOutcome> {
     println!("against {name}:");
     if name == KILLED {
-        return while_members_die(programs, pairs);
+        return while_members_die(clients, pairs);
     }
     let servers = match start(name) {
         Ok(servers) => servers,
@@ -79,16 +83,16 @@ fn against(name: &str, programs: &Programs, pairs: &[(&'static str, &'static str
         true => servers.last(),
         false => servers.first(),
     };
-    let outcomes: Vec<Outcome> = thread::scope(|scope| {
+    let outcomes: Vec<StepOutcome> = thread::scope(|scope| {
         let tell = |pair| {
             let server = server(pair).expect("one was started");
-            scope.spawn(move || tell(server.as_ref(), programs, pair))
+            scope.spawn(move || run_pair(server.as_ref(), clients, pair))
         };
         let told: Vec<_> = pairs.iter().copied().map(tell).collect();
-        let broken = |_| vec![Outcome::Failed("the test itself panicked".to_owned())];
+        let broken = |_| vec![StepOutcome::Failed("the test itself panicked".to_owned())];
         told.into_iter().flat_map(|pair| pair.join().unwrap_or_else(broken)).collect()
     });
-    if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Failed(_))) {
+    if outcomes.iter().any(|outcome| matches!(outcome, StepOutcome::Failed(_))) {
         for server in &servers {
             let log = std::fs::read(server.log()).unwrap_or_default();
             println!("--- log of the server:\n{}", process::last_lines(&String::from_utf8_lossy(&log), 80));
@@ -98,33 +102,33 @@ fn against(name: &str, programs: &Programs, pairs: &[(&'static str, &'static str
 }
 
 /// Starts a server for clients that support SCRAM, and one for all others. A cluster serves both.
-fn start(name: &str) -> Result<Vec<Box<dyn Server>>, Outcome> {
+fn start(name: &str) -> Result<Vec<Box<dyn TestServer>>, StepOutcome> {
     if name == MEMBERS {
         return Ok(vec![Box::new(cluster()?)]);
     }
-    let start = |offered| server::start(name, offered).map_err(Outcome::Failed);
-    [Mechanisms::ScramOnly, Mechanisms::PlainToo].into_iter().map(start).collect()
+    let start = |offered| server::start(name, offered).map_err(StepOutcome::Failed);
+    [OfferedMechanisms::ScramOnly, OfferedMechanisms::PlainToo].into_iter().map(start).collect()
 }
 
-fn cluster() -> Result<Cluster, Outcome> {
-    let mut cluster = Cluster::new(&killed::MEMBERS).map_err(Outcome::Failed)?;
-    cluster.start(&killed::MEMBERS).map_err(Outcome::Failed)?;
+fn cluster() -> Result<TestCluster, StepOutcome> {
+    let mut cluster = TestCluster::new(&member_kills::MEMBERS).map_err(StepOutcome::Failed)?;
+    cluster.start(&member_kills::MEMBERS).map_err(StepOutcome::Failed)?;
     Ok(cluster)
 }
 
 /// Runs all pairs while two members are killed.
-fn while_members_die(programs: &Programs, pairs: &[(&'static str, &'static str)]) -> Vec<Outcome> {
+fn while_members_die(clients: &InstalledClients, pairs: &[(&'static str, &'static str)]) -> Vec<StepOutcome> {
     let start = Instant::now();
     let mut outcomes = Vec::new();
-    let mut say = |who: &str, step: &str, outcome: Outcome| {
+    let mut say = |who: &str, step: &str, outcome: StepOutcome| {
         println!("{who}: {step}: {outcome}");
         outcomes.push(outcome);
     };
     let there: Vec<_> =
-        pairs.iter().map(|&(a, b)| ((a, program(programs, a)), (b, program(programs, b)))).collect();
+        pairs.iter().map(|&(a, b)| ((a, program(clients, a)), (b, program(clients, b)))).collect();
     match cluster() {
         Ok(mut cluster) => {
-            match killed::play(&mut cluster, &there) {
+            match member_kills::run_scenario(&mut cluster, &there) {
                 Ok(told) => {
                     for (((a, _), (b, _)), steps) in there.iter().zip(told) {
                         steps
@@ -132,12 +136,12 @@ fn while_members_die(programs: &Programs, pairs: &[(&'static str, &'static str)]
                             .for_each(|(step, outcome)| say(&format!("{a} + {b}"), step, outcome));
                     }
                 }
-                Err(reason) => say(KILLED, "play", Outcome::Failed(reason)),
+                Err(reason) => say(KILLED, "play", StepOutcome::Failed(reason)),
             }
-            if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Failed(_))) {
-                killed::MEMBERS
+            if outcomes.iter().any(|outcome| matches!(outcome, StepOutcome::Failed(_))) {
+                member_kills::MEMBERS
                     .iter()
-                    .for_each(|name| println!("--- log of {name}:\n{}", cluster.log_of(name)));
+                    .for_each(|name| println!("--- log of {name}:\n{}", cluster.log_tail(name)));
             }
         }
         Err(outcome) => say(KILLED, "start", outcome),
@@ -159,13 +163,17 @@ fn needs_plain(client: &str, server: &str) -> bool {
 }
 
 /// The command that starts the client of a selected pair.
-fn program<'a>(programs: &'a Programs, name: &str) -> &'a Program {
-    programs.get(name).expect("each client of the selected pairs was found")
+fn program<'a>(clients: &'a InstalledClients, name: &str) -> &'a ClientProgram {
+    clients.get(name).expect("each client of the selected pairs was found")
 }
 
-fn tell(server: &dyn Server, programs: &Programs, (a, b): (&'static str, &'static str)) -> Vec<Outcome> {
+fn run_pair(
+    server: &dyn TestServer,
+    clients: &InstalledClients,
+    (a, b): (&'static str, &'static str),
+) -> Vec<StepOutcome> {
     let start = Instant::now();
-    let told = scenario::play(server, (a, program(programs, a)), (b, program(programs, b)));
+    let told = scenario::run_scenario(server, (a, program(clients, a)), (b, program(clients, b)));
     let lines: Vec<_> =
         told.iter().map(|(step, outcome)| format!("{a} + {b}: {step}: {outcome}\n")).collect();
     println!("{}{a} + {b}: {:.1} s", lines.concat(), start.elapsed().as_secs_f64());

@@ -13,36 +13,36 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_testkit::client::Client;
-use stentor_testkit::process::{Process, bound_to_us, free_address};
-use stentor_testkit::proxy::{Cut, Proxy};
-use stentor_testkit::server::{self, Cluster, Server, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::process::{ChildProcess, child_command, free_address};
+use stentor_testkit::proxy::{CutMode, FaultProxy};
+use stentor_testkit::server::{self, TestCluster, TestServer, TlsMode};
 use stentor_testkit::tools::require;
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 const PASSWORD: &str = "pencil-8f3a1c";
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// It has no files, and `pubsub.h.example` has no address.
 const HOST: &str = "h.example";
 
-struct Pebble {
+struct PebbleCa {
     directory: SocketAddr,
     dns: SocketAddr,
     /// Pebble takes it for port 80 of each name.
-    port_80: Proxy,
+    port_80: FaultProxy,
     /// The authority of the certificates that it issues.
     root: CertificateDer<'static>,
-    _processes: [Process; 2],
+    _processes: [ChildProcess; 2],
 }
 
-impl Pebble {
+impl PebbleCa {
     /// Its own certificate is that of the cluster's first host. Those that it issues last for these seconds.
-    fn start(cluster: &Cluster, seconds: u64) -> Self {
+    fn start(cluster: &TestCluster, seconds: u64) -> Self {
         let [directory, management, dns, resolver, nobody] = [(); 5].map(|()| free_address().unwrap());
-        let (folder, port_80) = (cluster.folder(), Proxy::start(nobody).unwrap());
-        port_80.hold();
+        let (folder, port_80) = (cluster.folder(), FaultProxy::start(nobody).unwrap());
+        port_80.pause_new_connections();
         let settings = json!({ "pebble": {
             "listenAddress": directory, "managementListenAddress": management,
             "certificate": folder.join("chain.pem"), "privateKey": folder.join("key.pem"),
@@ -51,7 +51,7 @@ impl Pebble {
         fs::write(folder.join("pebble.json"), settings.to_string()).unwrap();
         let run = |program: &str, arguments: String, address| {
             let log = File::create(folder.join(format!("{program}.log"))).unwrap();
-            let mut command = bound_to_us(program);
+            let mut command = child_command(program);
             command
                 .args(arguments.split(' '))
                 .current_dir(folder)
@@ -63,8 +63,8 @@ impl Pebble {
                 ("PEBBLE_WFE_NONCEREJECT", "0"),
                 ("PEBBLE_AUTHZREUSE", "0"),
             ]);
-            let mut process = Process::spawn(&mut command).unwrap();
-            process.wait_listening(address, DEADLINE).unwrap();
+            let mut process = ChildProcess::spawn(&mut command).unwrap();
+            process.wait_listening(address, TIMEOUT).unwrap();
             process
         };
         let only_dns = "-http01= -https01= -tlsalpn01= -defaultIPv4= -defaultIPv6=";
@@ -72,8 +72,8 @@ impl Pebble {
             run("pebble-challtestsrv", format!("{only_dns} -dns01={resolver} -management={dns}"), dns),
             run("pebble", format!("-config=pebble.json -dnsserver={resolver}"), management),
         ];
-        processes[1].wait_listening(directory, DEADLINE).unwrap();
-        let own = CertificateDer::from_pem_slice(&fs::read(cluster.authority()).unwrap()).unwrap();
+        processes[1].wait_listening(directory, TIMEOUT).unwrap();
+        let own = CertificateDer::from_pem_slice(&fs::read(cluster.ca_file()).unwrap()).unwrap();
         let root = request(handshake(management, "127.0.0.1", &own).unwrap(), "GET /roots/0", "");
         fs::write(folder.join("root.pem"), &root).unwrap();
         let root = CertificateDer::from_pem_slice(root.as_bytes()).unwrap();
@@ -86,18 +86,18 @@ impl Pebble {
     }
 
     /// The settings of a member that answers challenges at this address.
-    fn settings(&self, cluster: &Cluster, listen: SocketAddr) -> String {
+    fn settings(&self, cluster: &TestCluster, listen: SocketAddr) -> String {
         format!(
             "[[host]]\ndomain = '{HOST}'\nacme = true\n[[profile]]\nacme = true\n[tls]\nsecret_file = 'secret'\n\
              [acme]\ndirectory = 'https://{}/dir'\nterms_agreed = true\ncontact = ['mailto:admin@h.example']\n\
              listen = ['{listen}']\nauthority = {:?}\n",
             self.directory,
-            cluster.authority()
+            cluster.ca_file()
         )
     }
 
     /// The certificate that a port shows for a name. It must be from this authority, and valid for the name.
-    fn shown(&self, address: SocketAddr, name: &str) -> Result<Vec<u8>> {
+    fn served_certificate(&self, address: SocketAddr, name: &str) -> Result<Vec<u8>> {
         Ok(handshake(address, name, &self.root)?.conn.peer_certificates().unwrap()[0].to_vec())
     }
 }
@@ -114,7 +114,7 @@ fn handshake(
     let name = ServerName::try_from(name.to_owned()).unwrap();
     let mut tls = ClientConnection::new(Arc::new(config.with_no_client_auth()), name).unwrap();
     let mut socket = TcpStream::connect(address).map_err(|e| e.to_string())?;
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     while tls.is_handshaking() {
         tls.complete_io(&mut socket).map_err(|e| e.to_string())?;
     }
@@ -124,43 +124,42 @@ fn handshake(
 /// Sends a request that must succeed, and returns the body of the answer.
 fn request(mut stream: impl Read + Write, line: &str, body: &str) -> String {
     write!(stream, "{line} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.0 200"), "{line}: {answer}");
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.0 200"), "{line}: {response}");
+    response.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
-fn write_secret(cluster: &Cluster, member: &str, text: &str) {
-    let path = cluster.keys_of(member).with_file_name("secret");
+fn write_secret(cluster: &TestCluster, member: &str, text: &str) {
+    let path = cluster.key_folder(member).with_file_name("secret");
     fs::write(&path, text).unwrap();
     fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
 }
 
-fn entry(cluster: &Cluster, member: &str, domain: &str) -> Result<Value> {
-    cluster.ask(member, &["certificate", "show", domain])
+fn entry(cluster: &TestCluster, member: &str, domain: &str) -> Result<Value> {
+    cluster.run_json(member, &["certificate", "show", domain])
 }
 
 /// Waits until a domain's entry has this value, and returns the entry.
-fn wait_for(cluster: &Cluster, member: &str, domain: &str, key: &str, value: &Value) -> Result<Value> {
-    let waited =
-        cluster.until(key, |cluster| Ok(entry(cluster, member, domain).is_ok_and(|it| it[key] == *value)));
+fn wait_for(cluster: &TestCluster, member: &str, domain: &str, key: &str, value: &Value) -> Result<Value> {
+    let waited = cluster
+        .wait_until(key, |cluster| Ok(entry(cluster, member, domain).is_ok_and(|it| it[key] == *value)));
     let found = entry(cluster, member, domain)?;
-    waited.map_err(|why| format!("{why} is {value} in {found}\n{}", cluster.log_of(member))).and(Ok(found))
+    waited.map_err(|why| format!("{why} is {value} in {found}\n{}", cluster.log_tail(member))).and(Ok(found))
 }
 
 /// The running member that orders. It owns the keystore's slot, and is the last to have logged an order.
-fn orderer(cluster: &Cluster, members: &[&'static str]) -> Option<&'static str> {
-    let last = |member| {
-        cluster.whole_log_of(member).lines().rfind(|it| it.contains("ordering a")).map(str::to_owned)
-    };
+fn ordering_member(cluster: &TestCluster, members: &[&'static str]) -> Option<&'static str> {
+    let last =
+        |member| cluster.full_log(member).lines().rfind(|it| it.contains("ordering a")).map(str::to_owned);
     members.iter().filter_map(|member| Some((last(member)?, *member))).max().map(|(_, member)| member)
 }
 
 /// A cluster, its authority, and its secret. No member runs yet.
-fn prepare(members: &[&'static str], seconds: u64) -> Result<(Cluster, Pebble, String)> {
+fn prepare(members: &[&'static str], seconds: u64) -> Result<(TestCluster, PebbleCa, String)> {
     require("pebble")?;
     let mut cluster = server::cluster(members)?;
-    let (pebble, secret) = (Pebble::start(&cluster, seconds), cluster.run(&["cluster", "key"])?);
+    let (pebble, secret) = (PebbleCa::start(&cluster, seconds), cluster.run(&["cluster", "key"])?);
     members.iter().for_each(|member| write_secret(&cluster, member, &secret));
     cluster.federate("listen = []\nlisten_tls = []\nauthorities = ['../root.pem']");
     ["h.example", "rooms.h.example"].into_iter().for_each(|name| pebble.resolve(name));
@@ -178,79 +177,80 @@ fn one_member_orders_and_another_answers() -> Result {
         let settings = pebble.settings(&cluster, challenges).replacen("acme = true", "acme = false", 1);
         cluster.launch(member, &settings)?;
     }
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     assert!(
         pebble
-            .shown(cluster.address_of("a", Tls::Direct), HOST)
+            .served_certificate(cluster.client_address("a", TlsMode::Direct), HOST)
             .is_err_and(|it| it.contains("UnknownIssuer"))
     );
-    pebble.port_80.keep_from(b"acme-challenge");
+    pebble.port_80.hold_from(b"acme-challenge");
     pebble.port_80.redirect(ports[0].1);
     pebble.port_80.restore();
     for member in MEMBERS {
-        let file = cluster.keys_of(member).with_file_name("stentor.toml");
+        let file = cluster.key_folder(member).with_file_name("stentor.toml");
         fs::write(&file, fs::read_to_string(&file).unwrap().replace("acme = false", "acme = true")).unwrap();
-        cluster.ask(member, &["reload"])?;
+        cluster.run_json(member, &["reload"])?;
     }
 
     // The member that orders dies while the authority waits for its answer.
-    cluster.until("a challenge", |_| Ok(!pebble.port_80.kept().is_empty()))?;
-    let dead = orderer(&cluster, &MEMBERS).unwrap();
+    cluster.wait_until("a challenge", |_| Ok(!pebble.port_80.held().is_empty()))?;
+    let dead = ordering_member(&cluster, &MEMBERS).unwrap();
     cluster.kill(dead);
     let living: Vec<_> = ports.into_iter().filter(|(member, ..)| *member != dead).collect();
-    pebble.port_80.cut(Cut::BothSides);
-    pebble.port_80.let_go();
+    pebble.port_80.cut(CutMode::BothSides);
+    pebble.port_80.release_held();
     pebble.port_80.redirect(living[0].1);
     pebble.port_80.restore();
     let names = [living[0].0, living[1].0];
-    cluster.settled(&names)?;
+    cluster.wait_until_stable(&names)?;
     let found = wait_for(&cluster, names[0], HOST, "source", &json!("acme"))?;
     assert_eq!((&found["names"], &found["order"]), (&json!([HOST, "rooms.h.example"]), &json!("planned")));
     assert!(found["missing_names"]["pubsub.h.example"].is_string(), "{found}");
 
     // From here on, the authority reaches only the member that does not order.
-    let orders = orderer(&cluster, &names).unwrap();
+    let orders = ordering_member(&cluster, &names).unwrap();
     let (answers, challenges, peers) = living[usize::from(names[0] == orders)];
     pebble.port_80.redirect(challenges);
     wait_for(&cluster, answers, HOST, "source", &json!("acme"))?;
-    let first = pebble.shown(cluster.address_of(answers, Tls::Direct), HOST)?;
-    assert_eq!(pebble.shown(cluster.web_of(orders), HOST)?, first);
-    assert_eq!(pebble.shown(peers, "rooms.h.example")?, first);
+    let first = pebble.served_certificate(cluster.client_address(answers, TlsMode::Direct), HOST)?;
+    assert_eq!(pebble.served_certificate(cluster.web_address(orders), HOST)?, first);
+    assert_eq!(pebble.served_certificate(peers, "rooms.h.example")?, first);
     log_in(&cluster, answers, HOST)?;
 
     pebble.resolve("pubsub.h.example");
-    cluster.ask(answers, &["certificate", "renew", HOST])?;
+    cluster.run_json(answers, &["certificate", "renew", HOST])?;
     wait_for(&cluster, answers, HOST, "missing_names", &json!({}))?;
-    assert_ne!(pebble.shown(peers, "pubsub.h.example")?, first);
-    assert_eq!(orderer(&cluster, &names), Some(orders));
+    assert_ne!(pebble.served_certificate(peers, "pubsub.h.example")?, first);
+    assert_eq!(ordering_member(&cluster, &names), Some(orders));
 
     stored_domain_fails_and_recovers(&cluster, &pebble, answers, orders)?;
     secret_changes(&mut cluster, &pebble, [dead, orders, answers], &secret)
 }
 
-fn log_in(cluster: &Cluster, member: &str, domain: &str) -> Result {
-    cluster.ask(member, &["user", "add", &format!("juliet@{domain}"), "--password", PASSWORD])?;
-    let (address, root) = (cluster.address_of(member, Tls::Direct), cluster.folder().join("root.pem"));
-    Client::log_in_at(domain, address, &root, ("juliet", PASSWORD), "x")?.leave()
+fn log_in(cluster: &TestCluster, member: &str, domain: &str) -> Result {
+    cluster.run_json(member, &["user", "add", &format!("juliet@{domain}"), "--password", PASSWORD])?;
+    let (address, root) =
+        (cluster.client_address(member, TlsMode::Direct), cluster.folder().join("root.pem"));
+    TestClient::log_in_at(domain, address, &root, ("juliet", PASSWORD), "x")?.leave()
 }
 
 fn stored_domain_fails_and_recovers(
-    cluster: &Cluster,
-    pebble: &Pebble,
+    cluster: &TestCluster,
+    pebble: &PebbleCa,
     member: &str,
     orders: &str,
 ) -> Result {
-    let failing = |cluster: &Cluster| cluster.metric(member, "stentor_certificate_orders_failing");
-    cluster.ask(member, &["domain", "add", "s.example"])?;
+    let failing = |cluster: &TestCluster| cluster.metric(member, "stentor_certificate_orders_failing");
+    cluster.run_json(member, &["domain", "add", "s.example"])?;
     let found = wait_for(cluster, member, "s.example", "order", &json!("failed"))?;
     assert!(found["error"].as_str().unwrap().starts_with("s.example: "), "{found}");
     assert_eq!(failing(cluster)?, 1);
-    cluster.until("it is logged", |cluster| {
-        Ok(cluster.whole_log_of(orders).contains("could not get a certificate"))
+    cluster.wait_until("it is logged", |cluster| {
+        Ok(cluster.full_log(orders).contains("could not get a certificate"))
     })?;
 
     ["s.example", "rooms.s.example", "pubsub.s.example"].into_iter().for_each(|name| pebble.resolve(name));
-    cluster.ask(member, &["certificate", "renew", "s.example"])?;
+    cluster.run_json(member, &["certificate", "renew", "s.example"])?;
     wait_for(cluster, member, "s.example", "source", &json!("acme"))?;
     assert_eq!(failing(cluster)?, 0);
     log_in(cluster, member, "s.example")
@@ -258,36 +258,36 @@ fn stored_domain_fails_and_recovers(
 
 /// A new secret is used only when all members have it. A member without it does not start.
 fn secret_changes(
-    cluster: &mut Cluster,
-    pebble: &Pebble,
+    cluster: &mut TestCluster,
+    pebble: &PebbleCa,
     [dead, orders, other]: [&str; 3],
     old: &str,
 ) -> Result {
     let (new, before) =
         (cluster.run(&["cluster", "key"])?, entry(cluster, orders, HOST)?["encrypted_by"].clone());
     write_secret(cluster, orders, &format!("{new}\n{old}"));
-    cluster.ask(orders, &["reload"])?;
+    cluster.run_json(orders, &["reload"])?;
     let files = ["chain.pem", "key.pem"].map(|file| cluster.folder().join(file).display().to_string());
-    cluster.ask(orders, &["certificate", "add", server::DOMAIN, &files[0], &files[1]])?;
+    cluster.run_json(orders, &["certificate", "add", server::DOMAIN, &files[0], &files[1]])?;
     assert_eq!(entry(cluster, other, server::DOMAIN)?["encrypted_by"], before);
 
     write_secret(cluster, other, &format!("{new}\n{old}"));
-    cluster.ask(other, &["reload"])?;
+    cluster.run_json(other, &["reload"])?;
     write_secret(cluster, other, &new);
-    cluster.until("the old secret is not needed", |cluster| {
+    cluster.wait_until("the old secret is not needed", |cluster| {
         // This spares the test the minute after which the member asks the others again.
-        cluster.ask(orders, &["reload"])?;
-        Ok(cluster.ask(other, &["reload"]).is_ok())
+        cluster.run_json(orders, &["reload"])?;
+        Ok(cluster.run_json(other, &["reload"]).is_ok())
     })?;
-    pebble.shown(cluster.address_of(other, Tls::Direct), "s.example")?;
+    pebble.served_certificate(cluster.client_address(other, TlsMode::Direct), "s.example")?;
 
     let settings = pebble.settings(cluster, free_address().unwrap());
     cluster.launch(dead, &settings)?;
-    assert!(!cluster.ended(dead)?.success());
+    assert!(!cluster.wait_for_exit(dead)?.success());
     assert!(
-        cluster.log_of(dead).contains("stored keys (4) are encrypted with the secret"),
+        cluster.log_tail(dead).contains("stored keys (4) are encrypted with the secret"),
         "{}",
-        cluster.log_of(dead)
+        cluster.log_tail(dead)
     );
     Ok(())
 }
@@ -303,10 +303,10 @@ fn short_certificate_is_renewed() -> Result {
     let settings = pebble.settings(&cluster, challenges);
     cluster.launch("a", &settings)?;
     let first = wait_for(&cluster, "a", HOST, "source", &json!("acme"))?;
-    cluster.until("it is renewed", |cluster| {
+    cluster.wait_until("it is renewed", |cluster| {
         Ok(entry(cluster, "a", HOST)?["expires"] != first["expires"]
-            && pebble.shown(cluster.address_of("a", Tls::Direct), HOST).is_ok())
+            && pebble.served_certificate(cluster.client_address("a", TlsMode::Direct), HOST).is_ok())
     })?;
-    assert_eq!(cluster.whole_log_of("a").matches("created an account").count(), 1);
+    assert_eq!(cluster.full_log("a").matches("created an account").count(), 1);
     Ok(())
 }

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use stentor_testkit::client::Client;
+use stentor_testkit::client::TestClient;
 use stentor_testkit::process::free_address;
-use stentor_testkit::server::{self, Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::server::{self, DOMAIN, TestCluster, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -16,19 +16,22 @@ const PASSWORD: &str = "pencil-8f3a1c";
 const SENDERS: usize = 6;
 
 /// The status and the body of the answer.
-fn call(port: SocketAddr, token: &str, operation: &str, input: &Value) -> Result<(u16, Value)> {
-    let (body, mut answer) = (input.to_string(), String::new());
+fn call_api(port: SocketAddr, token: &str, operation: &str, input: &Value) -> Result<(u16, Value)> {
+    let (body, mut response) = (input.to_string(), String::new());
     let head = format!("POST /api/v1/{operation} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n");
     let mut exchange = || {
         let mut stream = TcpStream::connect(port)?;
         stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
-        stream.read_to_string(&mut answer)
+        stream.read_to_string(&mut response)
     };
     exchange().map_err(|error| error.to_string())?;
     let read = || {
-        Some((answer.get(9..12)?.parse().ok()?, serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?))
+        Some((
+            response.get(9..12)?.parse().ok()?,
+            serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?,
+        ))
     };
-    read().ok_or_else(|| answer.clone())
+    read().ok_or_else(|| response.clone())
 }
 
 fn message(sender: usize) -> Value {
@@ -46,30 +49,34 @@ fn any_member_answers_and_sends_only_once() -> Result {
         cluster.set(name, "ADMIN__LISTEN", &format!("['{port}']"));
     }
     cluster.start(&MEMBERS)?;
-    let made = cluster.ask("a", &["token", "create", "backend", "--role", "administer"])?;
+    let made = cluster.run_json("a", &["token", "create", "backend", "--role", "administer"])?;
     let text = |name: &str| made.get(name).and_then(Value::as_str).unwrap_or_default();
     let token = text("token");
     for name in (0..SENDERS).map(|number| format!("u{number}")).chain(["boss".to_owned()]) {
         let account = json!({ "jid": format!("{name}@{DOMAIN}"), "password": PASSWORD });
-        assert_eq!(call(b, token, "user.add", &account)?.0, 200);
+        assert_eq!(call_api(b, token, "user.add", &account)?.0, 200);
     }
     role_holds_at_each_member(&cluster)?;
 
     // Both members get each message at the same time.
     for sender in 0..SENDERS {
-        let send = |port| call(port, token, "message.send", &message(sender));
+        let send = |port| call_api(port, token, "message.send", &message(sender));
         let answers =
             thread::scope(|scope| [a, b].map(|port| scope.spawn(move || send(port))).map(|it| it.join()));
-        assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok((200, _))))), "{answers:?}");
+        assert!(answers.iter().all(|response| matches!(response, Ok(Ok((200, _))))), "{answers:?}");
     }
     cluster.kill("a");
-    cluster.settled(&["b"])?;
+    cluster.wait_until_stable(&["b"])?;
     for sender in 0..SENDERS {
-        let (status, answer) = call(b, token, "message.send", &message(sender))?;
-        assert_eq!((status, answer.get("is_repeat")), (200, Some(&json!(true))), "{answer}");
+        let (status, response) = call_api(b, token, "message.send", &message(sender))?;
+        assert_eq!((status, response.get("is_repeat")), (200, Some(&json!(true))), "{response}");
     }
     let count = |operation: &str, input: Value| -> Result<usize> {
-        Ok(call(b, token, operation, &input)?.1.get("entries").and_then(Value::as_array).map_or(0, Vec::len))
+        Ok(call_api(b, token, operation, &input)?
+            .1
+            .get("entries")
+            .and_then(Value::as_array)
+            .map_or(0, Vec::len))
     };
     let archived = |name: &str| count("archive.export", json!({ "jid": format!("{name}@{DOMAIN}") }));
     // The token, the accounts, the role, and three requests for each message.
@@ -77,25 +84,26 @@ fn any_member_answers_and_sends_only_once() -> Result {
     for sender in 0..SENDERS {
         assert_eq!(archived(&format!("u{sender}"))?, 1);
     }
-    cluster.until("the messages arrive", |_| Ok(archived("boss")? == SENDERS))?;
-    cluster.ask("b", &["token", "revoke", text("id")])?;
-    assert_eq!(call(b, token, "status", &json!({}))?.0, 401);
+    cluster.wait_until("the messages arrive", |_| Ok(archived("boss")? == SENDERS))?;
+    cluster.run_json("b", &["token", "revoke", text("id")])?;
+    assert_eq!(call_api(b, token, "status", &json!({}))?.0, 401);
     Ok(())
 }
 
 /// One of the two connections is not at the member that serves the account.
-fn role_holds_at_each_member(cluster: &Cluster) -> Result {
-    cluster.ask("b", &["admin", "grant", &format!("boss@{DOMAIN}"), "--role", "read"])?;
+fn role_holds_at_each_member(cluster: &TestCluster) -> Result {
+    cluster.run_json("b", &["admin", "grant", &format!("boss@{DOMAIN}"), "--role", "read"])?;
     for member in MEMBERS {
-        let address = cluster.address_of(member, Tls::Direct);
-        let mut client = Client::log_in_at(DOMAIN, address, cluster.authority(), ("boss", PASSWORD), member)?;
+        let address = cluster.client_address(member, TlsMode::Direct);
+        let mut client =
+            TestClient::log_in_at(DOMAIN, address, cluster.ca_file(), ("boss", PASSWORD), member)?;
         client.try_send(&format!(
             "<iq type='set' id='1' to='{DOMAIN}'><command xmlns='http://jabber.org/protocol/commands' \
              node='http://jabber.org/protocol/admin#get-registered-users-list'>\
              <x xmlns='jabber:x:data' type='submit'/></command></iq>"
         ))?;
-        let answer = format!("{:?}", client.receive()?);
-        assert!(answer.contains(&format!("u0@{DOMAIN}")), "{answer}");
+        let response = format!("{:?}", client.receive()?);
+        assert!(response.contains(&format!("u0@{DOMAIN}")), "{response}");
         client.leave()?;
     }
     Ok(())

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use stentor_cluster_tests::clients::{browser, libraries};
-use stentor_cluster_tests::story;
-use stentor_testkit::process::{bound_to_us, free_address, run};
-use stentor_testkit::server::{DOMAIN, Server, Stentor, cluster};
+use stentor_cluster_tests::scripted_scenario;
+use stentor_testkit::process::{child_command, free_address, run};
+use stentor_testkit::server::{DOMAIN, StandaloneServer, TestServer, cluster};
 
 const PASSWORD: &str = "a-plague-on-both-your-houses";
 
@@ -32,12 +32,12 @@ fn administrator_invites_resets_and_bans() {
     let settings = format!(
         "[web]\nlisten = [\"{web}\"]\npublic_url = \"https://{web}\"\n[admin]\nlisten = [\"{admin}\"]\n"
     );
-    let server = Stentor::with(&settings).expect("it runs");
+    let server = StandaloneServer::with(&settings).expect("it runs");
     server.add_user("alice", PASSWORD).expect("a new account");
-    let printed = server.operate(&["console"]).expect("a link");
-    let mut node = bound_to_us("node");
+    let printed = server.run_command(&["console"]).expect("a link");
+    let mut node = child_command("node");
     node.arg(folder.join("console.mjs")).args([printed.lines().next().unwrap_or_default(), DOMAIN]);
-    println!("{}", story::tell(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
+    println!("{}", scripted_scenario::run_script(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
 }
 
 #[test]
@@ -49,11 +49,11 @@ fn office_does_its_chores_and_a_user_helps_herself() {
         "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\naccount = true\nname = 'Verona Club'\n\
          terms_url = 'https://example.org/terms'\n[admin]\nlisten = ['{admin}']\n"
     );
-    let server = Stentor::with(&settings).expect("it runs");
+    let server = StandaloneServer::with(&settings).expect("it runs");
     ["juliet", "romeo"].into_iter().for_each(|name| server.add_user(name, PASSWORD).expect("a new account"));
     let [juliet, romeo, room] =
         ["juliet@", "romeo@", "lounge@rooms."].map(|start| format!("{start}{DOMAIN}"));
-    let run = |words: &[&str]| server.operate(words).expect("it is done");
+    let run = |words: &[&str]| server.run_command(words).expect("it is done");
     run(&["user", "befriend", &juliet, &romeo]);
     run(&["admin", "add", &juliet, "--role", "read"]);
     run(&["message", "send", &juliet, &romeo, "Wherefore?"]);
@@ -66,10 +66,10 @@ fn office_does_its_chores_and_a_user_helps_herself() {
         "<iq type='get' id='2' to='upload.{DOMAIN}'><request xmlns='urn:xmpp:http:upload:0' filename='a' size='4'/></iq>"
     );
     let (slot, link) = (run(&["stanza", "send", &juliet, &slot]), run(&["console"]));
-    let mut node = bound_to_us("node");
+    let mut node = child_command("node");
     node.arg(folder.join("office.mjs")).arg(link.lines().next().unwrap_or_default());
     node.args([&format!("https://{web}"), DOMAIN, PASSWORD, &slot]);
-    println!("{}", story::tell(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
+    println!("{}", scripted_scenario::run_script(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
 }
 
 /// Loads the page as many times as the environment variable `RELOADS` says.
@@ -104,44 +104,44 @@ fn bosh_session_continues_at_any_member() {
     let names = ["a", "b"];
     let mut cluster = cluster(&names).expect("a cluster");
     cluster.start(&names).expect("it runs");
-    for person in ["alice", "bob"] {
-        cluster.add_user(person, PASSWORD).expect("a new account");
+    for user in ["alice", "bob"] {
+        cluster.add_user(user, PASSWORD).expect("a new account");
     }
-    let urls = names.map(|name| format!("https://{}", cluster.web_of(name))).join(",");
+    let urls = names.map(|name| format!("https://{}", cluster.web_address(name))).join(",");
     let mut node = Command::new("node");
-    node.env("NODE_EXTRA_CA_CERTS", cluster.authority());
+    node.env("NODE_EXTRA_CA_CERTS", cluster.ca_file());
     node.arg(folder.join("members.mjs")).args([&urls, DOMAIN, PASSWORD]);
     let told = run(&mut node)
-        .unwrap_or_else(|why| panic!("{why}\n{}\n{}", cluster.log_of("a"), cluster.log_of("b")));
+        .unwrap_or_else(|why| panic!("{why}\n{}\n{}", cluster.log_tail("a"), cluster.log_tail("b")));
     println!("{told}");
 }
 
 /// Runs a script that uses the server's own page.
 fn in_browser(name: &str) {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
-    tell(&folder, name, "/chat/", &folder.join("node_modules/converse.js/dist"));
+    run_script(&folder, name, "/chat/", &folder.join("node_modules/converse.js/dist"));
 }
 
 /// Runs a script that uses the libraries of other web clients.
 fn with_libraries(name: &str) {
     let folder = libraries().unwrap_or_else(|why| panic!("{why}"));
-    tell(&folder, name, "", Path::new("none"));
+    run_script(&folder, name, "", Path::new("none"));
 }
 
 /// Runs a script from the folder against a new server. The script gets the URL of this path.
-fn tell(folder: &Path, name: &str, path: &str, chat: &Path) {
+fn run_script(folder: &Path, name: &str, path: &str, chat: &Path) {
     let address = free_address().expect("a free port");
-    let server = Stentor::with_chat(address, chat).expect("it runs");
+    let server = StandaloneServer::with_chat(address, chat).expect("it runs");
     let [alice, bob] = ["alice", "bob"].map(|name| {
         server.add_user(name, PASSWORD).expect("a new account");
         format!("{name}@{DOMAIN}")
     });
-    server.operate(&["user", "befriend", &alice, &bob]).expect("they know each other");
+    server.run_command(&["user", "befriend", &alice, &bob]).expect("they know each other");
     server.add_user("push", PASSWORD).expect("a new account");
-    let mut node = bound_to_us("node");
-    node.env("NODE_EXTRA_CA_CERTS", server.authority());
+    let mut node = child_command("node");
+    node.env("NODE_EXTRA_CA_CERTS", server.ca_file());
     node.arg(folder.join(name)).args([&format!("https://{address}{path}"), DOMAIN, PASSWORD]);
-    match story::tell(&mut node, &server) {
+    match scripted_scenario::run_script(&mut node, &server) {
         Ok(told) => println!("{told}"),
         Err(why) => panic!(
             "{why}\n--- log of the server:\n{}",

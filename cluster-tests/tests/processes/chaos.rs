@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use stentor_testkit::process::{self, Process};
+use stentor_testkit::process::{self, ChildProcess};
 use stentor_testkit::tools::NO_INSTALL;
 use tempfile::TempDir;
 
@@ -18,23 +18,23 @@ type Result<T = ()> = std::result::Result<T, String>;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chaos");
 /// It only stops tests that would hang.
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The script, and the folder in which it keeps its temporary files.
 fn chaos(arguments: &str) -> Result<(Command, TempDir)> {
     // PostgreSQL may run as another user, who must be able to enter the folder.
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir();
-    let (folder, mut command) = (folder.map_err(|e| e.to_string())?, process::bound_to_us(SCRIPT));
+    let (folder, mut command) = (folder.map_err(|e| e.to_string())?, process::child_command(SCRIPT));
     command
         .envs([NO_INSTALL])
-        .env("STENTOR_PROGRAM", process::built("stentor")?)
-        .env("STENTOR_LOAD", process::built("stentor-load")?);
+        .env("STENTOR_PROGRAM", process::built_program("stentor")?)
+        .env("STENTOR_LOAD", process::built_program("stentor-load")?);
     command.env("TMPDIR", folder.path()).args(arguments.split(' '));
     Ok((command, folder))
 }
 
 /// The files in the folder, and the processes that work in it.
-fn left_in(folder: &Path) -> Vec<String> {
+fn leftovers_in(folder: &Path) -> Vec<String> {
     let entries =
         |folder: &Path| fs::read_dir(folder).expect("the folder exists").flatten().map(|entry| entry.path());
     let works_there =
@@ -58,7 +58,7 @@ fn short_run_keeps_the_promise() -> Result {
     assert!(events.is_some_and(|events| events["checked"].as_u64() > Some(0)), "the run has no webhook");
     let page = fs::read_to_string(report.path().join("report.html")).map_err(|e| e.to_string())?;
     assert!(page.contains(&format!("Passed: {} deliveries", verdict["deliveries"])), "{page}");
-    assert_eq!(left_in(folder.path()), [""; 0]);
+    assert_eq!(leftovers_in(folder.path()), [""; 0]);
     Ok(())
 }
 
@@ -68,16 +68,16 @@ fn interrupted_or_killed_run_leaves_nothing() -> Result {
     for (signal, code) in [("-INT", Some(2)), ("-KILL", None)] {
         let (mut command, folder) =
             chaos("--members 1 --clients 8 --traffic chats --rate 1 --fault database-freeze")?;
-        let mut run = Process::spawn(command.stderr(Stdio::piped())).map_err(|e| e.to_string())?;
+        let mut run = ChildProcess::spawn(command.stderr(Stdio::piped())).map_err(|e| e.to_string())?;
         let mut lines = BufReader::new(run.child().stderr.take().expect("it is piped"))
             .lines()
             .map_while(|line| line.ok());
         assert!(lines.any(|line| line.ends_with("database-freeze")), "the run ended before its fault");
-        assert_ne!(left_in(folder.path()), [""; 0]);
+        assert_ne!(leftovers_in(folder.path()), [""; 0]);
         process::run(Command::new("sh").arg("-c").arg(format!("kill {signal} {}", run.id())))?;
-        assert_eq!(run.wait(DEADLINE).map(|status| status.code()), Some(code));
-        process::until(DEADLINE, || left_in(folder.path()).is_empty().then_some(()));
-        assert_eq!(left_in(folder.path()), [""; 0], "after {signal}");
+        assert_eq!(run.wait(TIMEOUT).map(|status| status.code()), Some(code));
+        process::poll_until(TIMEOUT, || leftovers_in(folder.path()).is_empty().then_some(()));
+        assert_eq!(leftovers_in(folder.path()), [""; 0], "after {signal}");
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use stentor_cluster_tests::clients::target_folder;
-use stentor_testkit::process::{self, Process, until};
+use stentor_testkit::process::{self, ChildProcess, poll_until};
 use stentor_testkit::tools::{NO_INSTALL, missing, require};
 use tempfile::{NamedTempFile, TempDir};
 
@@ -19,31 +19,31 @@ type Result<T = ()> = std::result::Result<T, String>;
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts");
 
 /// Only a limit against hanging.
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The script with its own folder. Everything that it started ends with the test.
-struct Script {
+struct ClusterScript {
     program: PathBuf,
     port: u16,
     folder: TempDir,
 }
 
-impl Script {
+impl ClusterScript {
     fn new() -> Result<Self> {
-        let program = process::built("stentor")?;
+        let program = process::built_program("stentor")?;
         let port = free_port().ok_or("no ports are free")?;
         Ok(Self { program, port, folder: TempDir::new().map_err(|e| e.to_string())? })
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(format!("{SCRIPTS}/cluster"));
-        self.lead(&mut command);
+        self.set_environment(&mut command);
         command.args(arguments).env_remove("STENTOR_CLUSTER_PORT");
         command
     }
 
     /// Sets the folder for the script's files, and the program that it starts.
-    fn lead(&self, command: &mut Command) {
+    fn set_environment(&self, command: &mut Command) {
         command.env("CARGO_TARGET_DIR", self.folder.path()).env("STENTOR_PROGRAM", &self.program);
         command.envs(process::THREADS).envs([NO_INSTALL]);
     }
@@ -70,15 +70,15 @@ impl Script {
         process::run(self.command(&["up", count]).env("STENTOR_CLUSTER_PORT", self.port.to_string()))
     }
 
-    fn is_refused(&self, arguments: &[&str], expected: &str) {
+    fn assert_rejected(&self, arguments: &[&str], expected: &str) {
         let told = self.run(arguments).expect_err("it is refused");
         assert!(told.contains(expected), "{arguments:?}: {told}");
     }
 
     /// Waits until `status` shows the member in this state.
-    fn shows(&self, member: u8, state: &str) -> Result {
+    fn wait_for_state(&self, member: u8, state: &str) -> Result {
         let row = format!("member {member}  127.0.0.{member}:{}  {state}\n", self.port);
-        let found = until(DEADLINE, || self.run(&["status"]).ok().filter(|status| status.contains(&row)));
+        let found = poll_until(TIMEOUT, || self.run(&["status"]).ok().filter(|status| status.contains(&row)));
         found.map(drop).ok_or_else(|| format!("status does not show {row:?}: {:?}", self.run(&["status"])))
     }
 
@@ -93,7 +93,7 @@ impl Script {
     }
 }
 
-impl Drop for Script {
+impl Drop for ClusterScript {
     fn drop(&mut self) {
         if self.home().exists() {
             // If the test has already failed, that error is the one to report.
@@ -103,26 +103,26 @@ impl Drop for Script {
 }
 
 /// A process whose output is read while it runs.
-struct Printing {
-    _process: Process,
-    printed: NamedTempFile,
+struct CapturedProcess {
+    _process: ChildProcess,
+    output: NamedTempFile,
 }
 
-impl Printing {
+impl CapturedProcess {
     fn spawn(command: &mut Command) -> Result<Self> {
         let mut spawn = || {
             let printed = NamedTempFile::new()?;
             let output = || printed.as_file().try_clone();
             command.stdin(Stdio::null()).stdout(output()?).stderr(output()?);
-            Ok(Self { _process: Process::spawn(command)?, printed })
+            Ok(Self { _process: ChildProcess::spawn(command)?, output: printed })
         };
         spawn().map_err(|e: io::Error| e.to_string())
     }
 
     fn wait_for(&self, what: &str, is_there: impl Fn(&str) -> bool) -> Result {
-        let printed = || fs::read_to_string(self.printed.path()).unwrap_or_default();
-        let found = until(DEADLINE, || is_there(&printed()).then_some(()));
-        found.ok_or_else(|| format!("{what} is not printed: {:?}", printed()))
+        let output = || fs::read_to_string(self.output.path()).unwrap_or_default();
+        let found = poll_until(TIMEOUT, || is_there(&output()).then_some(()));
+        found.ok_or_else(|| format!("{what} is not printed: {:?}", output()))
     }
 }
 
@@ -158,9 +158,9 @@ fn processes_with(part: &str) -> Vec<String> {
 }
 
 /// Waits until the folders are deleted and their processes have ended.
-fn are_gone(folders: &[&Path]) -> Result {
+fn wait_until_removed(folders: &[&Path]) -> Result {
     let left = |folder: &&&Path| folder.exists() || !processes_with(&folder.to_string_lossy()).is_empty();
-    until(DEADLINE, || folders.iter().find(left).is_none().then_some(())).ok_or_else(|| {
+    poll_until(TIMEOUT, || folders.iter().find(left).is_none().then_some(())).ok_or_else(|| {
         let processes = folders.iter().flat_map(|folder| processes_with(&folder.to_string_lossy()));
         format!("of {folders:?} not all is gone; processes: {:?}", processes.collect::<Vec<_>>())
     })
@@ -169,7 +169,7 @@ fn are_gone(folders: &[&Path]) -> Result {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn script_starts_changes_and_stops_a_cluster() -> Result {
-    let script = Script::new()?;
+    let script = ClusterScript::new()?;
     what_cannot_be_is_refused(&script)?;
 
     let told = script.up("2")?;
@@ -178,37 +178,40 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
         assert!(told.contains(expected), "{expected}: {told}");
     }
     // The later commands find the port by themselves.
-    script.shows(1, "running")?;
-    script.shows(2, "running")?;
-    script.is_refused(&["up"], "there is already a cluster");
+    script.wait_for_state(1, "running")?;
+    script.wait_for_state(2, "running")?;
+    script.assert_rejected(&["up"], "there is already a cluster");
 
     script.run(&["kill", "1"])?;
-    script.shows(1, "dead")?;
-    script.is_refused(&["kill", "1"], "member 1 is not running");
+    script.wait_for_state(1, "dead")?;
+    script.assert_rejected(&["kill", "1"], "member 1 is not running");
     script.run(&["start", "1"])?;
-    script.shows(1, "running")?;
+    script.wait_for_state(1, "running")?;
 
     let told = script.run(&["add"])?;
     assert!(told.starts_with(&format!("member 3  127.0.0.3:{}\n", script.port)), "{told}");
     assert!(told.contains("alice@localhost is served by m"), "{told}");
     let members = script.run(&["stentor", "3", "--json", "cluster", "members"])?;
     assert_eq!((members.matches("\"slots\": ").count(), members.matches("\"slots\": 0").count()), (3, 0));
-    let logs = Printing::spawn(&mut script.command(&["logs", "3"]))?;
+    let logs = CapturedProcess::spawn(&mut script.command(&["logs", "3"]))?;
     logs.wait_for("the log so far", |printed| !printed.is_empty())?;
     script.run(&["drain", "3"])?;
-    script.shows(3, "dead")?;
+    script.wait_for_state(3, "dead")?;
     let log = fs::read_to_string(script.home().join("3/log")).map_err(|e| e.to_string())?;
     logs.wait_for("the log to its end", |printed| {
         printed.trim_end().ends_with(&process::last_lines(&log, 3))
     })?;
     drop(logs);
-    script.is_refused(&["drain", "3"], "member 3 is not running");
+    script.assert_rejected(&["drain", "3"], "member 3 is not running");
 
     script.run(&["pause", "2"])?;
-    script.shows(2, "paused")?;
-    script.is_refused(&["drain", "2"], "member 2 is paused; continue it first with scripts/cluster resume 2");
+    script.wait_for_state(2, "paused")?;
+    script.assert_rejected(
+        &["drain", "2"],
+        "member 2 is paused; continue it first with scripts/cluster resume 2",
+    );
     script.run(&["resume", "2"])?;
-    script.shows(2, "running")?;
+    script.wait_for_state(2, "running")?;
     assert!(script.run(&["stentor", "1", "user", "list"])?.contains("bob@localhost"));
 
     let becomes = |is_linked: bool| {
@@ -222,7 +225,7 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
             })
             .then_some(())
         };
-        until(DEADLINE, has_it).ok_or(format!("linked is not {is_linked}"))
+        poll_until(TIMEOUT, has_it).ok_or(format!("linked is not {is_linked}"))
     };
     script.run(&["partition", "2"])?;
     becomes(false)?;
@@ -231,24 +234,24 @@ fn script_starts_changes_and_stops_a_cluster() -> Result {
 
     // Kills the process that should stop the database.
     let database = script.database()?;
-    let keeper = processes_with(&format!("postgres.sh start {}", database.display()));
-    process::run(Command::new("sh").args(["-c", "kill -9 \"$@\"", "sh"]).args(keeper))?;
+    let supervisor = processes_with(&format!("postgres.sh start {}", database.display()));
+    process::run(Command::new("sh").args(["-c", "kill -9 \"$@\"", "sh"]).args(supervisor))?;
     script.run(&["down"])?;
     assert!(!script.home().exists() && !database.exists());
-    are_gone(&[&script.home(), &database])?;
-    script.is_refused(&["status"], "there is no cluster; start one with scripts/cluster up");
+    wait_until_removed(&[&script.home(), &database])?;
+    script.assert_rejected(&["status"], "there is no cluster; start one with scripts/cluster up");
     Ok(())
 }
 
-fn what_cannot_be_is_refused(script: &Script) -> Result {
-    script.is_refused(&["status", "extra"], "unknown argument: extra. See --help");
-    script.is_refused(&["add", "3"], "unknown argument: 3. See --help");
-    script.is_refused(&["down"], "there is no cluster");
+fn what_cannot_be_is_refused(script: &ClusterScript) -> Result {
+    script.assert_rejected(&["status", "extra"], "unknown argument: extra. See --help");
+    script.assert_rejected(&["add", "3"], "unknown argument: 3. See --help");
+    script.assert_rejected(&["down"], "there is no cluster");
 
     // Leaves the state of a script that was killed.
     fs::create_dir(script.home()).map_err(|e| e.to_string())?;
     for arguments in [&["up"][..], &["status"], &["add"]] {
-        script.is_refused(arguments, "scripts/cluster down deletes what it left");
+        script.assert_rejected(arguments, "scripts/cluster down deletes what it left");
     }
     script.run(&["down"])?;
 
@@ -263,24 +266,26 @@ fn what_cannot_be_is_refused(script: &Script) -> Result {
 #[test]
 #[ignore = "needs PostgreSQL, Converse.js, curl"]
 fn killing_the_script_stops_its_cluster() -> Result {
-    let script = Script::new()?;
+    let script = ClusterScript::new()?;
     script.link_tool("chat-")?;
-    let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
-    script.lead(command.args(["--cluster", "3"]).env("STENTOR_CLUSTER_PORT", script.port.to_string()));
-    let run = Printing::spawn(&mut command)?;
-    run.wait_for("how to go on", |printed| printed.contains("cluster kill ") && printed.ends_with('\n'))?;
-    hint_shows_a_takeover(&script, &fs::read_to_string(run.printed.path()).map_err(|e| e.to_string())?)?;
+    let mut command = process::child_command(format!("{SCRIPTS}/run"));
+    script.set_environment(
+        command.args(["--cluster", "3"]).env("STENTOR_CLUSTER_PORT", script.port.to_string()),
+    );
+    let run = CapturedProcess::spawn(&mut command)?;
+    run.wait_for("how to go on", |output| output.contains("cluster kill ") && output.ends_with('\n'))?;
+    hint_shows_a_takeover(&script, &fs::read_to_string(run.output.path()).map_err(|e| e.to_string())?)?;
 
     let (home, database) = (script.home(), script.database()?);
     assert_eq!(processes_with(&format!("--config {}/", home.display())).len(), 3, "its members");
     assert!(!processes_with(&format!("-D {}/", database.display())).is_empty(), "its database");
     // The processes are killed as by `kill -9`.
     drop(run);
-    are_gone(&[&home, &database])
+    wait_until_removed(&[&home, &database])
 }
 
 /// The hint names the member that serves alice, and the chat page of another member.
-fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
+fn hint_shows_a_takeover(script: &ClusterScript, printed: &str) -> Result {
     let victim = printed.trim_end().rsplit(' ').next().unwrap_or_default();
     let place = script.run(&["stentor", "1", "cluster", "locate", "alice@localhost"])?;
     assert!(place.contains(&format!("is served by m{victim}")), "{place}{printed}");
@@ -298,9 +303,9 @@ fn hint_shows_a_takeover(script: &Script, printed: &str) -> Result {
 
 #[test]
 fn script_refuses_a_wrong_store_or_database_command() -> Result {
-    let script = Script::new()?;
-    script.is_refused(&["up", "--store", "other"], "--store must be postgres, patroni or mongodb");
-    script.is_refused(&["database", "kill", "primary"], "there is no database of several nodes");
+    let script = ClusterScript::new()?;
+    script.assert_rejected(&["up", "--store", "other"], "--store must be postgres, patroni or mongodb");
+    script.assert_rejected(&["database", "kill", "primary"], "there is no database of several nodes");
     Ok(())
 }
 
@@ -313,13 +318,13 @@ fn script_runs_databases_of_three_nodes() -> Result {
 
 /// `change` is the planned change that this database has.
 fn survives_its_primary(store: &str, change: &str) -> Result {
-    let script = Script::new()?;
+    let script = ClusterScript::new()?;
     if store == "mongodb" {
         script.link_tool("mongodb-")?;
     }
-    let mut command = process::bound_to_us(format!("{SCRIPTS}/run"));
-    script.lead(command.args(["--cluster", "3", "--store", store]));
-    let run = Printing::spawn(command.env("STENTOR_CLUSTER_PORT", script.port.to_string()))?;
+    let mut command = process::child_command(format!("{SCRIPTS}/run"));
+    script.set_environment(command.args(["--cluster", "3", "--store", store]));
+    let run = CapturedProcess::spawn(command.env("STENTOR_CLUSTER_PORT", script.port.to_string()))?;
     // The nodes take longer to start than one deadline allows.
     (0..5).find(|_| run.wait_for("", |printed| printed.contains("Ctrl-C")).is_ok());
     run.wait_for("how to see a failover", |printed| printed.contains("database kill primary"))?;
@@ -334,11 +339,11 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
     let has_account = |name: &str| {
         let add = || script.run(&["stentor", "2", "user", "add", name, "--password", "pencil-8f3a1c"]);
         let show = || script.run(&["stentor", "3", "user", "show", name]);
-        until(2 * DEADLINE, || add().or_else(|_| show()).ok()).ok_or(format!("{name}: {:?}", show()))
+        poll_until(2 * TIMEOUT, || add().or_else(|_| show()).ok()).ok_or(format!("{name}: {:?}", show()))
     };
     has_account("carol@localhost")?;
     script.run(&["database", "start", node])?;
-    script.is_refused(&["database", "start", node], "is already running");
+    script.assert_rejected(&["database", "start", node], "is already running");
     script.run(&["database", change])?;
     has_account("dave@localhost")?;
     assert_eq!(script.run(&["stentor", "1", "user", "list"])?.matches("@localhost").count(), 4);
@@ -346,17 +351,17 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
     let (home, database) = (script.home(), script.database()?);
     // The script is killed as by `kill -9`.
     drop(run);
-    are_gone(&[&home, &database])
+    wait_until_removed(&[&home, &database])
 }
 
 #[test]
 fn down_keeps_a_database_that_does_not_stop() -> Result {
-    let script = Script::new()?;
+    let script = ClusterScript::new()?;
     let database = script.folder.path().join("database");
     let data = database.join("data");
     let mut server = Command::new("sh");
     server.args(["-c", "trap '' QUIT; echo deaf; read never", "sh"]).arg(&data);
-    let started = Process::spawn(server.stdin(Stdio::piped()).stdout(Stdio::piped()));
+    let started = ChildProcess::spawn(server.stdin(Stdio::piped()).stdout(Stdio::piped()));
     let mut server = started.map_err(|e| e.to_string())?;
     let mut told = String::new();
     let output = server.child().stdout.take().ok_or("it has an output")?;
@@ -370,7 +375,7 @@ fn down_keeps_a_database_that_does_not_stop() -> Result {
         fs::write(script.home().join("database"), database.as_os_str().as_encoded_bytes())
     };
     prepare().map_err(|e: io::Error| e.to_string())?;
-    script.is_refused(&["down"], "does not end");
+    script.assert_rejected(&["down"], "does not end");
     assert!(script.home().exists() && database.exists());
 
     drop(server);

@@ -8,15 +8,15 @@ use std::path::Path;
 use std::process::Command;
 
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::story;
-use stentor_testkit::process::{bound_to_us, free_address};
-use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
+use stentor_cluster_tests::scripted_scenario;
+use stentor_testkit::process::{child_command, free_address};
+use stentor_testkit::server::{DOMAIN, OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 /// The command that runs a script of `clients/slixmpp`.
 fn script(name: &str) -> Result<Command> {
-    let mut command = bound_to_us(clients::slixmpp_python()?);
+    let mut command = child_command(clients::slixmpp_python()?);
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/slixmpp").join(name));
     Ok(command)
 }
@@ -25,34 +25,34 @@ fn script(name: &str) -> Result<Command> {
 #[ignore = "needs slixmpp"]
 fn person_removes_a_device_and_invites_somebody() -> Result {
     let mut command = script("commands.py")?;
-    let server = Stentor::start(Mechanisms::ScramOnly)?;
+    let server = StandaloneServer::start(OfferedMechanisms::ScramOnly)?;
     server.add_user("romeo", "romeo")?;
-    let address = server.address(Tls::Starttls);
+    let address = server.address(TlsMode::Starttls);
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
-    story::tell(command.arg(server.authority()).arg("romeo"), &server).map(drop)
+    scripted_scenario::run_script(command.arg(server.ca_file()).arg("romeo"), &server).map(drop)
 }
 
 #[test]
 #[ignore = "needs slixmpp"]
 fn administrator_manages_an_account_by_xep_0133() -> Result {
     let mut command = script("administration.py")?;
-    let server = Stentor::start(Mechanisms::ScramOnly)?;
+    let server = StandaloneServer::start(OfferedMechanisms::ScramOnly)?;
     server.add_user("admin", "admin")?;
-    server.operate(&["admin", "grant", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
-    let address = server.address(Tls::Starttls);
+    server.run_command(&["admin", "grant", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
+    let address = server.address(TlsMode::Starttls);
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
-    story::tell(command.arg(server.authority()), &server).map(drop)
+    scripted_scenario::run_script(command.arg(server.ca_file()), &server).map(drop)
 }
 
 #[test]
 #[ignore = "needs slixmpp"]
 fn clients_meet_each_example_of_a_script() -> Result {
     let mut command = script("rules.py")?;
-    let server = Stentor::with_plain("[web]\nlisten = []\n")?;
+    let server = StandaloneServer::with_plain("[web]\nlisten = []\n")?;
     ["juliet", "romeo", "device-1"].into_iter().try_for_each(|name| server.add_user(name, name))?;
-    let address = server.address(Tls::Starttls);
-    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]).arg(server.authority());
-    story::tell(command.arg(server.log().with_file_name("stentor.toml")), &server).map(drop)
+    let address = server.address(TlsMode::Starttls);
+    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]).arg(server.ca_file());
+    scripted_scenario::run_script(command.arg(server.log().with_file_name("stentor.toml")), &server).map(drop)
 }
 
 /// The operator gets the report as a message, as a log line and as a metric.
@@ -62,15 +62,15 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
     let mut command = script("report.py")?;
     let fault = |error: std::io::Error| error.to_string();
     let metrics = free_address().map_err(fault)?;
-    let server = Stentor::with(&format!(
+    let server = StandaloneServer::with(&format!(
         "[web]\nlisten = []\n[http]\nlisten = [\"{metrics}\"]\n\
          [host.contact]\nabuse = [\"mailto:abuse@{DOMAIN}\", \"xmpp:abuse@{DOMAIN}\"]\n"
     ))?;
     server.add_user("juliet", "juliet")?;
     server.add_user("abuse", "abuse")?;
-    let address = server.address(Tls::Starttls);
+    let address = server.address(TlsMode::Starttls);
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
-    story::tell(command.arg(server.authority()), &server)?;
+    scripted_scenario::run_script(command.arg(server.ca_file()), &server)?;
 
     let log = fs::read_to_string(server.log()).map_err(fault)?;
     let mut lines = log.lines().filter(|line| line.contains("a user blocked and reported an address"));
@@ -79,11 +79,11 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
         return Err(log);
     }
     let mut connection = TcpStream::connect(metrics).map_err(fault)?;
-    let mut answer = String::new();
+    let mut response = String::new();
     connection.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").map_err(fault)?;
-    connection.read_to_string(&mut answer).map_err(fault)?;
+    connection.read_to_string(&mut response).map_err(fault)?;
     let counter = "stentor_reports_total{reason=\"spam\"} 1\n";
-    if answer.contains(counter) { Ok(()) } else { Err(answer) }
+    if response.contains(counter) { Ok(()) } else { Err(response) }
 }
 
 /// docs/compliance.md must have a row for each line that the script prints about the suites.
@@ -97,7 +97,7 @@ fn server_has_all_that_the_compliance_suites_ask() -> Result {
     fs::write(&secret, "secret\n").map_err(fault)?;
     let web = free_address().map_err(fault)?;
     let components = free_address().map_err(fault)?;
-    let server = Stentor::with(&format!(
+    let server = StandaloneServer::with(&format!(
         "[web]\nlisten = [\"{web}\"]\npublic_url = \"https://{web}\"\n\
          [components]\nlisten = [\"{components}\"]\nsecrets = {{ \"bridge.{DOMAIN}\" = {secret:?} }}\n\
          [calls]\nservers = [\"turn:127.0.0.1:3478\"]\nsecret_file = {secret:?}\n"
@@ -105,11 +105,11 @@ fn server_has_all_that_the_compliance_suites_ask() -> Result {
     let [alice, bob] = ["alice", "bob"].map(|name| format!("{name}@{DOMAIN}"));
     server.add_user("alice", "alice")?;
     server.add_user("bob", "bob")?;
-    server.operate(&["user", "befriend", &alice, &bob])?;
-    let (starttls, tls) = (server.address(Tls::Starttls), server.address(Tls::Direct));
+    server.run_command(&["user", "befriend", &alice, &bob])?;
+    let (starttls, tls) = (server.address(TlsMode::Starttls), server.address(TlsMode::Direct));
     command.arg(starttls.ip().to_string());
     command.args([starttls.port(), tls.port(), web.port(), components.port()].map(|port| port.to_string()));
-    let table = story::tell(command.arg(DOMAIN).arg(server.authority()), &server)?;
+    let table = scripted_scenario::run_script(command.arg(DOMAIN).arg(server.ca_file()), &server)?;
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compliance.md");
     let page = fs::read_to_string(page).map_err(fault)?;
     if page.contains(&table) { Ok(()) } else { Err(format!("docs/compliance.md is to have\n{table}")) }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use std::fs;
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{self, Cluster, Engine, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{self, DatabaseEngine, TestCluster, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -19,51 +19,51 @@ const ACCOUNTS: usize = 4;
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn domains_change_while_members_run() -> Result {
-    domains_change_on(Engine::Postgres)
+    domains_change_on(DatabaseEngine::Postgres)
 }
 
 #[test]
 #[ignore = "needs MongoDB; slow"]
 fn domains_change_while_members_run_on_mongodb() -> Result {
-    domains_change_on(Engine::MongoDb)
+    domains_change_on(DatabaseEngine::MongoDb)
 }
 
-fn domains_change_on(engine: Engine) -> Result {
+fn domains_change_on(engine: DatabaseEngine) -> Result {
     let mut cluster = server::cluster_on(engine, &MEMBERS)?;
     cluster.run(&["init", "s.example", "t.example", "h.example", "--folder", "made"])?;
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, PROFILE))?;
-    cluster.settled(&MEMBERS)?;
-    cluster.ask("a", &["domain", "add", "s.example"])?;
+    cluster.wait_until_stable(&MEMBERS)?;
+    cluster.run_json("a", &["domain", "add", "s.example"])?;
     add_accounts(&cluster, "b", "s.example")?;
     addition_waits_for_a_silent_member(&mut cluster)?;
     reload_adds_a_host(&mut cluster)?;
     removal_survives_its_member(&mut cluster)
 }
 
-fn add_accounts(cluster: &Cluster, member: &str, domain: &str) -> Result {
+fn add_accounts(cluster: &TestCluster, member: &str, domain: &str) -> Result {
     (0..ACCOUNTS).try_for_each(|number| {
         cluster
-            .ask(member, &["user", "add", &format!("u{number}@{domain}"), "--password", PASSWORD])
+            .run_json(member, &["user", "add", &format!("u{number}@{domain}"), "--password", PASSWORD])
             .map(drop)
     })
 }
 
-fn log_in(cluster: &Cluster, member: &str, number: usize, domain: &str) -> Result<Client> {
-    let authority = cluster.folder().join(format!("made/certificates/{domain}.crt"));
-    let address = cluster.address_of(member, Tls::Direct);
-    Client::log_in_at(domain, address, &authority, (&format!("u{number}"), PASSWORD), "x")
+fn log_in(cluster: &TestCluster, member: &str, number: usize, domain: &str) -> Result<TestClient> {
+    let ca_cert = cluster.folder().join(format!("made/certificates/{domain}.crt"));
+    let address = cluster.client_address(member, TlsMode::Direct);
+    TestClient::log_in_at(domain, address, &ca_cert, (&format!("u{number}"), PASSWORD), "x")
         .map_err(|error| format!("u{number}@{domain} at {member}: {error}"))
 }
 
 /// Each account of the domain writes to one of `s.example`, and gets an answer. The clients are at all members.
-fn chat(cluster: &Cluster, domain: &str) -> Result {
+fn chat(cluster: &TestCluster, domain: &str) -> Result {
     // A client without stream management loses its connection if it sends while its account moves.
-    cluster.until("the slots are spread", |cluster| {
-        let status = cluster.ask("a", &["cluster", "status"])?;
+    cluster.wait_until("the slots are spread", |cluster| {
+        let status = cluster.run_json("a", &["cluster", "status"])?;
         let mut members = status.get("members").and_then(Value::as_array).into_iter().flatten();
         Ok(members.all(|it| it.get("slots").and_then(Value::as_u64) > Some(1_200)))
     })?;
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     for (number, member) in (0..ACCOUNTS).zip(MEMBERS.iter().cycle()) {
         let mut clients =
             [log_in(cluster, member, number, domain)?, log_in(cluster, "a", number, "s.example")?];
@@ -77,82 +77,86 @@ fn chat(cluster: &Cluster, domain: &str) -> Result {
         }
         clients
             .into_iter()
-            .try_for_each(Client::leave)
+            .try_for_each(TestClient::leave)
             .map_err(|error| format!("u{number} leaves: {error}"))?;
     }
     Ok(())
 }
 
-fn state(cluster: &Cluster, member: &str, domain: &str) -> Result<Value> {
-    let list = cluster.ask(member, &["domain", "list"])?;
+fn state(cluster: &TestCluster, member: &str, domain: &str) -> Result<Value> {
+    let list = cluster.run_json(member, &["domain", "list"])?;
     let entry = list.as_array().into_iter().flatten().find(|entry| entry["domain"] == domain);
     Ok(entry.map_or(Value::Null, |entry| entry["state"].clone()))
 }
 
 /// A member that does not know the domain could take it for a remote one. So the domain opens only when the others
 /// have removed that member.
-fn addition_waits_for_a_silent_member(cluster: &mut Cluster) -> Result {
+fn addition_waits_for_a_silent_member(cluster: &mut TestCluster) -> Result {
     cluster.signal("c", "STOP")?;
     // On a slow machine the command may give up first. Then a member finishes the change.
-    if let Err(told) = cluster.ask("a", &["domain", "add", "t.example"]) {
+    if let Err(told) = cluster.run_json("a", &["domain", "add", "t.example"]) {
         assert!(told.contains("timed-out"), "{told}");
-        cluster.until("it is open", |cluster| match state(cluster, "a", "t.example")? {
-            Value::Null => cluster.ask("a", &["domain", "add", "t.example"]).map(|_| true),
+        cluster.wait_until("it is open", |cluster| match state(cluster, "a", "t.example")? {
+            Value::Null => cluster.run_json("a", &["domain", "add", "t.example"]).map(|_| true),
             state => Ok(state == "open"),
         })?;
     }
-    let status = cluster.ask("a", &["cluster", "status"])?;
+    let status = cluster.run_json("a", &["cluster", "status"])?;
     assert_eq!(status.get("members").and_then(Value::as_array).map(Vec::len), Some(2));
     cluster.kill("c");
     cluster.launch("c", PROFILE)?;
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     add_accounts(cluster, "c", "t.example")?;
     chat(cluster, "t.example")
 }
 
-fn reload_adds_a_host(cluster: &mut Cluster) -> Result {
-    let reload = |cluster: &Cluster, name: &str| {
-        let file = cluster.keys_of(name).with_file_name("stentor.toml");
+fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
+    let reload = |cluster: &TestCluster, name: &str| {
+        let file = cluster.key_folder(name).with_file_name("stentor.toml");
         fs::read_to_string(&file)
             .and_then(|text| fs::write(&file, text + HOST))
             .map_err(|e| e.to_string())?;
-        cluster.ask(name, &["reload"]).map(|told| told.get("warnings").unwrap_or(&Value::Null).to_string())
+        cluster
+            .run_json(name, &["reload"])
+            .map(|told| told.get("warnings").unwrap_or(&Value::Null).to_string())
     };
     assert!(reload(cluster, "a")?.contains("reload"));
     assert!(reload(cluster, "b")?.contains("reload c with the same"));
     assert_eq!(state(cluster, "a", "h.example")?, "adding");
     assert!(
-        cluster.ask("a", &["domain", "add", "x.example"]).is_err_and(|told| told.contains("different hosts"))
+        cluster
+            .run_json("a", &["domain", "add", "x.example"])
+            .is_err_and(|told| told.contains("different hosts"))
     );
     assert!(!reload(cluster, "c")?.contains("take effect"));
-    cluster.until("it is open", |cluster| Ok(state(cluster, "a", "h.example")? == "open"))?;
+    cluster.wait_until("it is open", |cluster| Ok(state(cluster, "a", "h.example")? == "open"))?;
     add_accounts(cluster, "a", "h.example")?;
 
     // The members have joined with the old hosts. Now only a member with the new ones is accepted.
     cluster.signal("b", "TERM")?;
-    cluster.ended("b")?;
+    cluster.wait_for_exit("b")?;
     cluster.launch("b", PROFILE)?;
-    assert!(!cluster.ended("b")?.success());
-    assert!(cluster.whole_log_of("b").contains("the others have a host that this member does not have"));
+    assert!(!cluster.wait_for_exit("b")?.success());
+    assert!(cluster.full_log("b").contains("the others have a host that this member does not have"));
     cluster.launch("b", &format!("{PROFILE}{HOST}"))?;
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     chat(cluster, "h.example")
 }
 
-fn removal_survives_its_member(cluster: &mut Cluster) -> Result {
+fn removal_survives_its_member(cluster: &mut TestCluster) -> Result {
     let mut clients: Vec<_> =
         (0..ACCOUNTS).map(|number| log_in(cluster, "b", number, "t.example")).collect::<Result<_>>()?;
-    cluster.ask("c", &["domain", "close", "t.example"])?;
+    cluster.run_json("c", &["domain", "close", "t.example"])?;
     for client in &mut clients {
         assert!(client.receive()?.child("host-gone").is_some());
     }
     assert!(MEMBERS.iter().all(|member| log_in(cluster, member, 0, "t.example").is_err()));
-    cluster.ask("c", &["domain", "remove", "t.example"])?;
+    cluster.run_json("c", &["domain", "remove", "t.example"])?;
     cluster.kill("c");
     for member in ["a", "b"] {
-        cluster.until("it is removed", |cluster| Ok(state(cluster, member, "t.example")?.is_null()))?;
+        cluster.wait_until("it is removed", |cluster| Ok(state(cluster, member, "t.example")?.is_null()))?;
     }
-    cluster.ask("b", &["domain", "add", "t.example"])?;
-    assert_eq!(cluster.ask("a", &["user", "list", "--host", "t.example"])?, json!([]));
+    cluster.run_json("b", &["domain", "add", "t.example"])?;
+    assert_eq!(cluster.run_json("a", &["user", "list", "--host", "t.example"])?, json!([]));
     Ok(())
 }

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::driver::{Driver, Login, Program};
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
+use stentor_cluster_tests::driver::{ClientDriver, ClientProgram, LoginParams};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{DOMAIN, OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -14,14 +14,19 @@ const NAMES: [&str; 2] = ["alice", "bob"];
 #[test]
 #[ignore = "needs Profanity"]
 fn strangers_exchange_encrypted_messages() -> Result {
-    meet(|_, people| {
-        for ((driver, _), other) in people.iter_mut().zip(NAMES.iter().rev()) {
-            driver.tell(json!({"do": "encrypt", "jid": jid(other)}))?;
+    with_two_clients(|_, users| {
+        for ((driver, _), other) in users.iter_mut().zip(NAMES.iter().rev()) {
+            driver.send_command(json!({"do": "encrypt", "jid": jid(other)}))?;
             driver.expect(&json!({"event": "keys", "from": jid(other)}))?;
         }
-        let [alice, bob] = people;
-        say("wherefore", alice, bob, |text| json!({"do": "send", "jid": jid("bob"), "text": text}))?;
-        say("aye", bob, alice, |text| json!({"do": "send", "jid": jid("alice"), "text": text}))
+        let [alice, bob] = users;
+        send_and_expect(
+            "wherefore",
+            alice,
+            bob,
+            |text| json!({"do": "send", "jid": jid("bob"), "text": text}),
+        )?;
+        send_and_expect("aye", bob, alice, |text| json!({"do": "send", "jid": jid("alice"), "text": text}))
     })
 }
 
@@ -30,26 +35,26 @@ fn strangers_exchange_encrypted_messages() -> Result {
 #[ignore = "needs Profanity"]
 fn members_exchange_encrypted_messages_in_room() -> Result {
     let room = format!("balcony@rooms.{DOMAIN}");
-    meet(|server, people| {
-        server.operate(&["room", "create", &room, "--owner", &jid("alice")])?;
+    with_two_clients(|server, users| {
+        server.run_command(&["room", "create", &room, "--owner", &jid("alice")])?;
         // Clients encrypt only in such rooms. The room shows everybody's address, and only members may enter.
-        server.operate(&["room", "config", &room, "whois=anyone", "membersonly=1"])?;
-        server.operate(&["room", "affiliate", &room, &jid("bob"), "member"])?;
-        for (driver, name) in people.iter_mut() {
-            driver.tell(json!({"do": "join", "room": room, "nick": name}))?;
+        server.run_command(&["room", "config", &room, "whois=anyone", "membersonly=1"])?;
+        server.run_command(&["room", "affiliate", &room, &jid("bob"), "member"])?;
+        for (driver, name) in users.iter_mut() {
+            driver.send_command(json!({"do": "join", "room": room, "nick": name}))?;
             driver.expect(&json!({"event": "joined", "room": room}))?;
             driver.expect(&json!({"event": "members", "room": room}))?;
         }
-        for ((driver, _), other) in people.iter_mut().zip(NAMES.iter().rev()) {
-            driver.tell(json!({"do": "encrypt room", "room": room}))?;
+        for ((driver, _), other) in users.iter_mut().zip(NAMES.iter().rev()) {
+            driver.send_command(json!({"do": "encrypt room", "room": room}))?;
             driver.expect(&json!({"event": "keys", "from": jid(other)}))?;
         }
-        let [alice, bob] = people;
+        let [alice, bob] = users;
         let texts = ["wherefore", "aye", "parting is such sweet sorrow"];
         let in_room = |text: &str| json!({"do": "say", "room": room, "text": text});
-        say(texts[0], alice, bob, in_room)?;
-        say(texts[1], bob, alice, in_room)?;
-        say(texts[2], alice, bob, in_room)?;
+        send_and_expect(texts[0], alice, bob, in_room)?;
+        send_and_expect(texts[1], bob, alice, in_room)?;
+        send_and_expect(texts[2], alice, bob, in_room)?;
 
         let archived = archive(server, &room)?;
         let encrypted = archived.matches("<encrypted ").count();
@@ -60,17 +65,17 @@ fn members_exchange_encrypted_messages_in_room() -> Result {
     })
 }
 
-type Person = (Driver, &'static str);
+type OmemoUser = (ClientDriver, &'static str);
 
 /// Logs in two clients of different accounts, which publish their keys, and then runs the story.
-fn meet(story: impl FnOnce(&Stentor, &mut [Person; 2]) -> Result) -> Result {
+fn with_two_clients(scenario: impl FnOnce(&StandaloneServer, &mut [OmemoUser; 2]) -> Result) -> Result {
     let program = clients::program("profanity")?;
     // PLAIN is for the client that reads the archive.
-    let server = Stentor::start(Mechanisms::PlainToo)?;
+    let server = StandaloneServer::start(OfferedMechanisms::PlainToo)?;
     let [alice, bob] = NAMES;
-    let mut people = [(log_in(&server, &program, alice)?, alice), (log_in(&server, &program, bob)?, bob)];
-    publish_keys(&mut people).and_then(|()| story(&server, &mut people)).map_err(|reason| {
-        let logs = people.iter().map(|(driver, name)| format!("\n--- log of {name}:\n{}", driver.log()));
+    let mut users = [(log_in(&server, &program, alice)?, alice), (log_in(&server, &program, bob)?, bob)];
+    publish_keys(&mut users).and_then(|()| scenario(&server, &mut users)).map_err(|reason| {
+        let logs = users.iter().map(|(driver, name)| format!("\n--- log of {name}:\n{}", driver.log()));
         reason + &logs.collect::<String>()
     })
 }
@@ -79,40 +84,45 @@ fn jid(name: &str) -> String {
     format!("{name}@{DOMAIN}")
 }
 
-fn log_in(server: &dyn Server, program: &Program, name: &str) -> Result<Driver> {
+fn log_in(server: &dyn TestServer, program: &ClientProgram, name: &str) -> Result<ClientDriver> {
     server.add_user(name, name)?;
-    let (address, authority) = (server.address(Tls::Starttls), server.authority());
-    let login = Login { address, tls: Tls::Starttls, jid: &jid(name), password: name, authority };
-    let mut driver = Driver::start(program, login)?;
+    let (address, ca_cert) = (server.address(TlsMode::Starttls), server.ca_file());
+    let login = LoginParams { address, tls: TlsMode::Starttls, jid: &jid(name), password: name, ca_cert };
+    let mut driver = ClientDriver::start(program, login)?;
     driver.expect(&json!({"event": "online"}))?;
     Ok(driver)
 }
 
-fn publish_keys(people: &mut [Person]) -> Result {
-    people.iter_mut().try_for_each(|(driver, name)| {
-        driver.tell(json!({"do": "make keys"}))?;
+fn publish_keys(users: &mut [OmemoUser]) -> Result {
+    users.iter_mut().try_for_each(|(driver, name)| {
+        driver.send_command(json!({"do": "make keys"}))?;
         // The server returns the keys, so it has stored them.
         driver.expect(&json!({"event": "keys", "from": jid(name)})).map(drop)
     })
 }
 
 /// One person sends a text by this command, and the other must see it.
-fn say(text: &str, from: &mut Person, to: &mut Person, command: impl Fn(&str) -> Value) -> Result {
+fn send_and_expect(
+    text: &str,
+    from: &mut OmemoUser,
+    to: &mut OmemoUser,
+    command: impl Fn(&str) -> Value,
+) -> Result {
     let command = command(text);
     let sender = match command.get("room").and_then(Value::as_str) {
         Some(room) => format!("{room}/{}", from.1),
         None => jid(from.1),
     };
-    from.0.tell(command)?;
+    from.0.send_command(command)?;
     to.0.expect(&json!({"event": "encrypted", "from": sender}))?;
-    to.0.tell(json!({"do": "look", "text": text}))?;
+    to.0.send_command(json!({"do": "look", "text": text}))?;
     to.0.expect(&json!({"event": "shown", "text": text})).map(drop)
 }
 
 /// The XML of all messages in the room's archive (XEP-0313), as a member gets it.
-fn archive(server: &Stentor, room: &str) -> Result<String> {
-    let address = server.address(Tls::Direct);
-    let mut client = Client::log_in(address, server.authority(), "bob", "bob", "reader")?;
+fn archive(server: &StandaloneServer, room: &str) -> Result<String> {
+    let address = server.address(TlsMode::Direct);
+    let mut client = TestClient::log_in(address, server.ca_file(), "bob", "bob", "reader")?;
     client.try_send(&format!("<iq type='set' id='q' to='{room}'><query xmlns='urn:xmpp:mam:2'/></iq>"))?;
     let mut messages = String::new();
     loop {

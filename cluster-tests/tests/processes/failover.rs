@@ -8,25 +8,25 @@
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use stentor_testkit::process::{self, Process};
-use stentor_testkit::proxy::{Cut, Proxy};
-use stentor_testkit::server::{self, DOMAIN, Mechanisms, Tls};
+use stentor_testkit::process::{self, ChildProcess};
+use stentor_testkit::proxy::{CutMode, FaultProxy};
+use stentor_testkit::server::{self, DOMAIN, OfferedMechanisms, TlsMode};
 
 const CLIENTS: u32 = 8;
 
 #[test]
 fn clients_reconnect_without_losing_messages() {
-    let server = server::start("stentor", Mechanisms::ScramOnly).expect("it starts");
-    let program = process::built("stentor-load").expect("it builds");
+    let server = server::start("stentor", OfferedMechanisms::ScramOnly).expect("it starts");
+    let program = process::built_program("stentor-load").expect("it builds");
     for number in 0..CLIENTS {
         server.add_user(&format!("load{number}"), &format!("secret{number}")).expect("a user more");
     }
-    let direct = server.address(Tls::Starttls);
-    let proxy = Proxy::start(direct).expect("a proxy");
+    let direct = server.address(TlsMode::Starttls);
+    let proxy = FaultProxy::start(direct).expect("a proxy");
     let command = |scenario: &str, arguments: &[&str]| {
-        let mut command = process::bound_to_us(&program);
+        let mut command = process::child_command(&program);
         command.args([scenario, "--domain", DOMAIN, "--clients", &CLIENTS.to_string(), "--ca"]);
-        command.arg(server.authority()).args(["--server", &format!("{direct},{}", proxy.address())]);
+        command.arg(server.ca_file()).args(["--server", &format!("{direct},{}", proxy.address())]);
         command.args(arguments);
         command
     };
@@ -36,12 +36,13 @@ fn clients_reconnect_without_losing_messages() {
     let away = ["--stay-away", "5", "--resume-away", "1"];
     let pace = ["--rate", "80", "--seconds", "12", "--json"];
     let mut running = command("failover", &[&pace[..], &away[..]].concat());
-    let mut running = Process::spawn(running.stdout(Stdio::piped()).stderr(Stdio::piped())).expect("it runs");
+    let mut running =
+        ChildProcess::spawn(running.stdout(Stdio::piped()).stderr(Stdio::piped())).expect("it runs");
     let errors = running.child().stderr.take().expect("it is piped");
     let output = running.child().stdout.take().expect("it is piped");
     let mut progress = BufReader::new(errors).lines().map_while(Result::ok);
     assert!(progress.any(|line| line.contains("  sent ") && !line.contains("  sent 0  ")), "it ended early");
-    proxy.cut(Cut::BothSides);
+    proxy.cut(CutMode::BothSides);
     progress.for_each(drop);
     let report: Value = serde_json::from_reader(output).expect("a report");
 

@@ -6,38 +6,38 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use stentor_cluster_tests::clients;
-use stentor_testkit::client::Client;
+use stentor_testkit::client::TestClient;
 use stentor_testkit::process::{
-    Process, THREADS, bound_to_us, built, free_address, last_lines, run, run_with_input,
+    ChildProcess, THREADS, built_program, child_command, free_address, last_lines, run, run_with_input,
 };
-use stentor_testkit::server::{self, Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::server::{self, DOMAIN, TestCluster, TestServer, TlsMode};
 use tempfile::TempDir;
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
-const FAR: &str = "far.example";
+const REMOTE_DOMAIN: &str = "far.example";
 const MESSAGES: usize = 200;
 /// Time for the cluster to notice that a member is dead, and to send its messages another way.
-const QUIET: Duration = Duration::from_secs(40);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(40);
 /// Only a limit against hanging.
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The other server. It is a single process, and trusts the cluster's certificate authority.
-struct Far {
+struct RemoteServer {
     folder: TempDir,
     clients: std::net::SocketAddr,
     servers: std::net::SocketAddr,
-    _process: Process,
+    _process: ChildProcess,
 }
 
-impl Far {
-    fn start(authority: &Path) -> Result<Self> {
-        let program = built("stentor")?;
+impl RemoteServer {
+    fn start(ca_cert: &Path) -> Result<Self> {
+        let program = built_program("stentor")?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let (clients, servers) =
             free_address().and_then(|it| Ok((it, free_address()?))).map_err(|e| e.to_string())?;
-        run(Command::new(&program).args(["init", FAR, "--folder"]).arg(folder.path()))?;
+        run(Command::new(&program).args(["init", REMOTE_DOMAIN, "--folder"]).arg(folder.path()))?;
         let settings = [
             ("LISTEN__C2S", "[]".to_owned()),
             ("LISTEN__C2S_TLS", format!("[\"{clients}\"]")),
@@ -45,25 +45,30 @@ impl Far {
             ("AUTH__MECHANISMS", "[\"PLAIN\"]".to_owned()),
             ("FEDERATION__LISTEN", format!("[\"{servers}\"]")),
             ("FEDERATION__LISTEN_TLS", "[]".to_owned()),
-            ("FEDERATION__AUTHORITIES", format!("[{authority:?}]")),
+            ("FEDERATION__AUTHORITIES", format!("[{ca_cert:?}]")),
         ];
         let settings = settings.map(|(name, value)| (format!("STENTOR__{name}"), value));
         let log = std::fs::File::create(folder.path().join("log")).map_err(|e| e.to_string())?;
-        let mut command = bound_to_us(&program);
+        let mut command = child_command(&program);
         command.current_dir(folder.path()).envs(settings).envs(THREADS).arg("serve").stderr(log);
-        let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
+        let mut process = ChildProcess::spawn(&mut command).map_err(|e| e.to_string())?;
         for address in [clients, servers] {
-            process.wait_listening(address, DEADLINE)?;
+            process.wait_listening(address, TIMEOUT)?;
         }
         let mut add = Command::new(&program);
-        add.current_dir(folder.path()).args(["user", "add", "--password-stdin", &format!("romeo@{FAR}")]);
+        add.current_dir(folder.path()).args([
+            "user",
+            "add",
+            "--password-stdin",
+            &format!("romeo@{REMOTE_DOMAIN}"),
+        ]);
         run_with_input(add.stdin(Stdio::piped()), "secret\n")?;
         Ok(Self { folder, clients, servers, _process: process })
     }
 
-    fn log_in(&self) -> Result<Client> {
-        let certificate = self.folder.path().join(format!("certificates/{FAR}.crt"));
-        Client::log_in_at(FAR, self.clients, &certificate, ("romeo", "secret"), "home")
+    fn log_in(&self) -> Result<TestClient> {
+        let certificate = self.folder.path().join(format!("certificates/{REMOTE_DOMAIN}.crt"));
+        TestClient::log_in_at(REMOTE_DOMAIN, self.clients, &certificate, ("romeo", "secret"), "home")
     }
 }
 
@@ -71,25 +76,25 @@ impl Far {
 #[ignore = "needs PostgreSQL"]
 fn killing_the_connected_member_loses_no_message() -> Result {
     let mut cluster = server::cluster(&MEMBERS)?;
-    let far = Far::start(cluster.authority())?;
+    let remote = RemoteServer::start(cluster.ca_file())?;
     cluster.federate(&format!(
-        "listen = []\nlisten_tls = []\neither = [{FAR:?}]\nservers = {{ {FAR:?} = \"{}\" }}",
-        far.servers
+        "listen = []\nlisten_tls = []\neither = [{REMOTE_DOMAIN:?}]\nservers = {{ {REMOTE_DOMAIN:?} = \"{}\" }}",
+        remote.servers
     ));
     cluster.start(&MEMBERS)?;
-    let mut romeo = far.log_in()?;
+    let mut romeo = remote.log_in()?;
     romeo.try_send("<presence/>")?;
 
     // The first message makes the connection. Then the test can find out which member has it.
     cluster.add_user("scout", "secret")?;
     let mut scout = log_in(&cluster, "a", "scout")?;
     scout.try_send(&format!(
-        "<message to='romeo@{FAR}' type='chat' id='scout'><body>scout</body></message>"
+        "<message to='romeo@{REMOTE_DOMAIN}' type='chat' id='scout'><body>scout</body></message>"
     ))?;
-    let mut came = BTreeMap::new();
-    bodies(&mut romeo, &mut came, 1)?;
+    let mut received = BTreeMap::new();
+    bodies(&mut romeo, &mut received, 1)?;
     let has_connection = |member: &&&str| {
-        cluster.ask(member, &["s2s", "list"]).is_ok_and(|list| list.to_string().contains(FAR))
+        cluster.run_json(member, &["s2s", "list"]).is_ok_and(|list| list.to_string().contains(REMOTE_DOMAIN))
     };
     let owner = MEMBERS.iter().find(has_connection).copied().ok_or("no member is connected")?;
 
@@ -111,7 +116,7 @@ fn killing_the_connected_member_loses_no_message() -> Result {
         for (member, sender) in &mut senders {
             let id = format!("{member}{number}");
             sender.try_send(&format!(
-                "<message to='romeo@{FAR}' type='chat' id='{id}'><body>{id}</body></message>"
+                "<message to='romeo@{REMOTE_DOMAIN}' type='chat' id='{id}'><body>{id}</body></message>"
             ))?;
             sent += 1;
         }
@@ -119,19 +124,19 @@ fn killing_the_connected_member_loses_no_message() -> Result {
     for (_, sender) in &mut senders {
         refused.extend(acknowledged(sender, MESSAGES)?);
     }
-    bodies(&mut romeo, &mut came, sent - refused.len()).map_err(|error| {
-        let logs: String = senders.iter().map(|(member, _)| cluster.log_of(member)).collect();
-        let log = std::fs::read_to_string(far.folder.path().join("log")).unwrap_or_default();
+    bodies(&mut romeo, &mut received, sent - refused.len()).map_err(|error| {
+        let logs: String = senders.iter().map(|(member, _)| cluster.log_tail(member)).collect();
+        let log = std::fs::read_to_string(remote.folder.path().join("log")).unwrap_or_default();
         format!("{error}\n{logs}\n{}", last_lines(&log, 20))
     })?;
-    if let Some(both) = refused.iter().find(|id| came.contains_key(*id)) {
+    if let Some(both) = refused.iter().find(|id| received.contains_key(*id)) {
         return Err(format!("{both} arrived, and was refused"));
     }
-    if let Some((body, ids)) = came.iter().find(|(body, ids)| ids.iter().any(|id| id != *body)) {
+    if let Some((body, ids)) = received.iter().find(|(body, ids)| ids.iter().any(|id| id != *body)) {
         return Err(format!("{body} came with the ids {ids:?}"));
     }
-    let doubles: usize = came.values().map(|ids: &Vec<String>| ids.len() - 1).sum();
-    println!("{} messages arrived, {doubles} of them again; {} were refused", came.len(), refused.len());
+    let doubles: usize = received.values().map(|ids: &Vec<String>| ids.len() - 1).sum();
+    println!("{} messages arrived, {doubles} of them again; {} were refused", received.len(), refused.len());
     Ok(())
 }
 
@@ -152,24 +157,24 @@ fn a_component_connects_to_any_member() -> Result {
         cluster.launch(member, "")?;
         ports.push(port);
     }
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     let mut juliet = juliet_at(&cluster, "a")?;
     juliet.try_send("<presence/>")?;
-    let mut came = BTreeMap::new();
+    let mut received = BTreeMap::new();
     let mut ask = |body: &str| {
         juliet.try_send(&format!(
             "<message to='bot@{domain}' type='chat' id='{body}'><body>{body}</body></message>"
         ))?;
-        let count = came.len() + 1;
-        bodies(&mut juliet, &mut came, count)
+        let count = received.len() + 1;
+        bodies(&mut juliet, &mut received, count)
     };
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/slixmpp/component.py");
     // Connects a component to each member in turn, beginning with the last. While one is connected to member `b`, the
     // last member is killed.
     for (member, port) in MEMBERS.iter().zip(&ports).rev() {
-        let mut component = bound_to_us(&python);
+        let mut component = child_command(&python);
         component.arg(&script).args([&domain, "secret", "127.0.0.1", &port.port().to_string()]);
-        let _component = Process::spawn(&mut component).map_err(|e| e.to_string())?;
+        let _component = ChildProcess::spawn(&mut component).map_err(|e| e.to_string())?;
         ask(&format!("at {member}")).map_err(|error| format!("at {member}: {error}"))?;
         if *member == "b" {
             cluster.kill("c");
@@ -180,7 +185,7 @@ fn a_component_connects_to_any_member() -> Result {
 }
 
 /// Logs in to a new account that this member serves.
-fn juliet_at(cluster: &Cluster, member: &str) -> Result<Client> {
+fn juliet_at(cluster: &TestCluster, member: &str) -> Result<TestClient> {
     let account = (0..64).map(|number| format!("juliet{number}"));
     let mut account = account.filter(|account| cluster.locate(member, account).is_ok_and(|at| at == member));
     let account = account.next().ok_or("no account is served there")?;
@@ -188,25 +193,25 @@ fn juliet_at(cluster: &Cluster, member: &str) -> Result<Client> {
     log_in(cluster, member, &account)
 }
 
-fn log_in(cluster: &Cluster, member: &str, account: &str) -> Result<Client> {
-    let address = cluster.address_of(member, Tls::Direct);
-    Client::log_in_at(DOMAIN, address, cluster.authority(), (account, "secret"), "home")
+fn log_in(cluster: &TestCluster, member: &str, account: &str) -> Result<TestClient> {
+    let address = cluster.client_address(member, TlsMode::Direct);
+    TestClient::log_in_at(DOMAIN, address, cluster.ca_file(), (account, "secret"), "home")
 }
 
 /// Waits until the server has acknowledged this number of stanzas. Returns the ids of those that it refused.
-fn acknowledged(client: &mut Client, count: usize) -> Result<BTreeSet<String>> {
+fn acknowledged(client: &mut TestClient, count: usize) -> Result<BTreeSet<String>> {
     let (begun, mut refused) = (Instant::now(), BTreeSet::new());
-    while begun.elapsed() < DEADLINE {
+    while begun.elapsed() < TIMEOUT {
         client.try_send("<r xmlns='urn:xmpp:sm:3'/>")?;
-        while let Ok(came) = client.receive() {
-            if came.name == "message" && came.attribute("type") == Some("error") {
-                let id = came.attribute("id").unwrap_or_default().to_owned();
+        while let Ok(received) = client.receive() {
+            if received.name == "message" && received.attribute("type") == Some("error") {
+                let id = received.attribute("id").unwrap_or_default().to_owned();
                 if !refused.insert(id.clone()) {
                     return Err(format!("{id} was refused twice"));
                 }
             }
-            if came.name == "a" {
-                if came.attribute("h") == Some(&count.to_string()) {
+            if received.name == "a" {
+                if received.attribute("h") == Some(&count.to_string()) {
                     return Ok(refused);
                 }
                 break;
@@ -217,20 +222,20 @@ fn acknowledged(client: &mut Client, count: usize) -> Result<BTreeSet<String>> {
 }
 
 /// Waits until this number of different messages has arrived. Collects the ids with which each one came.
-fn bodies(client: &mut Client, came: &mut BTreeMap<String, Vec<String>>, count: usize) -> Result {
+fn bodies(client: &mut TestClient, received: &mut BTreeMap<String, Vec<String>>, count: usize) -> Result {
     let begun = Instant::now();
-    while came.len() < count {
+    while received.len() < count {
         match client.receive() {
             Ok(message) => {
                 if let Some(body) = message.child("body") {
                     let id = message.attribute("id").unwrap_or_default().to_owned();
-                    came.entry(body.text.clone()).or_default().push(id);
+                    received.entry(body.text.clone()).or_default().push(id);
                 }
             }
             // Nothing has arrived for a while. Until then, the cluster may still be noticing that a member is dead.
-            Err(error) if begun.elapsed() > QUIET => {
-                let came: Vec<_> = came.keys().map(String::as_str).collect();
-                return Err(format!("{} of {count} came: {}: {error}", came.len(), came.join(" ")));
+            Err(error) if begun.elapsed() > FAILOVER_TIMEOUT => {
+                let received: Vec<_> = received.keys().map(String::as_str).collect();
+                return Err(format!("{} of {count} came: {}: {error}", received.len(), received.join(" ")));
             }
             Err(_) => {}
         }

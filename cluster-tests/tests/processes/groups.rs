@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 use std::fs;
-use stentor_testkit::server::{self, Cluster, DOMAIN};
+use stentor_testkit::server::{self, DOMAIN, TestCluster};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 const COUNT: usize = 30;
 
-fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Value> {
+fn run_command(cluster: &TestCluster, member: &str, command: &str, key: &str) -> Result<Value> {
     let command = command.replace("DOMAIN", DOMAIN);
-    let answer = cluster.ask(member, &command.split(' ').collect::<Vec<_>>())?;
-    answer.pointer(key).cloned().ok_or_else(|| format!("{command}: no {key} in {answer}"))
+    let response = cluster.run_json(member, &command.split(' ').collect::<Vec<_>>())?;
+    response.pointer(key).cloned().ok_or_else(|| format!("{command}: no {key} in {response}"))
 }
 
 #[test]
@@ -19,13 +19,13 @@ fn ask(cluster: &Cluster, member: &str, command: &str, key: &str) -> Result<Valu
 fn change_of_a_group_survives_each_member() -> Result {
     let mut cluster = server::cluster(&["a", "b"])?;
     cluster.start(&["a", "b"])?;
-    cluster.settled(&["a", "b"])?;
+    cluster.wait_until_stable(&["a", "b"])?;
     let users: String = (0..COUNT).map(|number| format!("<user name='u{number}'/>")).collect();
     let file = cluster.folder().join("accounts.xml");
     let export =
         format!("<server-data xmlns='urn:xmpp:pie:0'><host jid='{DOMAIN}'>{users}</host></server-data>");
     fs::write(&file, export).map_err(|error| error.to_string())?;
-    ask(&cluster, "a", &format!("import {}", file.display()), "")?;
+    run_command(&cluster, "a", &format!("import {}", file.display()), "")?;
     let accounts: Vec<String> = (0..COUNT).map(|number| format!("u{number}@DOMAIN")).collect();
 
     // Each member dies once, right behind a change.
@@ -36,22 +36,22 @@ fn change_of_a_group_survives_each_member() -> Result {
     for (command, size, [survivor, victim]) in changes {
         if size < COUNT {
             cluster.start(&[survivor])?;
-            cluster.settled(&["a", "b"])?;
+            cluster.wait_until_stable(&["a", "b"])?;
         }
-        ask(&cluster, survivor, &command, "")?;
+        run_command(&cluster, survivor, &command, "")?;
         cluster.kill(victim);
-        cluster.settled(&[survivor])?;
-        cluster.until("all accounts have the change", |cluster| {
-            Ok(ask(cluster, survivor, "group show staff@DOMAIN", "/pending")? == 0)
+        cluster.wait_until_stable(&[survivor])?;
+        cluster.wait_until("all accounts have the change", |cluster| {
+            Ok(run_command(cluster, survivor, "group show staff@DOMAIN", "/pending")? == 0)
         })?;
         for (number, account) in accounts.iter().enumerate() {
             let expected = if number < COUNT - size { 0 } else { size - 1 };
             assert_eq!(
-                ask(&cluster, survivor, &format!("user show {account}"), "/contacts")?,
+                run_command(&cluster, survivor, &format!("user show {account}"), "/contacts")?,
                 json!(expected)
             );
         }
-        let people = ask(&cluster, survivor, "room show staff@rooms.DOMAIN", "/people")?;
+        let people = run_command(&cluster, survivor, "room show staff@rooms.DOMAIN", "/people")?;
         assert_eq!(people.as_array().map(Vec::len), Some(size));
     }
     Ok(())

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::driver::{Driver, Login, Program};
-use stentor_testkit::process::{self, Process, bound_to_us, built, run};
-use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
+use stentor_cluster_tests::driver::{ClientDriver, ClientProgram, LoginParams};
+use stentor_testkit::process::{self, ChildProcess, built_program, child_command, run};
+use stentor_testkit::server::{self, DOMAIN, OfferedMechanisms, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -16,22 +16,28 @@ fn jid(name: &str) -> String {
 }
 
 /// Logs in to an account. Its password is its name.
-fn log_in(server: &dyn Server, program: &Program, account: &str) -> Result<Driver> {
-    log_in_at(server.address(Tls::Starttls), server, program, account)
+fn log_in(server: &dyn TestServer, program: &ClientProgram, account: &str) -> Result<ClientDriver> {
+    log_in_at(server.address(TlsMode::Starttls), server, program, account)
 }
 
 /// Logs in to an account at one of several members.
-fn log_in_at(address: SocketAddr, server: &dyn Server, program: &Program, account: &str) -> Result<Driver> {
-    let authority = server.authority();
-    let login = Login { address, tls: Tls::Starttls, jid: &jid(account), password: account, authority };
-    let mut driver = Driver::start(program, login)?;
+fn log_in_at(
+    address: SocketAddr,
+    server: &dyn TestServer,
+    program: &ClientProgram,
+    account: &str,
+) -> Result<ClientDriver> {
+    let ca_cert = server.ca_file();
+    let login =
+        LoginParams { address, tls: TlsMode::Starttls, jid: &jid(account), password: account, ca_cert };
+    let mut driver = ClientDriver::start(program, login)?;
     expect(&mut driver, json!({"event": "online"}))?;
-    driver.tell(json!({"do": "share"}))?;
+    driver.send_command(json!({"do": "share"}))?;
     expect(&mut driver, json!({"event": "shares"}))?;
     Ok(driver)
 }
 
-fn expect(driver: &mut Driver, event: Value) -> Result<Value> {
+fn expect(driver: &mut ClientDriver, event: Value) -> Result<Value> {
     driver.expect(&event).map_err(|error| format!("{error}\n{}", driver.log()))
 }
 
@@ -40,7 +46,7 @@ fn expect(driver: &mut Driver, event: Value) -> Result<Value> {
 fn two_clients_show_the_same_history() -> Result {
     let slixmpp = clients::program("slixmpp")?;
     let profanity = clients::program("profanity")?;
-    let server = server::start("stentor", Mechanisms::ScramOnly)?;
+    let server = server::start("stentor", OfferedMechanisms::ScramOnly)?;
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
     }
@@ -52,34 +58,34 @@ fn two_clients_show_the_same_history() -> Result {
     told
 }
 
-fn talk(server: &dyn Server, slixmpp: &Program, profanity: &Program) -> Result {
+fn talk(server: &dyn TestServer, slixmpp: &ClientProgram, profanity: &ClientProgram) -> Result {
     let mut bob = log_in(server, slixmpp, "bob")?;
     let mut laptop = log_in(server, slixmpp, "alice")?;
     let mut phone = log_in(server, profanity, "alice")?;
-    let shows = |phone: &mut Driver, text: &str| {
-        phone.tell(json!({"do": "look", "text": text}))?;
+    let shows = |phone: &mut ClientDriver, text: &str| {
+        phone.send_command(json!({"do": "look", "text": text}))?;
         expect(phone, json!({"event": "shown", "text": text})).map(drop)
     };
-    phone.tell(json!({"do": "open", "jid": jid("bob")}))?;
-    bob.tell(json!({"do": "send", "jid": jid("alice"), "text": "but soft"}))?;
+    phone.send_command(json!({"do": "open", "jid": jid("bob")}))?;
+    bob.send_command(json!({"do": "send", "jid": jid("alice"), "text": "but soft"}))?;
     shows(&mut phone, "but soft")?;
     laptop.expect_messages(&jid("bob"), &["but soft".to_owned()])?;
-    laptop.tell(json!({"do": "send", "jid": jid("bob"), "text": "ay me"}))?;
+    laptop.send_command(json!({"do": "send", "jid": jid("bob"), "text": "ay me"}))?;
     shows(&mut phone, "ay me")?;
-    phone.tell(json!({"do": "send", "jid": jid("bob"), "text": "wherefore art thou"}))?;
+    phone.send_command(json!({"do": "send", "jid": jid("bob"), "text": "wherefore art thou"}))?;
     expect(&mut laptop, json!({"event": "copy", "from": jid("alice"), "body": "wherefore art thou"}))?;
     phone.quit()?;
 
-    bob.tell(json!({"do": "send", "jid": jid("alice"), "text": "she speaks"}))?;
+    bob.send_command(json!({"do": "send", "jid": jid("alice"), "text": "she speaks"}))?;
     laptop.expect_messages(&jid("bob"), &["but soft".to_owned(), "she speaks".to_owned()])?;
     let all = ["but soft", "ay me", "wherefore art thou", "she speaks"];
     // The client has its own empty profile.
     let mut phone = log_in(server, profanity, "alice")?;
-    phone.tell(json!({"do": "open", "jid": jid("bob")}))?;
+    phone.send_command(json!({"do": "open", "jid": jid("bob")}))?;
     all.iter().try_for_each(|text| shows(&mut phone, text))?;
     let mut tablet = log_in(server, slixmpp, "alice")?;
-    has_history(&mut tablet, &all)?;
-    [bob, laptop, phone, tablet].iter_mut().try_for_each(Driver::quit)
+    expect_history(&mut tablet, &all)?;
+    [bob, laptop, phone, tablet].iter_mut().try_for_each(ClientDriver::quit)
 }
 
 /// Gajim keeps its own history. So the test also sees messages that come twice.
@@ -88,7 +94,7 @@ fn talk(server: &dyn Server, slixmpp: &Program, profanity: &Program) -> Result {
 fn desktop_client_has_the_history_of_the_other() -> Result {
     let slixmpp = clients::program("slixmpp")?;
     let gajim = clients::program("gajim")?;
-    let server = server::start("stentor", Mechanisms::ScramOnly)?;
+    let server = server::start("stentor", OfferedMechanisms::ScramOnly)?;
     for account in ["alice", "bob"] {
         server.add_user(account, account)?;
     }
@@ -100,21 +106,21 @@ fn desktop_client_has_the_history_of_the_other() -> Result {
     told
 }
 
-fn tell_desktop(server: &dyn Server, slixmpp: &Program, gajim: &Program) -> Result {
+fn tell_desktop(server: &dyn TestServer, slixmpp: &ClientProgram, gajim: &ClientProgram) -> Result {
     let all =
         ["but soft", "ay me", "she speaks", "speak again", "my ears", "art thou not", "by whose direction"];
     let [soft, ay, speaks, again, ears, art, direction] = all;
     // Checks that the client shows the first messages of the conversation, each once.
-    let has = |client: &mut Driver, count: usize| {
+    let has = |client: &mut ClientDriver, count: usize| {
         let so_far = all.get(..count).ok_or("there are fewer messages")?;
-        client.tell(json!({"do": "look", "text": so_far.last()}))?;
+        client.send_command(json!({"do": "look", "text": so_far.last()}))?;
         expect(client, json!({"event": "shown", "text": so_far.last()}))?;
-        has_history(client, so_far)
+        expect_history(client, so_far)
     };
-    let say = |from: &mut Driver, to: &str, text: &str| {
-        from.tell(json!({"do": "send", "jid": jid(to), "text": text}))
+    let say = |from: &mut ClientDriver, to: &str, text: &str| {
+        from.send_command(json!({"do": "send", "jid": jid(to), "text": text}))
     };
-    let hears = |client: &mut Driver, from: &str, texts: &[&str]| {
+    let hears = |client: &mut ClientDriver, from: &str, texts: &[&str]| {
         let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
         client.expect_messages(&jid(from), &texts).map_err(|error| format!("{error}\n{}", client.log()))
     };
@@ -132,23 +138,23 @@ fn tell_desktop(server: &dyn Server, slixmpp: &Program, gajim: &Program) -> Resu
         .map_err(|_| desktop.log())?;
     has(&mut desktop, 3)?;
 
-    go(&mut desktop, "offline")?;
+    change_session(&mut desktop, "offline")?;
     say(&mut bob, "alice", again)?;
     hears(&mut laptop, "bob", &[soft, again])?;
     say(&mut laptop, "bob", ears)?;
     hears(&mut bob, "alice", &[ay, speaks, ears])?;
-    go(&mut desktop, "online")?;
+    change_session(&mut desktop, "online")?;
     has(&mut desktop, 5)?;
 
     laptop.quit()?;
     say(&mut desktop, "bob", art)?;
     hears(&mut bob, "alice", &[ay, speaks, ears, art])?;
-    go(&mut desktop, "offline")?;
+    change_session(&mut desktop, "offline")?;
     // Now nobody of the account is there.
     say(&mut bob, "alice", direction)?;
-    bob.tell(json!({"do": "ping", "id": "said"}))?;
+    bob.send_command(json!({"do": "ping", "id": "said"}))?;
     expect(&mut bob, json!({"event": "pong", "id": "said"}))?;
-    go(&mut desktop, "online")?;
+    change_session(&mut desktop, "online")?;
     has(&mut desktop, 7)?;
     desktop.quit()?;
 
@@ -156,19 +162,19 @@ fn tell_desktop(server: &dyn Server, slixmpp: &Program, gajim: &Program) -> Resu
     let mut desktop = log_in(server, gajim, "alice")?;
     has(&mut desktop, 7)?;
     let mut laptop = log_in(server, slixmpp, "alice")?;
-    has_history(&mut laptop, &all)?;
-    [bob, laptop, desktop].iter_mut().try_for_each(Driver::quit)
+    expect_history(&mut laptop, &all)?;
+    [bob, laptop, desktop].iter_mut().try_for_each(ClientDriver::quit)
 }
 
 /// Checks the whole conversation with bob.
-fn has_history(client: &mut Driver, messages: &[&str]) -> Result {
-    client.tell(json!({"do": "read history", "jid": jid("bob")}))?;
+fn expect_history(client: &mut ClientDriver, messages: &[&str]) -> Result {
+    client.send_command(json!({"do": "read history", "jid": jid("bob")}))?;
     expect(client, json!({"event": "history", "jid": jid("bob"), "messages": messages})).map(drop)
 }
 
 /// Ends the client's session, or begins a new one. Its profile stays.
-fn go(client: &mut Driver, how: &str) -> Result {
-    client.tell(json!({"do": format!("go {how}")}))?;
+fn change_session(client: &mut ClientDriver, how: &str) -> Result {
+    client.send_command(json!({"do": format!("go {how}")}))?;
     let event = if how == "online" { "online" } else { "disconnected" };
     expect(client, json!({"event": event})).map(drop)
 }
@@ -189,23 +195,25 @@ fn history_survives_the_death_of_its_member() -> Result {
     let owner = cluster.locate("a", "alice")?;
     let others: Vec<&str> = names.into_iter().filter(|name| *name != owner).collect();
     let &[one, other] = others.as_slice() else { return Err(format!("{owner} is none of three")) };
-    let [one, other] = [one, other].map(|name| cluster.address_of(name, Tls::Starttls));
+    let [one, other] = [one, other].map(|name| cluster.client_address(name, TlsMode::Starttls));
     let mut laptop = log_in_at(one, &cluster, &program, "alice")?;
     let mut bob = log_in_at(other, &cluster, &program, "bob")?;
     let texts: Vec<String> = (0..40).map(|number| format!("line {number}")).collect();
     let mut say = |texts: &[String]| {
-        texts.iter().try_for_each(|text| bob.tell(json!({"do": "send", "jid": jid("alice"), "text": text})))
+        texts
+            .iter()
+            .try_for_each(|text| bob.send_command(json!({"do": "send", "jid": jid("alice"), "text": text})))
     };
     let (before, after) = texts.split_at(20);
     say(before)?;
     cluster.kill(&owner);
     say(after)?;
-    cluster.settled(&others)?;
+    cluster.wait_until_stable(&others)?;
     laptop.expect_messages(&jid("bob"), &texts)?;
     let mut tablet = log_in_at(other, &cluster, &program, "alice")?;
-    tablet.tell(json!({"do": "read history", "jid": jid("bob")}))?;
+    tablet.send_command(json!({"do": "read history", "jid": jid("bob")}))?;
     expect(&mut tablet, json!({"event": "history", "jid": jid("bob"), "messages": texts}))?;
-    [bob, laptop, tablet].iter_mut().try_for_each(Driver::quit)
+    [bob, laptop, tablet].iter_mut().try_for_each(ClientDriver::quit)
 }
 
 /// A client pages through 10,000 messages, from the first to the last and back, while two others write to each other.
@@ -215,24 +223,24 @@ fn long_archive_is_read_whole_while_others_write() -> Result {
     let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     // The first settings belong to `[limits]`. They are raised because the writers send fast.
-    let server = server::Stentor::with(
+    let server = server::StandaloneServer::with(
         "bytes_per_second = 1_073_741_824\nburst_bytes = 1_073_741_824\n[web]\nlisten = []\n",
     )?;
     for account in ["load0", "load1"] {
         server.add_user(account, "secret")?;
     }
-    let address = server.address(Tls::Starttls);
+    let address = server.address(TlsMode::Starttls);
     let chat = |arguments: &[&str]| -> Result<Command> {
-        let mut command = bound_to_us(built("stentor-load")?);
+        let mut command = child_command(built_program("stentor-load")?);
         command.args(["chat", "--clients", "2", "--domain", DOMAIN, "--password", "secret", "--quiet"]);
-        command.args(["--connect", &address.to_string()]).arg("--ca").arg(server.authority()).args(arguments);
+        command.args(["--connect", &address.to_string()]).arg("--ca").arg(server.ca_file()).args(arguments);
         Ok(command)
     };
     run(&mut chat(&["--count", "10000", "--window", "200"])?)?;
     let mut writers = chat(&["--rate", "50", "--seconds", "600"])?;
-    let _writers = Process::spawn(writers.stdout(Stdio::null())).map_err(|e| e.to_string())?;
-    let mut reader = bound_to_us(python);
+    let _writers = ChildProcess::spawn(writers.stdout(Stdio::null())).map_err(|e| e.to_string())?;
+    let mut reader = child_command(python);
     reader.arg(client.with_file_name("paging.py"));
     reader.args([&address.ip().to_string(), &address.port().to_string(), &jid("load0"), "secret"]);
-    run(reader.arg(server.authority()).arg("10000")).map(drop)
+    run(reader.arg(server.ca_file()).arg("10000")).map(drop)
 }

@@ -9,23 +9,23 @@ use std::time::Duration;
 
 use serde_json::Value;
 use stentor_cluster_tests::clients::libraries;
-use stentor_testkit::client::Client;
-use stentor_testkit::process::{Process, bound_to_us, free_address, run};
-use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::process::{ChildProcess, child_command, free_address, run};
+use stentor_testkit::server::{DOMAIN, TestCluster, TestServer, TlsMode};
 use stentor_testkit::tools::require;
 
 const MANUAL: &str = include_str!("../../../docs/load-balancer.md");
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 const PASSWORD: &str = "parting-is-such-sweet-sorrow";
-const DEADLINE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// HAProxy connects from this address. Clients have the two others.
 const BALANCER: &str = "127.0.0.9";
-const HOME: Ipv4Addr = Ipv4Addr::LOCALHOST;
-const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+const FIRST_CLIENT_IP: Ipv4Addr = Ipv4Addr::LOCALHOST;
+const SECOND_CLIENT_IP: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// The addresses of a member, or of the load balancer.
 #[derive(Clone, Copy)]
-struct Ports {
+struct ListenAddresses {
     starttls: SocketAddr,
     direct: SocketAddr,
     servers: SocketAddr,
@@ -33,7 +33,7 @@ struct Ports {
     web: SocketAddr,
 }
 
-impl Ports {
+impl ListenAddresses {
     fn free() -> Self {
         let [starttls, direct, servers, components, web] = [(); 5].map(|()| free_address().expect("a port"));
         Self { starttls, direct, servers, components, web }
@@ -47,40 +47,43 @@ impl Ports {
 }
 
 /// Starts the members. Returns their addresses.
-fn start_members(cluster: &mut Cluster, front: Ports) -> [Ports; 3] {
+fn start_members(cluster: &mut TestCluster, front: ListenAddresses) -> [ListenAddresses; 3] {
     let secret = cluster.folder().join("secret");
     fs::write(&secret, "but-soft-what-light\n").expect("written");
     run(Command::new("chmod").arg("600").arg(&secret)).expect("for nobody else");
     cluster.federate("listen_tls = []");
-    let ports = MEMBERS.map(|name| {
+    let addresses = MEMBERS.map(|name| {
         let (starttls, direct) =
-            (cluster.address_of(name, Tls::Starttls), cluster.address_of(name, Tls::Direct));
-        let ports = Ports { starttls, direct, web: cluster.web_of(name), ..Ports::free() };
+            (cluster.client_address(name, TlsMode::Starttls), cluster.client_address(name, TlsMode::Direct));
+        let addresses =
+            ListenAddresses { starttls, direct, web: cluster.web_address(name), ..ListenAddresses::free() };
         cluster.set(name, "LISTEN__LOAD_BALANCERS", &format!("['{BALANCER}']"));
-        cluster.set(name, "FEDERATION__LISTEN", &format!("['{}']", ports.servers));
-        cluster.set(name, "COMPONENTS__LISTEN_TLS", &format!("['{}']", ports.components));
+        cluster.set(name, "FEDERATION__LISTEN", &format!("['{}']", addresses.servers));
+        cluster.set(name, "COMPONENTS__LISTEN_TLS", &format!("['{}']", addresses.components));
         cluster.set(name, "COMPONENTS__SECRETS", &format!("{{ 'bridge.{DOMAIN}' = {secret:?} }}"));
         cluster.set(name, "WEB__PUBLIC_URL", &format!("https://{}", front.web));
         cluster.set(name, "LIMITS__FRUITLESS_PER_MINUTE_MAX", "40");
-        ports
+        addresses
     });
     cluster.start(&MEMBERS).expect("they start");
-    ports
+    addresses
 }
 
 /// The configuration of the manual, with the test's addresses.
-fn configuration(cluster: &Cluster, front: Ports, members: [Ports; 3]) -> String {
+fn configuration(cluster: &TestCluster, front: ListenAddresses, members: [ListenAddresses; 3]) -> String {
     let manual = MANUAL.split("```haproxy\n").nth(1).and_then(|rest| rest.split("```").next());
     let mut text =
         manual.expect("a configuration").replace("defaults\n", &format!("defaults\n source {BALANCER}\n"));
     // All clients connect from one address. So a client gets the address that it has dialled.
     for (port, address) in front.all() {
-        let own =
-            format!("bind {address},{ELSEWHERE}:{}\n tcp-request connection set-src dst", address.port());
+        let own = format!(
+            "bind {address},{SECOND_CLIENT_IP}:{}\n tcp-request connection set-src dst",
+            address.port()
+        );
         text = text.replace(&format!("bind :{port}"), &own);
     }
-    for ((number, name), ports) in (1..).zip(MEMBERS).zip(members) {
-        for (port, address) in ports.all().into_iter().chain([(9100, cluster.http_of(name))]) {
+    for ((number, name), addresses) in (1..).zip(MEMBERS).zip(members) {
+        for (port, address) in addresses.all().into_iter().chain([(9100, cluster.http_address(name))]) {
             text = text.replace(&format!("10.0.0.{number}:{port}"), &address.to_string());
         }
     }
@@ -95,32 +98,32 @@ fn configuration(cluster: &Cluster, front: Ports, members: [Ports; 3]) -> String
 }
 
 /// All events in the members' logs.
-fn events(cluster: &Cluster) -> Vec<Value> {
-    let logs = MEMBERS.map(|name| cluster.whole_log_of(name)).concat();
+fn events(cluster: &TestCluster) -> Vec<Value> {
+    let logs = MEMBERS.map(|name| cluster.full_log(name)).concat();
     logs.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
 /// Waits for an event with this message, whose field has this value.
-fn wait_for_event(cluster: &Cluster, message: &str, (field, value): (&str, &str)) {
+fn wait_for_event(cluster: &TestCluster, message: &str, (field, value): (&str, &str)) {
     let is_it = |event: &Value| {
         event["message"].as_str().is_some_and(|text| text.starts_with(message)) && event[field] == value
     };
-    let found = cluster.until(message, |cluster| Ok(events(cluster).iter().any(is_it)));
-    found.unwrap_or_else(|why| panic!("{why}, {field} {value}: {}", cluster.log_of("a")));
+    let found = cluster.wait_until(message, |cluster| Ok(events(cluster).iter().any(is_it)));
+    found.unwrap_or_else(|why| panic!("{why}, {field} {value}: {}", cluster.log_tail("a")));
 }
 
 fn elsewhere(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(ELSEWHERE.into(), address.port())
+    SocketAddr::new(SECOND_CLIENT_IP.into(), address.port())
 }
 
 /// Sends the bytes, and returns the answer once the other side has closed the connection.
 fn until_closed(mut socket: TcpStream, bytes: &[u8]) -> String {
-    socket.set_read_timeout(Some(DEADLINE)).and_then(|()| socket.write_all(bytes)).expect("sent");
-    let mut answer = Vec::new();
-    if let Err(error) = socket.read_to_end(&mut answer) {
+    socket.set_read_timeout(Some(TIMEOUT)).and_then(|()| socket.write_all(bytes)).expect("sent");
+    let mut response = Vec::new();
+    if let Err(error) = socket.read_to_end(&mut response) {
         assert_eq!(error.kind(), ErrorKind::ConnectionReset);
     }
-    String::from_utf8_lossy(&answer).into_owned()
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 fn connect(address: SocketAddr) -> TcpStream {
@@ -139,74 +142,83 @@ fn connect_as_balancer(address: SocketAddr) -> TcpStream {
     runtime.block_on(connect).expect("it listens")
 }
 
-fn clients_chat_from_their_own_addresses(cluster: &Cluster, front: Ports) {
+fn clients_chat_from_their_own_addresses(cluster: &TestCluster, front: ListenAddresses) {
     let log_in =
-        |address, resource| Client::log_in(address, cluster.authority(), "romeo", PASSWORD, resource);
+        |address, resource| TestClient::log_in(address, cluster.ca_file(), "romeo", PASSWORD, resource);
     // The load balancer gives each member one of them.
     let mut clients = ["0", "1", "2"].map(|resource| log_in(elsewhere(front.direct), resource).expect("in"));
     clients[0]
         .try_send(&format!("<message to='romeo@{DOMAIN}/2'><body>hello</body></message>"))
         .expect("sent");
     assert_eq!(clients[2].receive().expect("a message").child("body").expect("a body").text, "hello");
-    let sessions = cluster.ask("a", &["session", "list"]).expect("a list").to_string();
-    assert_eq!(sessions.matches(&ELSEWHERE.to_string()).count(), 3, "{sessions}");
+    let sessions = cluster.run_json("a", &["session", "list"]).expect("a list").to_string();
+    assert_eq!(sessions.matches(&SECOND_CLIENT_IP.to_string()).count(), 3, "{sessions}");
     let header = format!(
         "<stream:stream to='{DOMAIN}' version='1.0' xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'></stream:stream>"
     );
     assert!(until_closed(connect(front.starttls), header.as_bytes()).contains("<starttls"));
 }
 
-fn wrong_passwords_ban_only_their_address(cluster: &Cluster, front: Ports) {
-    let log_in = |address, password| Client::log_in(address, cluster.authority(), "juliet", password, "x");
+fn wrong_passwords_ban_only_their_address(cluster: &TestCluster, front: ListenAddresses) {
+    let log_in = |address, password| TestClient::log_in(address, cluster.ca_file(), "juliet", password, "x");
     // Each member counts for itself.
     let is_banned = (0..100)
         .any(|_| log_in(elsewhere(front.direct), "wrong").is_err_and(|why| !why.contains("not-authorized")));
     assert!(is_banned);
-    wait_for_event(cluster, "authentication failed", ("address", &ELSEWHERE.to_string()));
+    wait_for_event(cluster, "authentication failed", ("address", &SECOND_CLIENT_IP.to_string()));
     for _ in MEMBERS {
-        log_in(SocketAddr::new(HOME.into(), front.direct.port()), PASSWORD).expect("she is not banned");
+        log_in(SocketAddr::new(FIRST_CLIENT_IP.into(), front.direct.port()), PASSWORD)
+            .expect("she is not banned");
     }
 }
 
-fn servers_and_components_have_their_own_addresses(cluster: &Cluster, front: Ports) {
+fn servers_and_components_have_their_own_addresses(cluster: &TestCluster, front: ListenAddresses) {
     let _server = connect(elsewhere(front.servers));
-    let is_listed = |cluster: &Cluster| {
+    let is_listed = |cluster: &TestCluster| {
         let lists =
-            MEMBERS.iter().map(|name| cluster.ask(name, &["s2s", "list"]).map(|list| list.to_string()));
-        Ok(lists.collect::<Result<String, _>>()?.contains(&ELSEWHERE.to_string()))
+            MEMBERS.iter().map(|name| cluster.run_json(name, &["s2s", "list"]).map(|list| list.to_string()));
+        Ok(lists.collect::<Result<String, _>>()?.contains(&SECOND_CLIENT_IP.to_string()))
     };
-    cluster.until("the server is listed with its address", is_listed).expect("in time");
+    cluster.wait_until("the server is listed with its address", is_listed).expect("in time");
     until_closed(connect(elsewhere(front.components)), b"<stream:stream>");
-    wait_for_event(cluster, "the TLS handshake of a component failed", ("address", &ELSEWHERE.to_string()));
+    wait_for_event(
+        cluster,
+        "the TLS handshake of a component failed",
+        ("address", &SECOND_CLIENT_IP.to_string()),
+    );
 }
 
 /// They use WebSocket and BOSH, and send a file.
-fn browsers_chat(cluster: &Cluster, front: Ports, libraries: &Path) {
-    let [alice, bob] = ["alice", "bob"].map(|person| format!("{person}@{DOMAIN}"));
-    cluster.ask("a", &["user", "befriend", &alice, &bob]).expect("they know each other");
-    let mut story = Command::new("node");
-    story.env("NODE_EXTRA_CA_CERTS", cluster.authority()).arg(libraries.join("story.mjs"));
-    run(story.args([&format!("https://{}", front.web), DOMAIN, PASSWORD])).expect("they chat");
+fn browsers_chat(cluster: &TestCluster, front: ListenAddresses, libraries: &Path) {
+    let [alice, bob] = ["alice", "bob"].map(|user| format!("{user}@{DOMAIN}"));
+    cluster.run_json("a", &["user", "befriend", &alice, &bob]).expect("they know each other");
+    let mut scenario = Command::new("node");
+    scenario.env("NODE_EXTRA_CA_CERTS", cluster.ca_file()).arg(libraries.join("story.mjs"));
+    run(scenario.args([&format!("https://{}", front.web), DOMAIN, PASSWORD])).expect("they chat");
     wait_for_event(cluster, "authenticated", ("account", &alice));
 }
 
 /// S163 of docs/security.md.
-fn wrong_headers_end_their_connections(cluster: &Cluster, member: Ports) {
+fn wrong_headers_end_their_connections(cluster: &TestCluster, member: ListenAddresses) {
     let slow = connect_as_balancer(member.direct);
     for (_, address) in member.all() {
         until_closed(connect(address), b"PROXY TCP4 192.0.2.7 192.0.2.8 1 2\r\n");
     }
     assert_eq!(until_closed(connect_as_balancer(member.starttls), b"<stream:stream>"), "");
-    Client::log_in(member.direct, cluster.authority(), "romeo", PASSWORD, "x")
+    TestClient::log_in(member.direct, cluster.ca_file(), "romeo", PASSWORD, "x")
         .expect("others connect directly");
     assert_eq!(until_closed(slow, b"PROXY TCP4 "), "");
-    wait_for_event(cluster, "a PROXY header came from no load balancer", ("address", &HOME.to_string()));
+    wait_for_event(
+        cluster,
+        "a PROXY header came from no load balancer",
+        ("address", &FIRST_CLIENT_IP.to_string()),
+    );
     for error in
         ["the connection does not begin with a valid header", "no whole header came within 3 seconds"]
     {
         wait_for_event(cluster, "a load balancer sent no valid PROXY header", ("error", error));
     }
-    assert!(!cluster.whole_log_of("a").contains("192.0.2.7"));
+    assert!(!cluster.full_log("a").contains("192.0.2.7"));
 }
 
 #[test]
@@ -214,17 +226,17 @@ fn wrong_headers_end_their_connections(cluster: &Cluster, member: Ports) {
 fn haproxy_names_the_clients_of_three_members() {
     require("haproxy").expect("it is installed");
     let libraries = libraries().expect("they are installed");
-    let mut cluster = Cluster::new(&MEMBERS).expect("a cluster");
-    let front = Ports::free();
+    let mut cluster = TestCluster::new(&MEMBERS).expect("a cluster");
+    let front = ListenAddresses::free();
     let members = start_members(&mut cluster, front);
-    for person in ["romeo", "juliet", "alice", "bob"] {
-        cluster.add_user(person, PASSWORD).expect("a new account");
+    for user in ["romeo", "juliet", "alice", "bob"] {
+        cluster.add_user(user, PASSWORD).expect("a new account");
     }
     let file = cluster.folder().join("haproxy.cfg");
     fs::write(&file, configuration(&cluster, front, members)).expect("written");
     let mut haproxy =
-        Process::spawn(bound_to_us("haproxy").args(["-db", "-f"]).arg(&file)).expect("it starts");
-    haproxy.wait_listening(front.web, DEADLINE).expect("it listens");
+        ChildProcess::spawn(child_command("haproxy").args(["-db", "-f"]).arg(&file)).expect("it starts");
+    haproxy.wait_listening(front.web, TIMEOUT).expect("it listens");
 
     clients_chat_from_their_own_addresses(&cluster, front);
     wrong_passwords_ban_only_their_address(&cluster, front);

@@ -1,10 +1,10 @@
 //! Real servers and real clients as processes. `README.md` says what each module does.
 
 mod acme;
+mod admin_tasks;
 mod api;
 mod browser;
 mod chaos;
-mod chores;
 mod cluster_script;
 mod commands;
 mod domains;

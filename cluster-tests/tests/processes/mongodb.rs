@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use stentor_cluster_tests::accounts;
-use stentor_cluster_tests::load::Load;
-use stentor_testkit::server::{Cluster, Engine, cluster, cluster_on};
+use stentor_cluster_tests::load::LoadProcess;
+use stentor_testkit::server::{DatabaseEngine, TestCluster, cluster, cluster_on};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -16,33 +16,33 @@ const MESSAGES: usize = 40;
 #[test]
 #[ignore = "needs MongoDB, PostgreSQL; slow"]
 fn messages_survive_a_killed_member_and_a_move() -> Result {
-    let mut cluster = cluster_on(Engine::MongoDb, &MEMBERS)?;
+    let mut cluster = cluster_on(DatabaseEngine::MongoDb, &MEMBERS)?;
     cluster.restore(&accounts::backup(CLIENTS, 4)?)?;
     check_warns(&cluster)?;
     cluster.start(&MEMBERS)?;
     one_is_killed(&mut cluster).and_then(|()| domains_come_and_go(&cluster)).map_err(|error| {
-        let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_of(name)));
+        let logs = MEMBERS.map(|name| format!("\n--- log of {name}:\n{}", cluster.log_tail(name)));
         format!("{error}{}", logs.concat())
     })?;
     moves_to_postgres(&cluster)
 }
 
 /// Each shard of this database has only one server.
-fn check_warns(cluster: &Cluster) -> Result {
-    let checked = cluster.ask("a", &["check", "database"])?;
+fn check_warns(cluster: &TestCluster) -> Result {
+    let checked = cluster.run_json("a", &["check", "database"])?;
     let risks = checked.get("risks").and_then(Value::as_array).ok_or(format!("no risks: {checked}"))?;
     assert_eq!(risks.len(), 2, "{checked}");
     Ok(())
 }
 
-fn one_is_killed(cluster: &mut Cluster) -> Result {
+fn one_is_killed(cluster: &mut TestCluster) -> Result {
     // Small batches are dear in MongoDB. At a higher rate, a slow machine would fall behind.
     let arguments = "--rate 10 --seconds 600 --until-eof --no-origin-ids --patience 60 --give-up 120";
     let arguments: Vec<_> = arguments.split(' ').collect();
-    let mut load = Load::start(cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
+    let mut load = LoadProcess::start(cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
     load.wait_until("sent", MESSAGES as u64)?;
     cluster.kill("b");
-    cluster.settled(&["a", "c"])?;
+    cluster.wait_until_stable(&["a", "c"])?;
     load.wait_until("back", u64::from(CLIENTS / 3))?;
     // Slots move once more, while their owners write.
     cluster.start(&["b"])?;
@@ -57,30 +57,33 @@ fn one_is_killed(cluster: &mut Cluster) -> Result {
 }
 
 /// One domain with one account remains.
-fn domains_come_and_go(cluster: &Cluster) -> Result {
-    cluster.ask("a", &["domain", "add", "kept.example", "gone.example"])?;
+fn domains_come_and_go(cluster: &TestCluster) -> Result {
+    cluster.run_json("a", &["domain", "add", "kept.example", "gone.example"])?;
     for account in ["u@kept.example", "u@gone.example"] {
-        cluster.ask("b", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+        cluster.run_json("b", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
     }
-    cluster.ask("c", &["domain", "remove", "gone.example", "--wait"])?;
-    has_kept_domain(cluster)
+    cluster.run_json("c", &["domain", "remove", "gone.example", "--wait"])?;
+    check_retained_domain(cluster)
 }
 
-fn has_kept_domain(cluster: &Cluster) -> Result {
+fn check_retained_domain(cluster: &TestCluster) -> Result {
     // This member may learn of the removal later than the one that was asked.
-    cluster.until("only the kept domain is listed", |cluster| {
-        let domains = cluster.ask("a", &["domain", "list"])?.to_string();
+    cluster.wait_until("only the kept domain is listed", |cluster| {
+        let domains = cluster.run_json("a", &["domain", "list"])?.to_string();
         Ok(domains.contains("kept.example") && !domains.contains("gone.example"))
     })?;
-    assert_eq!(cluster.ask("a", &["user", "list"])?.as_array().map(Vec::len), Some(CLIENTS as usize + 1));
+    assert_eq!(
+        cluster.run_json("a", &["user", "list"])?.as_array().map(Vec::len),
+        Some(CLIENTS as usize + 1)
+    );
     Ok(())
 }
 
-fn moves_to_postgres(from: &Cluster) -> Result {
+fn moves_to_postgres(from: &TestCluster) -> Result {
     let mut to = cluster(&["a"])?;
-    let backup = |cluster: &Cluster| -> Result<String> {
+    let backup = |cluster: &TestCluster| -> Result<String> {
         let file = cluster.folder().join("backup");
-        cluster.ask("a", &["backup", &file.to_string_lossy()])?;
+        cluster.run_json("a", &["backup", &file.to_string_lossy()])?;
         std::fs::read_to_string(file).map_err(|error| error.to_string())
     };
     let rows = |backup: &str| {
@@ -94,5 +97,5 @@ fn moves_to_postgres(from: &Cluster) -> Result {
     to.restore(&moved)?;
     assert!(rows(&backup(&to)?) == rows(&moved));
     to.start(&["a"])?;
-    has_kept_domain(&to)
+    check_retained_domain(&to)
 }

@@ -7,15 +7,19 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::process::Stdio;
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::driver::{DEADLINE, Program};
-use stentor_testkit::process::{Process, bound_to_us, last_lines, run, until};
-use stentor_testkit::server::{self, DOMAIN, Mechanisms, Server, Tls};
+use stentor_cluster_tests::driver::{ClientProgram, TIMEOUT};
+use stentor_testkit::process::{ChildProcess, child_command, last_lines, poll_until, run};
+use stentor_testkit::server::{self, DOMAIN, OfferedMechanisms, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 /// Runs the steps with this server. `kill` kills the server or members that are running, and returns the address at
 /// which to continue.
-fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Result<SocketAddr>) -> Result {
+fn run_scenario<S: TestServer>(
+    program: &ClientProgram,
+    mut server: S,
+    kill: impl Fn(&mut S) -> Result<SocketAddr>,
+) -> Result {
     let fault = |error: std::io::Error| error.to_string();
     for name in ["hamlet", "francisco"] {
         server.add_user(name, name)?;
@@ -23,14 +27,14 @@ fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Re
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
     let folder = tempfile::TempDir::new().map_err(fault)?;
     let log = folder.path().join("log");
-    let address = server.address(Tls::Starttls);
-    let mut command = bound_to_us(python);
+    let address = server.address(TlsMode::Starttls);
+    let mut command = child_command(python);
     command.arg(client.with_file_name("nodes.py"));
-    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]).arg(server.authority());
+    command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]).arg(server.ca_file());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log).map_err(fault)?);
-    let mut story = Process::spawn(&mut command).map_err(fault)?;
-    let mut input = story.child().stdin.take().ok_or("no standard input")?;
-    let said = BufReader::new(story.child().stdout.take().ok_or("no standard output")?);
+    let mut scenario = ChildProcess::spawn(&mut command).map_err(fault)?;
+    let mut input = scenario.child().stdin.take().ok_or("no standard input")?;
+    let said = BufReader::new(scenario.child().stdout.take().ok_or("no standard output")?);
     let mut last = String::new();
     for line in said.lines().map_while(std::result::Result::ok) {
         if line == "kill" {
@@ -39,7 +43,7 @@ fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Re
         }
         last = line;
     }
-    let status = story.wait(DEADLINE);
+    let status = scenario.wait(TIMEOUT);
     if last == "done" && status.is_some_and(|status| status.success()) {
         return Ok(());
     }
@@ -51,10 +55,10 @@ fn play<S: Server>(program: &Program, mut server: S, kill: impl Fn(&mut S) -> Re
 #[ignore = "needs slixmpp"]
 fn slixmpp_uses_every_pubsub_request() -> Result {
     let program = clients::program("slixmpp")?;
-    let server = server::Stentor::start(Mechanisms::ScramOnly)?;
-    play(&program, server, |server| {
+    let server = server::StandaloneServer::start(OfferedMechanisms::ScramOnly)?;
+    run_scenario(&program, server, |server| {
         server.restart()?;
-        Ok(server.address(Tls::Starttls))
+        Ok(server.address(TlsMode::Starttls))
     })
 }
 
@@ -65,13 +69,13 @@ fn slixmpp_uses_every_pubsub_request() -> Result {
 fn personal_data_is_the_same_in_all_clients() -> Result {
     let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
-    let server = server::Stentor::start(Mechanisms::ScramOnly)?;
+    let server = server::StandaloneServer::start(OfferedMechanisms::ScramOnly)?;
     ["hamlet", "francisco", "horatio"].iter().try_for_each(|name| server.add_user(name, name))?;
-    let address = server.address(Tls::Starttls);
-    let mut command = bound_to_us(python);
+    let address = server.address(TlsMode::Starttls);
+    let mut command = child_command(python);
     command.arg(client.with_file_name("personal.py"));
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
-    run(command.arg(server.authority())).map(drop)
+    run(command.arg(server.ca_file())).map(drop)
 }
 
 #[test]
@@ -79,16 +83,17 @@ fn personal_data_is_the_same_in_all_clients() -> Result {
 fn guest_logs_in_without_an_account() -> Result {
     let program = clients::program("slixmpp")?;
     let [python, client] = program.as_slice() else { return Err(format!("{program:?}")) };
-    let server = server::Stentor::with_guests()?;
+    let server = server::StandaloneServer::with_guests()?;
     server.add_user("alice", "alice")?;
-    let address = server.address(Tls::Starttls);
-    let mut command = bound_to_us(python);
+    let address = server.address(TlsMode::Starttls);
+    let mut command = child_command(python);
     command.arg(client.with_file_name("guest.py"));
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
-    run(command.arg(server.authority()).arg("alice"))?;
+    run(command.arg(server.ca_file()).arg("alice"))?;
     // The guest's account is deleted.
-    let is_alone = || server.operate(&["user", "list"]).is_ok_and(|list| !list.contains("guest-"));
-    until(DEADLINE, || is_alone().then_some(())).ok_or_else(|| "the guest has still an account".to_owned())
+    let is_alone = || server.run_command(&["user", "list"]).is_ok_and(|list| !list.contains("guest-"));
+    poll_until(TIMEOUT, || is_alone().then_some(()))
+        .ok_or_else(|| "the guest has still an account".to_owned())
 }
 
 /// The members that owned the node are killed one after the other. A new member takes over.
@@ -98,12 +103,12 @@ fn items_arrive_although_members_are_killed() -> Result {
     let program = clients::program("slixmpp")?;
     let mut cluster = server::cluster(&["a", "b", "c"])?;
     cluster.start(&["a", "b"])?;
-    play(&program, cluster, |cluster| {
+    run_scenario(&program, cluster, |cluster| {
         cluster.start(&["c"])?;
         cluster.kill("a");
-        cluster.settled(&["b", "c"])?;
+        cluster.wait_until_stable(&["b", "c"])?;
         cluster.kill("b");
-        cluster.settled(&["c"])?;
-        Ok(cluster.address_of("c", Tls::Starttls))
+        cluster.wait_until_stable(&["c"])?;
+        Ok(cluster.client_address("c", TlsMode::Starttls))
     })
 }

@@ -6,12 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use stentor_cluster_tests::clients;
-use stentor_cluster_tests::driver::{Driver, Login};
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{DOMAIN, Mechanisms, Server, Stentor, Tls};
+use stentor_cluster_tests::driver::{ClientDriver, LoginParams};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{DOMAIN, OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
 
 /// The people, their pictures and the SHA-1 of these. Each picture is a PNG of one pixel.
-const PEOPLE: [(&str, &str, &str); 2] = [
+const USERS: [(&str, &str, &str); 2] = [
     (
         "alice",
         "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGM4IScHAAK2AQU0pnWqAAAAAElFTkSuQmCC",
@@ -29,9 +29,9 @@ fn jid(name: &str) -> String {
 }
 
 /// Publishes a picture, as another client of its owner would.
-fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Result<(), String> {
-    let address = server.address(Tls::Direct);
-    let mut client = Client::log_in(address, server.authority(), name, name, "camera")?;
+fn publish(server: &StandaloneServer, (name, picture, sha1): (&str, &str, &str)) -> Result<(), String> {
+    let address = server.address(TlsMode::Direct);
+    let mut client = TestClient::log_in(address, server.ca_file(), name, name, "camera")?;
     let size = STANDARD.decode(picture).unwrap().len();
     let data = format!("<data xmlns='urn:xmpp:avatar:data'>{picture}</data>");
     let info = format!("<info bytes='{size}' id='{sha1}' type='image/png' width='1' height='1'/>");
@@ -41,9 +41,9 @@ fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Resul
             "<iq type='set' id='{node}'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\
              <publish node='urn:xmpp:avatar:{node}'><item id='{sha1}'>{payload}</item></publish></pubsub></iq>"
         ))?;
-        let answer = client.receive()?;
-        if !format!("{answer:?}").contains("result") {
-            return Err(format!("{answer:?}"));
+        let response = client.receive()?;
+        if !format!("{response:?}").contains("result") {
+            return Err(format!("{response:?}"));
         }
     }
     client.leave()
@@ -53,17 +53,17 @@ fn publish(server: &Stentor, (name, picture, sha1): (&str, &str, &str)) -> Resul
 #[ignore = "needs Gajim, namespaces"]
 fn contacts_see_each_others_pictures() {
     let program = clients::program("gajim").unwrap();
-    let server = Stentor::start(Mechanisms::PlainToo).unwrap();
-    for person in PEOPLE {
-        server.add_user(person.0, person.0).unwrap();
-        publish(&server, person).unwrap();
+    let server = StandaloneServer::start(OfferedMechanisms::PlainToo).unwrap();
+    for user in USERS {
+        server.add_user(user.0, user.0).unwrap();
+        publish(&server, user).unwrap();
     }
-    let [(a, _, picture_of_a), (b, _, picture_of_b)] = PEOPLE;
-    server.operate(&["user", "befriend", &jid(a), &jid(b)]).unwrap();
+    let [(a, _, picture_of_a), (b, _, picture_of_b)] = USERS;
+    server.run_command(&["user", "befriend", &jid(a), &jid(b)]).unwrap();
     let log_in = |name: &str| {
-        let (address, authority) = (server.address(Tls::Starttls), server.authority());
-        let login = Login { address, tls: Tls::Starttls, jid: &jid(name), password: name, authority };
-        Driver::start(&program, login).unwrap()
+        let (address, ca_cert) = (server.address(TlsMode::Starttls), server.ca_file());
+        let login = LoginParams { address, tls: TlsMode::Starttls, jid: &jid(name), password: name, ca_cert };
+        ClientDriver::start(&program, login).unwrap()
     };
     for (name, other, picture) in [(a, b, picture_of_b), (b, a, picture_of_a)] {
         let mut driver = log_in(name);

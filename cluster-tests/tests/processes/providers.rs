@@ -1,35 +1,37 @@
 //! A web service checks the logins of a cluster. Any member creates accounts, and ends the sessions of disabled people.
 
-use stentor_testkit::client::Client;
+use stentor_testkit::client::TestClient;
 use stentor_testkit::mock_service::MockService;
-use stentor_testkit::server::{self, Server, Tls};
+use stentor_testkit::server::{self, TestServer, TlsMode};
 
 const MEMBERS: [&str; 2] = ["a", "b"];
 /// So both members serve some of them.
-const PEOPLE: usize = 6;
+const USERS: usize = 6;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn survivor_ends_the_sessions_of_disabled_people() -> Result<(), String> {
     let mut cluster = server::cluster(&MEMBERS)?;
     let service = MockService::start();
-    service.always(200, r#"{"allow":true}"#);
+    service.respond_always(200, r#"{"allow":true}"#);
     for member in MEMBERS {
         cluster.set(member, "HOST__0__LOGIN__PROVIDER", "http");
         cluster.set(member, "HOST__0__LOGIN__RECHECK_SECONDS", "1");
         cluster.set(member, "HOST__0__LOGIN__HTTP__URL", &service.url);
     }
     cluster.start(&MEMBERS)?;
-    let address = cluster.address_of("b", Tls::Direct);
-    let log_in = |number| Client::log_in(address, cluster.authority(), &format!("u{number}"), "any", "desk");
-    let clients = (0..PEOPLE).map(log_in).collect::<Result<Vec<_>, _>>()?;
+    let address = cluster.client_address("b", TlsMode::Direct);
+    let log_in =
+        |number| TestClient::log_in(address, cluster.ca_file(), &format!("u{number}"), "any", "desk");
+    let clients = (0..USERS).map(log_in).collect::<Result<Vec<_>, _>>()?;
 
     cluster.kill("a");
-    cluster.settled(&["b"])?;
-    assert_eq!(cluster.ask("b", &["user", "list"])?.as_array().map(Vec::len), Some(PEOPLE));
-    cluster.until("all sessions are there", |it| Ok(it.metric("b", "stentor_sessions")? == PEOPLE as u64))?;
-    service.always(200, r#"{"allow":false}"#);
-    cluster.until("no session is left", |cluster| Ok(cluster.metric("b", "stentor_sessions")? == 0))?;
+    cluster.wait_until_stable(&["b"])?;
+    assert_eq!(cluster.run_json("b", &["user", "list"])?.as_array().map(Vec::len), Some(USERS));
+    cluster
+        .wait_until("all sessions are there", |it| Ok(it.metric("b", "stentor_sessions")? == USERS as u64))?;
+    service.respond_always(200, r#"{"allow":false}"#);
+    cluster.wait_until("no session is left", |cluster| Ok(cluster.metric("b", "stentor_sessions")? == 0))?;
     drop(clients);
     Ok(())
 }

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use stentor_cluster_tests::accounts;
-use stentor_cluster_tests::load::Load;
+use stentor_cluster_tests::load::LoadProcess;
 use stentor_cluster_tests::verdict;
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{self, Cluster, MADE, Server, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{self, INITIAL_CA_FOLDER, TestCluster, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -30,45 +30,46 @@ fn clients_notice_no_change_of_keys() -> Result {
     cluster.restore(&accounts::backup(CLIENTS, GROUP)?)?;
     cluster.start(&MEMBERS)?;
     let arguments = ["--rate", "100", "--seconds", "600", "--until-eof", "--no-origin-ids"];
-    let mut load = Load::start(&cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
+    let mut load = LoadProcess::start(&cluster, &MEMBERS, "failover", CLIENTS, &arguments)?;
     load.wait_until("sent", 100)?;
-    the_key_of_gossip_changes(&cluster)?;
-    certificates_change(&mut cluster)?;
-    the_authority_changes(&mut cluster)?;
+    rotate_gossip_key(&cluster)?;
+    rotate_certificates(&mut cluster)?;
+    rotate_ca(&mut cluster)?;
     // No client has lost its connection.
-    verdict::holds(&load.finish()?, &BTreeMap::new())?;
+    verdict::check_failover(&load.finish()?, &BTreeMap::new())?;
     what_cannot_be_read_changes_nothing(&cluster)?;
     what_was_before_is_refused(&mut cluster)
 }
 
 /// For each of these members, changes files by `change`, and makes the member read them again.
-fn on_each(cluster: &Cluster, names: &[&str], change: impl Fn(&str) -> Result) -> Result {
+fn on_each(cluster: &TestCluster, names: &[&str], change: impl Fn(&str) -> Result) -> Result {
     for name in names {
         change(name)?;
-        let told = times_read(cluster, name);
+        let told = reload_count(cluster, name);
         cluster.signal(name, "HUP")?;
-        cluster.until("it has read its files again", |cluster| Ok(times_read(cluster, name) > told))?;
+        cluster
+            .wait_until("it has read its files again", |cluster| Ok(reload_count(cluster, name) > told))?;
     }
     Ok(())
 }
 
 /// Changes the text of a member's file.
-fn rewrite(cluster: &Cluster, name: &str, file: &str, change: impl Fn(&str) -> String) -> Result {
-    let file = cluster.keys_of(name).join(file);
+fn rewrite(cluster: &TestCluster, name: &str, file: &str, change: impl Fn(&str) -> String) -> Result {
+    let file = cluster.key_folder(name).join(file);
     let change = || fs::write(&file, change(&fs::read_to_string(&file)?));
     change().map_err(|e| format!("{}: {e}", file.display()))
 }
 
-fn times_read(cluster: &Cluster, name: &str) -> usize {
-    cluster.whole_log_of(name).matches("certificates and the gossip keys").count()
+fn reload_count(cluster: &TestCluster, name: &str) -> usize {
+    cluster.full_log(name).matches("certificates and the gossip keys").count()
 }
 
 /// Waits until these members are linked and see each other by gossip. None of them may have refused another.
-fn are_together(cluster: &Cluster, names: &[&str]) -> Result {
-    cluster.settled(names)?;
+fn wait_until_linked(cluster: &TestCluster, names: &[&str]) -> Result {
+    cluster.wait_until_stable(names)?;
     for name in names {
-        cluster.until("it hears of all others", |cluster| {
-            let report = cluster.ask(name, &["cluster", "status"])?;
+        cluster.wait_until("it hears of all others", |cluster| {
+            let report = cluster.run_json(name, &["cluster", "status"])?;
             let members = report.get("members").and_then(Value::as_array);
             Ok(members.into_iter().flatten().all(|member| member.get("liveness") == Some(&json!("alive"))))
         })?;
@@ -78,12 +79,12 @@ fn are_together(cluster: &Cluster, names: &[&str]) -> Result {
 }
 
 /// Number of times that a member refused others for this reason.
-fn refused(cluster: &Cluster, name: &str, why: &str) -> Result<u64> {
-    let report = cluster.ask(name, &["cluster", "status"])?;
+fn refused(cluster: &TestCluster, name: &str, why: &str) -> Result<u64> {
+    let report = cluster.run_json(name, &["cluster", "status"])?;
     Ok(report.get("refused").and_then(|refused| refused.get(why)?.as_u64()).unwrap_or_default())
 }
 
-fn the_key_of_gossip_changes(cluster: &Cluster) -> Result {
+fn rotate_gossip_key(cluster: &TestCluster) -> Result {
     let new = cluster.run(&["cluster", "key"])?;
     let change = |change: &dyn Fn(&str) -> String| {
         on_each(cluster, &MEMBERS, |name| rewrite(cluster, name, "gossip.keys", change))
@@ -94,81 +95,82 @@ fn the_key_of_gossip_changes(cluster: &Cluster) -> Result {
 }
 
 /// The members get new certificates. The other member joins with those that are in force now.
-fn certificates_change(cluster: &mut Cluster) -> Result {
+fn rotate_certificates(cluster: &mut TestCluster) -> Result {
     on_each(cluster, &MEMBERS, |name| {
-        let own = ["crt", "key"].map(|ending| cluster.folder().join(MADE).join(format!("{name}.{ending}")));
+        let own = ["crt", "key"]
+            .map(|ending| cluster.folder().join(INITIAL_CA_FOLDER).join(format!("{name}.{ending}")));
         own.iter()
             .try_for_each(|file| fs::rename(file, file.with_extension("old")))
             .map_err(|e| e.to_string())?;
-        cluster.run(&["cluster", "certificate", name, "--authority", MADE])?;
-        cluster.give_own(MADE, name)
+        cluster.run(&["cluster", "certificate", name, "--authority", INITIAL_CA_FOLDER])?;
+        cluster.copy_member_keys(INITIAL_CA_FOLDER, name)
     })?;
     let keys =
-        fs::read_to_string(cluster.keys_of(MEMBERS[0]).join("gossip.keys")).map_err(|e| e.to_string())?;
+        fs::read_to_string(cluster.key_folder(MEMBERS[0]).join("gossip.keys")).map_err(|e| e.to_string())?;
     rewrite(cluster, OTHER, "gossip.keys", |_| keys.clone())?;
     cluster.start(&[OTHER])?;
-    are_together(cluster, &ALL)
+    wait_until_linked(cluster, &ALL)
 }
 
 /// The authority is replaced. The other member joins while some members have certificates of the old authority and
 /// some of the new one. It joins again when nobody trusts the old one any more.
-fn the_authority_changes(cluster: &mut Cluster) -> Result {
-    cluster.make_authority(RENEWED)?;
+fn rotate_ca(cluster: &mut TestCluster) -> Result {
+    cluster.create_ca(RENEWED)?;
     let file = cluster.folder().join(RENEWED).join("authority.crt");
     let new = fs::read_to_string(&file).map_err(|e| e.to_string())?;
     on_each(cluster, &ALL, |name| rewrite(cluster, name, "authority.crt", |old| format!("{old}{new}")))?;
     let (first, second) = ALL.split_at(2);
-    on_each(cluster, first, |name| cluster.give_own(RENEWED, name))?;
+    on_each(cluster, first, |name| cluster.copy_member_keys(RENEWED, name))?;
     the_other_is_drained(cluster)?;
     cluster.start(&[OTHER])?;
-    are_together(cluster, &ALL)?;
-    on_each(cluster, second, |name| cluster.give_own(RENEWED, name))?;
+    wait_until_linked(cluster, &ALL)?;
+    on_each(cluster, second, |name| cluster.copy_member_keys(RENEWED, name))?;
     on_each(cluster, &ALL, |name| rewrite(cluster, name, "authority.crt", |_| new.clone()))?;
     the_other_is_drained(cluster)?;
     cluster.start(&[OTHER])?;
-    are_together(cluster, &ALL)
+    wait_until_linked(cluster, &ALL)
 }
 
-fn the_other_is_drained(cluster: &mut Cluster) -> Result {
-    cluster.ask(OTHER, &["cluster", "drain"])?;
-    assert_eq!(cluster.ended(OTHER)?.code(), Some(0));
-    cluster.settled(&MEMBERS)
+fn the_other_is_drained(cluster: &mut TestCluster) -> Result {
+    cluster.run_json(OTHER, &["cluster", "drain"])?;
+    assert_eq!(cluster.wait_for_exit(OTHER)?.code(), Some(0));
+    cluster.wait_until_stable(&MEMBERS)
 }
 
 /// If one file is invalid, a member keeps everything that it had, also the certificate of its host.
-fn what_cannot_be_read_changes_nothing(cluster: &Cluster) -> Result {
+fn what_cannot_be_read_changes_nothing(cluster: &TestCluster) -> Result {
     let name = MEMBERS[0];
-    let keys = cluster.keys_of(name).join("gossip.keys");
+    let keys = cluster.key_folder(name).join("gossip.keys");
     let right = fs::read_to_string(&keys).map_err(|e| e.to_string())?;
-    let logs_in = |authority: &Path| {
-        let address = cluster.address_of(name, Tls::Direct);
-        Client::log_in(address, authority, "load0", accounts::PASSWORD, "a").and_then(Client::leave)
+    let logs_in = |ca_cert: &Path| {
+        let address = cluster.client_address(name, TlsMode::Direct);
+        TestClient::log_in(address, ca_cert, "load0", accounts::PASSWORD, "a").and_then(TestClient::leave)
     };
-    let before = cluster.renew_host()?;
+    let before = cluster.renew_host_certificate()?;
     rewrite(cluster, name, "gossip.keys", |_| "no key\n".to_owned())?;
-    let refusal = cluster.ask(name, &["reload"]).expect_err("it has no keys");
+    let refusal = cluster.run_json(name, &["reload"]).expect_err("it has no keys");
     assert!(refusal.contains("gossip.keys"), "{refusal}");
     logs_in(&before)?;
     rewrite(cluster, name, "gossip.keys", |_| right.clone())?;
-    cluster.ask(name, &["reload"])?;
-    logs_in(cluster.authority())
+    cluster.run_json(name, &["reload"])?;
+    logs_in(cluster.ca_file())
 }
 
 /// A member with the old certificate and keys is refused, although it would still accept the others.
-fn what_was_before_is_refused(cluster: &mut Cluster) -> Result {
+fn what_was_before_is_refused(cluster: &mut TestCluster) -> Result {
     the_other_is_drained(cluster)?;
-    let made = cluster.folder().join(MADE).join("authority.crt");
+    let made = cluster.folder().join(INITIAL_CA_FOLDER).join("authority.crt");
     let old = fs::read_to_string(made).map_err(|e| e.to_string())?;
     rewrite(cluster, OTHER, "authority.crt", |new| format!("{new}{old}"))?;
-    cluster.give_own(MADE, OTHER)?;
-    cluster.give(MADE, OTHER, &["gossip.keys"])?;
+    cluster.copy_member_keys(INITIAL_CA_FOLDER, OTHER)?;
+    cluster.copy_files(INITIAL_CA_FOLDER, OTHER, &["gossip.keys"])?;
     cluster.launch(OTHER, "")?;
-    cluster.until("no connection to it comes about", |cluster| {
+    cluster.wait_until("no connection to it comes about", |cluster| {
         // The member cannot answer before it has joined.
         Ok(refused(cluster, OTHER, "tls").unwrap_or_default() > 0)
     })?;
     for name in MEMBERS {
-        cluster.until("what it says is refused", |cluster| Ok(refused(cluster, name, "key")? > 0))?;
+        cluster.wait_until("what it says is refused", |cluster| Ok(refused(cluster, name, "key")? > 0))?;
     }
     Ok(())
 }

@@ -1,14 +1,19 @@
 //! `stentor-load seed` shares no code with the server. This test shows that the server understands what it writes.
 
-use stentor_testkit::client::Client;
-use stentor_testkit::element::Element;
-use stentor_testkit::process::{bound_to_us, built, run};
-use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::element::TestElement;
+use stentor_testkit::process::{built_program, child_command, run};
+use stentor_testkit::server::{DOMAIN, StandaloneServer, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 /// Sends a request. Returns the messages that arrive before the result, and the result's payload.
-fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> Result<(Vec<Element>, Element)> {
+fn send_iq(
+    client: &mut TestClient,
+    kind: &str,
+    to: &str,
+    payload: &str,
+) -> Result<(Vec<TestElement>, TestElement)> {
     client.try_send(&format!("<iq type='{kind}' id='asked' to='{to}'>{payload}</iq>"))?;
     let mut messages = Vec::new();
     loop {
@@ -24,7 +29,7 @@ fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> Result<(Vec<
 }
 
 /// One attribute of each `<item/>`, sorted.
-fn items(list: &Element, attribute: &str) -> Vec<String> {
+fn items(list: &TestElement, attribute: &str) -> Vec<String> {
     let items = list.children.iter().filter(|child| child.name == "item");
     let mut values: Vec<_> = items.filter_map(|item| item.attribute(attribute)).map(str::to_owned).collect();
     values.sort();
@@ -32,9 +37,9 @@ fn items(list: &Element, attribute: &str) -> Vec<String> {
 }
 
 /// The ids of the messages in an archive.
-fn archive(client: &mut Client, of: &str) -> Result<Vec<String>> {
-    let (results, _) = ask(client, "set", of, "<query xmlns='urn:xmpp:mam:2'/>")?;
-    let id = |result: &Element| {
+fn archive(client: &mut TestClient, of: &str) -> Result<Vec<String>> {
+    let (results, _) = send_iq(client, "set", of, "<query xmlns='urn:xmpp:mam:2'/>")?;
+    let id = |result: &TestElement| {
         result.child("result")?.child("forwarded")?.child("message")?.attribute("id").map(str::to_owned)
     };
     Ok(results.iter().filter_map(id).collect())
@@ -44,32 +49,34 @@ fn numbered(count: u32, name: impl Fn(u32) -> String) -> Vec<String> {
     (0..count).map(name).collect()
 }
 
-fn check_account(client: &mut Client) -> Result {
+fn check_account(client: &mut TestClient) -> Result {
     let jid = |number| format!("load{number}@{DOMAIN}");
-    let (_, roster) = ask(client, "get", &jid(0), "<query xmlns='jabber:iq:roster'/>")?;
+    let (_, roster) = send_iq(client, "get", &jid(0), "<query xmlns='jabber:iq:roster'/>")?;
     assert_eq!(items(&roster, "jid"), [jid(1), jid(2)]);
     assert_eq!(items(&roster, "subscription"), ["both", "both"]);
     assert_eq!(archive(client, &jid(0))?, numbered(4, |n| format!("seed-{n}")));
     Ok(())
 }
 
-fn check_rooms(client: &mut Client) -> Result {
+fn check_rooms(client: &mut TestClient) -> Result {
     let (service, room) = (format!("rooms.{DOMAIN}"), |number| format!("room{number}@rooms.{DOMAIN}"));
-    let (_, list) = ask(client, "get", &service, "<query xmlns='http://jabber.org/protocol/disco#items'/>")?;
+    let (_, list) =
+        send_iq(client, "get", &service, "<query xmlns='http://jabber.org/protocol/disco#items'/>")?;
     assert_eq!(items(&list, "jid"), numbered(5, room));
     let owners = "<query xmlns='http://jabber.org/protocol/muc#admin'><item affiliation='owner'/></query>";
-    assert_eq!(items(&ask(client, "get", &room(0), owners)?.1, "jid"), [format!("load0@{DOMAIN}")]);
+    assert_eq!(items(&send_iq(client, "get", &room(0), owners)?.1, "jid"), [format!("load0@{DOMAIN}")]);
     assert_eq!(archive(client, &room(0))?, numbered(4, |n| format!("seed-{n}")));
     Ok(())
 }
 
-fn check_nodes(client: &mut Client) -> Result {
+fn check_nodes(client: &mut TestClient) -> Result {
     let service = format!("pubsub.{DOMAIN}");
-    let (_, list) = ask(client, "get", &service, "<query xmlns='http://jabber.org/protocol/disco#items'/>")?;
+    let (_, list) =
+        send_iq(client, "get", &service, "<query xmlns='http://jabber.org/protocol/disco#items'/>")?;
     assert_eq!(items(&list, "node"), numbered(3, |n| format!("node{n}")));
     let mut pubsub = |kind, verb: &str| {
         let request = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{verb}</pubsub>");
-        ask(client, kind, &service, &request).map(|(_, answer)| answer.children.into_iter().next())
+        send_iq(client, kind, &service, &request).map(|(_, response)| response.children.into_iter().next())
     };
     pubsub(
         "set",
@@ -85,25 +92,25 @@ fn check_nodes(client: &mut Client) -> Result {
 #[test]
 fn restored_data_set_serves_clients() -> Result {
     let folder = tempfile::tempdir().map_err(|e| e.to_string())?;
-    let (load, backup) = (built("stentor-load")?, folder.path().join("backup"));
+    let (load, backup) = (built_program("stentor-load")?, folder.path().join("backup"));
     let sizes = "--accounts 30 --active 9 --contacts 2 --messages 4 --rooms 5 --nodes 3 --large 20";
-    run(bound_to_us(&load).args(["seed", "--domain", DOMAIN]).args(sizes.split(' ')).arg(&backup))?;
-    let mut server = Stentor::with_plain("[web]\nlisten = []\n")?;
+    run(child_command(&load).args(["seed", "--domain", DOMAIN]).args(sizes.split(' ')).arg(&backup))?;
+    let mut server = StandaloneServer::with_plain("[web]\nlisten = []\n")?;
     server.restore(&backup)?;
 
     let log_in =
-        |name| Client::log_in(server.address(Tls::Direct), server.authority(), name, "secret", "test");
+        |name| TestClient::log_in(server.address(TlsMode::Direct), server.ca_file(), name, "secret", "test");
     let mut client = log_in("load0")?;
     check_account(&mut client)?;
     check_rooms(&mut client)?;
     check_nodes(&mut client)?;
     assert_eq!(archive(&mut log_in("large")?, &format!("large@{DOMAIN}"))?.len(), 20);
-    assert_eq!(server.operate(&["user", "list"])?.matches(&format!("@{DOMAIN}")).count(), 31);
+    assert_eq!(server.run_command(&["user", "list"])?.matches(&format!("@{DOMAIN}")).count(), 31);
 
     let scenario = |arguments: &str| {
-        let mut command = bound_to_us(&load);
+        let mut command = child_command(&load);
         command.args(arguments.split(' ')).args(["--domain", DOMAIN, "--password", "secret", "--insecure"]);
-        run(command.args(["--settle", "0", "--connect", &server.address(Tls::Starttls).to_string()]))
+        run(command.args(["--settle", "0", "--connect", &server.address(TlsMode::Starttls).to_string()]))
     };
     assert!(
         scenario("login --clients 2 --accounts 30 --count 28 --mechanism scram-sha-1")?

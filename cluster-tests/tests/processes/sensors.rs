@@ -10,32 +10,32 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use stentor_cluster_tests::accounts::{self, PASSWORD};
-use stentor_testkit::client::Client;
-use stentor_testkit::element::Element;
-use stentor_testkit::process::until;
-use stentor_testkit::server::{self, DOMAIN, Server as _, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::element::TestElement;
+use stentor_testkit::process::poll_until;
+use stentor_testkit::server::{self, DOMAIN, TestServer as _, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 /// The members that are not killed. Subscribers that are online connect to these, because they do not resume streams.
-const STAYING: [&str; 2] = ["a", "b"];
+const SURVIVORS: [&str; 2] = ["a", "b"];
 const NODES_OF_SENSOR: u32 = 5;
 const SUBSCRIBERS_OF_NODE: u32 = 10;
 /// The number of readings that are published to each node.
 const READINGS: u32 = 5;
 /// The time after which a sensor repeats its request.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Against hanging alone.
-const DEADLINE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of sensors, nodes and subscriptions.
-struct Size {
+struct WorkloadSize {
     sensors: u32,
     subscribers: u32,
 }
 
-impl Size {
+impl WorkloadSize {
     fn get() -> Self {
         match std::env::var("STENTOR_FULL").is_ok_and(|full| full == "1") {
             true => Self { sensors: 200, subscribers: 100 },
@@ -49,22 +49,22 @@ impl Size {
 }
 
 /// Data that all clients share.
-struct World {
+struct SensorContext {
     /// The address of each member.
     addresses: Vec<SocketAddr>,
-    authority: PathBuf,
+    ca_cert: PathBuf,
     /// Makes the clients log in one after another, because the server would refuse so many at once.
-    door: Mutex<()>,
+    login_lock: Mutex<()>,
     published: AtomicU32,
 }
 
-impl World {
+impl SensorContext {
     /// Logs in at this member. If it does not answer, tries the next one.
-    fn log_in(&self, account: u32, member: u32) -> Result<Client> {
-        let _turn = self.door.lock().map_err(|e| e.to_string())?;
+    fn log_in(&self, account: u32, member: u32) -> Result<TestClient> {
+        let _turn = self.login_lock.lock().map_err(|e| e.to_string())?;
         let mut last = String::new();
         for address in self.addresses.iter().cycle().skip(member as usize).take(self.addresses.len()) {
-            match Client::log_in(*address, &self.authority, &format!("load{account}"), PASSWORD, "device") {
+            match TestClient::log_in(*address, &self.ca_cert, &format!("load{account}"), PASSWORD, "device") {
                 Ok(client) => return Ok(client),
                 Err(error) => last = error,
             }
@@ -74,28 +74,28 @@ impl World {
 }
 
 /// An account that publishes readings.
-struct Sensor {
+struct SensorClient {
     number: u32,
-    client: Option<Client>,
+    client: Option<TestClient>,
 }
 
-impl Sensor {
+impl SensorClient {
     fn nodes(&self) -> impl Iterator<Item = u32> + use<> {
         let first = self.number * NODES_OF_SENSOR;
         first..first + NODES_OF_SENSOR
     }
 
     /// Repeats a request until it is answered.
-    fn ask(&mut self, world: &World, id: &str, content: &str) -> Result {
+    fn request_with_retry(&mut self, context: &SensorContext, id: &str, content: &str) -> Result {
         let request = request(id, content);
-        let end = Instant::now() + DEADLINE;
+        let end = Instant::now() + TIMEOUT;
         let mut last = String::from("nothing");
         while Instant::now() < end {
             let client = match &mut self.client {
                 Some(client) => client,
-                none => none.insert(world.log_in(self.number, self.number)?),
+                none => none.insert(context.log_in(self.number, self.number)?),
             };
-            match client.try_send(&request).and_then(|()| answer(client, id)) {
+            match client.try_send(&request).and_then(|()| response(client, id)) {
                 Ok(Some(answer)) if answer.attribute("type") == Some("result") => return Ok(()),
                 Ok(Some(error)) if !error.children.iter().any(is_temporary) => {
                     return Err(format!("{error} to {request}"));
@@ -108,17 +108,17 @@ impl Sensor {
         Err(format!("{last} came to {request}"))
     }
 
-    fn create(&mut self, world: &World) -> Result {
+    fn create(&mut self, context: &SensorContext) -> Result {
         let form = "<x xmlns='jabber:x:data' type='submit'>\
             <field var='FORM_TYPE'><value>http://jabber.org/protocol/pubsub#node_config</value></field>\
             <field var='pubsub#notification_type'><value>normal</value></field></x>";
         self.nodes().try_for_each(|node| {
             let create = format!("<create node='node{node}'/><configure>{form}</configure>");
-            self.ask(world, &format!("create{node}"), &create)
+            self.request_with_retry(context, &format!("create{node}"), &create)
         })
     }
 
-    fn publish(&mut self, world: &World) -> Result {
+    fn publish(&mut self, context: &SensorContext) -> Result {
         for reading in 0..READINGS {
             for node in self.nodes() {
                 // If the sensor gives the item no id, the server recognises a repeated request only by the request's
@@ -127,8 +127,8 @@ impl Sensor {
                 let item =
                     format!("<item{id}><reading xmlns='urn:example:reading'>{reading}</reading></item>");
                 let publish = format!("<publish node='node{node}'>{item}</publish>");
-                self.ask(world, &format!("publish{node}-{reading}"), &publish)?;
-                world.published.fetch_add(1, Ordering::Relaxed);
+                self.request_with_retry(context, &format!("publish{node}-{reading}"), &publish)?;
+                context.published.fetch_add(1, Ordering::Relaxed);
             }
         }
         Ok(())
@@ -141,35 +141,35 @@ fn request(id: &str, content: &str) -> String {
 }
 
 /// The answer to the request with this id, if it comes in time. Answers to earlier requests are skipped.
-fn answer(client: &mut Client, id: &str) -> Result<Option<Element>> {
+fn response(client: &mut TestClient, id: &str) -> Result<Option<TestElement>> {
     loop {
-        match client.receive_within(PATIENCE)? {
-            Some(answer) if answer.name != "iq" || answer.attribute("id") != Some(id) => {}
-            answer => return Ok(answer),
+        match client.receive_within(RETRY_TIMEOUT)? {
+            Some(response) if response.name != "iq" || response.attribute("id") != Some(id) => {}
+            response => return Ok(response),
         }
     }
 }
 
-fn is_temporary(error: &Element) -> bool {
+fn is_temporary(error: &TestElement) -> bool {
     error.name == "error" && error.attribute("type") == Some("wait")
 }
 
 /// An account with subscriptions. Its client acknowledges stanzas (XEP-0198), so nothing is lost if the member with
 /// its account dies.
-struct Subscriber {
+struct SubscriberClient {
     account: u32,
     nodes: Vec<u32>,
-    client: Option<Client>,
+    client: Option<TestClient>,
     /// The number of stanzas that the client has received.
     handled: u32,
     /// The readings of each node, in the order in which they came.
-    heard: BTreeMap<String, Vec<String>>,
+    readings: BTreeMap<String, Vec<String>>,
 }
 
-impl Subscriber {
+impl SubscriberClient {
     /// Logs in at a member that is not killed.
-    fn log_in(&mut self, world: &World) -> Result {
-        let mut client = world.log_in(self.account, self.account % STAYING.len() as u32)?;
+    fn log_in(&mut self, context: &SensorContext) -> Result {
+        let mut client = context.log_in(self.account, self.account % SURVIVORS.len() as u32)?;
         client.try_send("<enable xmlns='urn:xmpp:sm:3'/>")?;
         while client.receive()?.name != "enabled" {}
         self.handled = 0;
@@ -181,9 +181,9 @@ impl Subscriber {
     }
 
     /// The next stanza, if one comes in time.
-    fn receive(&mut self) -> Result<Option<Element>> {
+    fn receive(&mut self) -> Result<Option<TestElement>> {
         let client = self.client.as_mut().ok_or("no client")?;
-        while let Some(element) = client.receive_within(PATIENCE)? {
+        while let Some(element) = client.receive_within(RETRY_TIMEOUT)? {
             if matches!(&*element.name, "message" | "presence" | "iq") {
                 self.handled += 1;
                 return Ok(Some(element));
@@ -195,35 +195,35 @@ impl Subscriber {
         Ok(None)
     }
 
-    fn subscribe(&mut self, world: &World) -> Result {
-        self.log_in(world)?;
+    fn subscribe(&mut self, context: &SensorContext) -> Result {
+        self.log_in(context)?;
         let jid = accounts::jid(self.account);
         for node in self.nodes.clone() {
             let subscribe = format!("<subscribe node='node{node}' jid='{jid}'/>");
             self.send(&request(&format!("subscribe{node}"), &subscribe))?;
         }
         // Each node sends its own answer.
-        let (mut left, end) = (self.nodes.len(), Instant::now() + DEADLINE);
+        let (mut left, end) = (self.nodes.len(), Instant::now() + TIMEOUT);
         while left > 0 && Instant::now() < end {
-            let Some(answer) = self.receive()?.filter(|answer| answer.name == "iq") else { continue };
-            match answer.attribute("type") {
+            let Some(response) = self.receive()?.filter(|response| response.name == "iq") else { continue };
+            match response.attribute("type") {
                 Some("result") => left -= 1,
-                _ => return Err(format!("{answer}")),
+                _ => return Err(format!("{response}")),
             }
         }
         if left == 0 { Ok(()) } else { Err(format!("{left} subscriptions have no answer")) }
     }
 
     /// Reads until all readings have come. Then checks that the server sends nothing more.
-    fn listen(&mut self, world: &World) -> Result {
+    fn listen(&mut self, context: &SensorContext) -> Result {
         if self.client.is_none() {
-            self.log_in(world)?;
+            self.log_in(context)?;
         }
-        let (all, end) = (self.nodes.len() * READINGS as usize, Instant::now() + DEADLINE);
+        let (all, end) = (self.nodes.len() * READINGS as usize, Instant::now() + TIMEOUT);
         let mut count = 0;
         while count < all && Instant::now() < end {
             let Some(stanza) = self.receive()? else { continue };
-            count += usize::from(note(&mut self.heard, &stanza));
+            count += usize::from(record_reading(&mut self.readings, &stanza));
         }
         self.send("<iq type='get' id='last'><ping xmlns='urn:xmpp:ping'/></iq>")?;
         while Instant::now() < end {
@@ -231,12 +231,12 @@ impl Subscriber {
             if stanza.attribute("id") == Some("last") {
                 break;
             }
-            note(&mut self.heard, &stanza);
+            record_reading(&mut self.readings, &stanza);
         }
         let expected: Vec<String> = (0..READINGS).map(|reading| reading.to_string()).collect();
-        let heard = |node: &u32| self.heard.get(&format!("node{node}"));
-        let wrong = self.nodes.iter().filter(|node| heard(node) != Some(&expected));
-        let wrong: Vec<String> = wrong.map(|node| format!("{:?} of node{node}", heard(node))).collect();
+        let received = |node: &u32| self.readings.get(&format!("node{node}"));
+        let wrong = self.nodes.iter().filter(|node| received(node) != Some(&expected));
+        let wrong: Vec<String> = wrong.map(|node| format!("{:?} of node{node}", received(node))).collect();
         match wrong.is_empty() {
             true => Ok(()),
             false => Err(format!("load{} heard {}", self.account, wrong.join(", "))),
@@ -245,19 +245,19 @@ impl Subscriber {
 }
 
 /// Records the reading in a stanza. Returns whether there was one.
-fn note(heard: &mut BTreeMap<String, Vec<String>>, stanza: &Element) -> bool {
+fn record_reading(received: &mut BTreeMap<String, Vec<String>>, stanza: &TestElement) -> bool {
     let items = stanza.child("event").and_then(|event| event.child("items"));
     let reading = items.and_then(|items| items.child("item")?.child("reading"));
     let node = items.and_then(|items| items.attribute("node"));
     let Some((node, reading)) = node.zip(reading) else { return false };
-    heard.entry(node.to_owned()).or_default().push(reading.text.clone());
+    received.entry(node.to_owned()).or_default().push(reading.text.clone());
     true
 }
 
 /// Calls `act` for all of them at the same time.
-fn all<T: Send>(people: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Result {
+fn all<T: Send>(users: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Result {
     std::thread::scope(|scope| {
-        let acting: Vec<_> = people.iter_mut().map(|one| scope.spawn(|| act(one))).collect();
+        let acting: Vec<_> = users.iter_mut().map(|one| scope.spawn(|| act(one))).collect();
         let ended = acting.into_iter().map(|one| one.join().unwrap_or_else(|_| Err("a panic".to_owned())));
         let errors: Vec<String> = ended.filter_map(Result::err).collect();
         if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
@@ -268,18 +268,18 @@ fn all<T: Send>(people: &mut [T], act: impl Fn(&mut T) -> Result + Sync) -> Resu
 #[ignore = "needs PostgreSQL"]
 fn readings_arrive_once_though_a_member_dies() -> Result {
     let mut cluster = server::cluster(&MEMBERS)?;
-    let size = Size::get();
+    let size = WorkloadSize::get();
     cluster.restore(&accounts::backup(size.sensors + size.subscribers, 1)?)?;
     cluster.start(&MEMBERS)?;
-    let world = World {
-        addresses: MEMBERS.iter().map(|name| cluster.address_of(name, Tls::Direct)).collect(),
-        authority: cluster.authority().to_owned(),
-        door: Mutex::new(()),
+    let context = SensorContext {
+        addresses: MEMBERS.iter().map(|name| cluster.client_address(name, TlsMode::Direct)).collect(),
+        ca_cert: cluster.ca_file().to_owned(),
+        login_lock: Mutex::new(()),
         published: AtomicU32::new(0),
     };
     let start = Instant::now();
-    let mut sensors: Vec<_> = (0..size.sensors).map(|number| Sensor { number, client: None }).collect();
-    all(&mut sensors, |sensor| sensor.create(&world))?;
+    let mut sensors: Vec<_> = (0..size.sensors).map(|number| SensorClient { number, client: None }).collect();
+    all(&mut sensors, |sensor| sensor.create(&context))?;
     let mut subscribers: Vec<_> = (0..size.subscribers)
         .map(|number| {
             // Distributes the subscribers over the nodes, the same number for each.
@@ -289,28 +289,28 @@ fn readings_arrive_once_though_a_member_dies() -> Result {
             };
             let nodes = (0..size.nodes()).filter(is_own).collect();
             let account = size.sensors + number;
-            Subscriber { account, nodes, client: None, handled: 0, heard: BTreeMap::new() }
+            SubscriberClient { account, nodes, client: None, handled: 0, readings: BTreeMap::new() }
         })
         .collect();
-    all(&mut subscribers, |subscriber| subscriber.subscribe(&world))?;
+    all(&mut subscribers, |subscriber| subscriber.subscribe(&context))?;
     println!("{} nodes have their subscribers: {:.1} s", size.nodes(), start.elapsed().as_secs_f64());
 
     let mut away = subscribers.split_off(subscribers.len() / 2);
-    all(&mut away, |subscriber| subscriber.client.take().map_or(Ok(()), Client::leave))?;
+    all(&mut away, |subscriber| subscriber.client.take().map_or(Ok(()), TestClient::leave))?;
     std::thread::scope(|scope| {
-        let publishing = scope.spawn(|| all(&mut sensors, |sensor| sensor.publish(&world)));
-        let listening = scope.spawn(|| all(&mut subscribers, |subscriber| subscriber.listen(&world)));
+        let publishing = scope.spawn(|| all(&mut sensors, |sensor| sensor.publish(&context)));
+        let listening = scope.spawn(|| all(&mut subscribers, |subscriber| subscriber.listen(&context)));
         let some = size.nodes() * READINGS / 4;
-        let is_amid = || world.published.load(Ordering::Relaxed) >= some || publishing.is_finished();
-        until(DEADLINE, || is_amid().then_some(()));
+        let is_amid = || context.published.load(Ordering::Relaxed) >= some || publishing.is_finished();
+        poll_until(TIMEOUT, || is_amid().then_some(()));
         cluster.kill("c");
-        let settled = cluster.settled(&STAYING);
+        let settled = cluster.wait_until_stable(&SURVIVORS);
         let joined =
             [publishing, listening].map(|all| all.join().unwrap_or_else(|_| Err("a panic".to_owned())));
         joined.into_iter().fold(settled, Result::and)
     })?;
     println!("all is published: {:.1} s", start.elapsed().as_secs_f64());
-    all(&mut away, |subscriber| subscriber.listen(&world))?;
+    all(&mut away, |subscriber| subscriber.listen(&context))?;
     println!("who was away has it: {:.1} s", start.elapsed().as_secs_f64());
     Ok(())
 }

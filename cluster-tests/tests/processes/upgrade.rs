@@ -16,23 +16,23 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
     cluster.run(&["init", "h.example", "--folder", "made"])?;
     cluster.restore(&accounts::backup_of_level(1, 2, 1)?)?;
     cluster.start(&MEMBERS)?;
-    let status = cluster.ask("a", &["cluster", "upgrade", "status"])?;
+    let status = cluster.run_json("a", &["cluster", "upgrade", "status"])?;
     let members = status.get("members").and_then(|members| members.as_array()).ok_or("no members")?;
     assert_eq!(members.iter().filter(|member| member["highest_level"] == 3).count(), 2, "{status}");
-    assert!(cluster.ask("a", &["domain", "add", "s.example"]).is_err_and(|told| told.contains(FINISH)));
+    assert!(cluster.run_json("a", &["domain", "add", "s.example"]).is_err_and(|told| told.contains(FINISH)));
 
     // Even if all members have the same new hosts, an old program could not join them any more.
     for name in MEMBERS {
         assert_eq!(cluster.metric(name, "stentor_format_level")?, 1);
-        let file = cluster.keys_of(name).with_file_name("stentor.toml");
+        let file = cluster.key_folder(name).with_file_name("stentor.toml");
         fs::read_to_string(&file)
             .and_then(|text| fs::write(&file, text + HOST))
             .map_err(|e| e.to_string())?;
-        assert!(cluster.ask(name, &["reload"])?.to_string().contains(FINISH));
+        assert!(cluster.run_json(name, &["reload"])?.to_string().contains(FINISH));
     }
     let add_user = ["user", "add", "u@h.example", "--password", accounts::PASSWORD];
-    let is_open = |cluster: &server::Cluster| {
-        let list = cluster.ask("b", &["domain", "list"])?;
+    let is_open = |cluster: &server::TestCluster| {
+        let list = cluster.run_json("b", &["domain", "list"])?;
         Ok(list
             .as_array()
             .into_iter()
@@ -41,13 +41,13 @@ fn new_features_wait_for_finish_at_all_members() -> Result<(), String> {
     };
     assert!(!is_open(&cluster)?);
 
-    cluster.ask("a", &["cluster", "upgrade", "finish"])?;
+    cluster.run_json("a", &["cluster", "upgrade", "finish"])?;
     for name in MEMBERS {
         assert_eq!(cluster.metric(name, "stentor_format_level")?, 3, "{name}");
     }
-    cluster.until("the reload takes effect", is_open)?;
-    cluster.ask("b", &add_user)?;
-    cluster.ask("b", &["domain", "add", "s.example"]).map(drop)
+    cluster.wait_until("the reload takes effect", is_open)?;
+    cluster.run_json("b", &add_user)?;
+    cluster.run_json("b", &["domain", "add", "s.example"]).map(drop)
 }
 
 #[test]
@@ -56,11 +56,11 @@ fn level_2_keeps_its_features_until_finish() -> Result<(), String> {
     let mut cluster = server::cluster(&MEMBERS)?;
     cluster.restore(&accounts::backup_of_level(2, 2, 1)?)?;
     cluster.start(&MEMBERS)?;
-    cluster.ask("b", &["domain", "add", "s.example"])?;
+    cluster.run_json("b", &["domain", "add", "s.example"])?;
     for name in MEMBERS {
         assert_eq!(cluster.metric(name, "stentor_format_level")?, 2, "{name}");
     }
-    cluster.ask("a", &["cluster", "upgrade", "finish"])?;
+    cluster.run_json("a", &["cluster", "upgrade", "finish"])?;
     for name in MEMBERS {
         assert_eq!(cluster.metric(name, "stentor_format_level")?, 3, "{name}");
     }

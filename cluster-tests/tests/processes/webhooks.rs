@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Sender, channel};
 
 use serde_json::Value;
-use stentor_testkit::server::{self, Cluster, Engine};
+use stentor_testkit::server::{self, DatabaseEngine, TestCluster};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -29,14 +29,17 @@ fn receive(socket: TcpStream, accounts: &Sender<String>) -> Option<()> {
     socket.get_mut().write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").ok()
 }
 
-fn backlog(cluster: &Cluster) -> Result<Option<u64>> {
-    Ok(cluster.ask("a", &["webhook", "list"])?.pointer("/webhooks/0/backlog_events").and_then(Value::as_u64))
+fn backlog(cluster: &TestCluster) -> Result<Option<u64>> {
+    Ok(cluster
+        .run_json("a", &["webhook", "list"])?
+        .pointer("/webhooks/0/backlog_events")
+        .and_then(Value::as_u64))
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn backlog_is_sent_after_a_takeover() -> Result {
-    let mut cluster = server::cluster_on(Engine::Postgres, &MEMBERS)?;
+    let mut cluster = server::cluster_on(DatabaseEngine::Postgres, &MEMBERS)?;
     // Nobody accepts its connections yet.
     let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
     let address = listener.local_addr().map_err(|e| e.to_string())?;
@@ -45,12 +48,12 @@ fn backlog_is_sent_after_a_takeover() -> Result {
         format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/{path}'\nsecret_file = '../secret'\n")
     };
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, &webhook(name)))?;
-    cluster.settled(&MEMBERS)?;
+    cluster.wait_until_stable(&MEMBERS)?;
     let accounts: BTreeSet<_> = (0..ACCOUNTS).map(|number| format!("u{number}@{}", server::DOMAIN)).collect();
     for account in &accounts {
-        cluster.ask("a", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+        cluster.run_json("a", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
     }
-    cluster.until("all events wait", |cluster| Ok(backlog(cluster)? >= Some(ACCOUNTS as u64)))?;
+    cluster.wait_until("all events wait", |cluster| Ok(backlog(cluster)? >= Some(ACCOUNTS as u64)))?;
 
     cluster.kill("b");
     let (sender, arrivals) = channel();
@@ -59,11 +62,11 @@ fn backlog_is_sent_after_a_takeover() -> Result {
             receive(socket, &sender);
         }
     });
-    cluster.until("the backlog is sent", |cluster| Ok(backlog(cluster)? == Some(0)))?;
+    cluster.wait_until("the backlog is sent", |cluster| Ok(backlog(cluster)? == Some(0)))?;
     assert_eq!(arrivals.try_iter().collect::<BTreeSet<_>>(), accounts);
 
     cluster.launch("b", &format!("{}text = true\n", webhook("b")))?;
-    assert!(!cluster.ended("b")?.success());
-    assert!(cluster.whole_log_of("b").contains("webhooks"), "{}", cluster.whole_log_of("b"));
+    assert!(!cluster.wait_for_exit("b")?.success());
+    assert!(cluster.full_log("b").contains("webhooks"), "{}", cluster.full_log("b"));
     Ok(())
 }

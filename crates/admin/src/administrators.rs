@@ -6,80 +6,81 @@ use stentor_entities::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_auth::Iterations;
-use stentor_engine::{Key, Query, Rows};
-use stentor_entities::registry::Change;
-use stentor_entities::standing::Permits;
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+use stentor_entities::account_status::GrantValidity;
+use stentor_entities::registry::RegistryRequest;
 use stentor_entities::user::{ROLE, collection};
-use stentor_xmpp::{BareJid, Condition};
+use stentor_xmpp::{BareJid, StanzaCondition};
 
 use crate::registry::{VERSION, decode};
 use crate::tokens::digest;
-use crate::{Answer, Caller, Context, ControlError, Identity, Role};
+use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationResult};
 
 /// The rights of an account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Grant {
+pub(crate) struct RoleGrant {
     v: u8,
-    pub(crate) role: Role,
+    pub(crate) role: AdminRole,
     pub(crate) domain: Option<String>,
     /// Milliseconds since 1970 UTC.
     pub(crate) since: u64,
 }
 
-impl Grant {
-    pub(crate) fn new(role: Role, domain: Option<String>) -> Self {
-        Self { v: VERSION, role, domain, since: Context::now() }
+impl RoleGrant {
+    pub(crate) fn new(role: AdminRole, domain: Option<String>) -> Self {
+        Self { v: VERSION, role, domain, since: AdminContext::now() }
     }
 }
 
 /// An account in the registry's list.
 #[derive(Serialize, Deserialize)]
-struct Listed {
+struct AdministratorRecord {
     v: u8,
     jid: String,
 }
 
 /// An account's place in the list. An address may be longer than a record's name.
-fn place(jid: &BareJid) -> [String; 2] {
+fn index_key(jid: &BareJid) -> [String; 2] {
     [digest(jid.domain()), digest(jid.as_str())]
 }
 
-impl Context {
+impl AdminContext {
     /// An account's rights, also if it is disabled.
-    pub(crate) async fn grant_of(&self, jid: &BareJid) -> Answer<Option<Grant>> {
-        let role = Query::Record { collection: collection::STATE, key: ROLE.into() };
-        let rows = self.read(Key::User(jid.clone()), vec![role]).await?;
-        let [Rows::Record(Some(role))] = &rows[..] else { return Ok(None) };
+    pub(crate) async fn role_grant(&self, jid: &BareJid) -> OperationResult<Option<RoleGrant>> {
+        let role = StoreQuery::Record { collection: collection::STATE, key: ROLE.into() };
+        let query_result = self.read(EntityKey::User(jid.clone()), vec![role]).await?;
+        let [QueryResult::Record(Some(role))] = &query_result[..] else { return Ok(None) };
         Ok(decode(ROLE, &role.value))
     }
 
     /// Reads an account's standing and generation.
-    pub(crate) async fn permits(&self, jid: &BareJid) -> Answer<Permits> {
-        let permits = self.administration.permits(jid).await;
-        permits.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))
+    pub(crate) async fn permits(&self, jid: &BareJid) -> OperationResult<GrantValidity> {
+        let grant_validity = self.administration.permits(jid).await;
+        grant_validity.ok_or_else(|| ControlError::unavailable("the store did not answer; try again"))
     }
 
     /// When an account was created, in milliseconds since 1970 UTC. 0 if that is not on record.
-    pub(crate) async fn created(&self, jid: &BareJid) -> Answer<u64> {
-        let created = Query::Record { collection: collection::STATE, key: "created".into() };
-        let rows = self.read(Key::User(jid.clone()), vec![created]).await?;
-        let [Rows::Record(Some(created))] = &rows[..] else { return Ok(0) };
+    pub(crate) async fn account_created_at(&self, jid: &BareJid) -> OperationResult<u64> {
+        let created = StoreQuery::Record { collection: collection::STATE, key: "created".into() };
+        let query_result = self.read(EntityKey::User(jid.clone()), vec![created]).await?;
+        let [QueryResult::Record(Some(created))] = &query_result[..] else { return Ok(0) };
         Ok(decode::<serde_json::Value>("created", &created.value)
             .and_then(|it| it.get("at")?.as_u64())
             .unwrap_or(0))
     }
 
     /// Gives an account these rights, or none. The list never lacks an account that has some.
-    pub(crate) async fn set_grant(&self, jid: &BareJid, grant: Option<Grant>) -> Answer<()> {
-        let name = format!("administrator {}", place(jid).join(" "));
+    pub(crate) async fn set_grant(&self, jid: &BareJid, grant: Option<RoleGrant>) -> OperationResult<()> {
+        let name = format!("administrator {}", index_key(jid).join(" "));
         if grant.is_some() {
-            let listed = serde_json::json!(Listed { v: VERSION, jid: jid.to_string() }).to_string();
-            self.register(Change::Write(vec![(name.clone(), Some(listed))])).await?;
+            let listed =
+                serde_json::json!(AdministratorRecord { v: VERSION, jid: jid.to_string() }).to_string();
+            self.update_registry(RegistryRequest::Write(vec![(name.clone(), Some(listed))])).await?;
         }
         let record = grant.as_ref().map(|grant| serde_json::json!(grant).to_string()).unwrap_or_default();
-        self.tell(jid, SetRole { record }).await?;
+        self.send_request(jid, SetRole { record }).await?;
         if grant.is_none() {
-            self.register(Change::Write(vec![(name, None)])).await?;
+            self.update_registry(RegistryRequest::Write(vec![(name, None)])).await?;
         }
         Ok(())
     }
@@ -90,14 +91,15 @@ impl Context {
         domain: Option<&str>,
         after: Option<&BareJid>,
         limit: usize,
-    ) -> Answer<Vec<BareJid>> {
-        let [of_domain, of_account] = after.map(place).unwrap_or_default();
+    ) -> OperationResult<Vec<BareJid>> {
+        let [of_domain, of_account] = after.map(index_key).unwrap_or_default();
         let (prefix, after) = match domain {
             Some(domain) => (format!("administrator {}", digest(domain)), of_account),
             None => ("administrator".to_owned(), format!("{of_domain} {of_account}")),
         };
-        let records = self.records(&prefix, &after, limit).await?;
-        let listed = records.iter().filter_map(|record| decode::<Listed>(&record.key, &record.value));
+        let records = self.registry_records(&prefix, &after, limit).await?;
+        let listed =
+            records.iter().filter_map(|record| decode::<AdministratorRecord>(&record.key, &record.value));
         Ok(listed.filter_map(|listed| BareJid::parse(&listed.jid).ok()).collect())
     }
 
@@ -105,31 +107,37 @@ impl Context {
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn caller_of_account(&self, jid: &BareJid) -> Answer<Option<Caller>> {
-        self.caller_since(jid, u64::MAX).await
+    pub async fn caller_for_account(&self, jid: &BareJid) -> OperationResult<Option<Caller>> {
+        self.caller_for_account_since(jid, u64::MAX).await
     }
 
     /// The same for a permit that was given at this time. It must not be older than the role or the generation.
-    pub(crate) async fn caller_since(&self, jid: &BareJid, given: u64) -> Answer<Option<Caller>> {
-        let Some(Grant { role, domain, since, .. }) = self.grant_of(jid).await? else { return Ok(None) };
-        let is_open = self.expect_served(jid.domain()).and(self.expect_open(jid.domain())).is_ok();
-        let holds = is_open && given >= since && self.permits(jid).await?.holds(given);
-        let is_valid = holds && self.has_kept(domain.as_deref(), since).await?;
-        Ok(is_valid.then(|| Caller::new(Identity::Account(jid.clone()), role, domain)))
+    pub(crate) async fn caller_for_account_since(
+        &self,
+        jid: &BareJid,
+        given: u64,
+    ) -> OperationResult<Option<Caller>> {
+        let Some(RoleGrant { role, domain, since, .. }) = self.role_grant(jid).await? else {
+            return Ok(None);
+        };
+        let is_open = self.require_served(jid.domain()).and(self.require_open(jid.domain())).is_ok();
+        let holds = is_open && given >= since && self.permits(jid).await?.is_valid(given);
+        let is_valid = holds && self.is_same_domain_since(domain.as_deref(), since).await?;
+        Ok(is_valid.then(|| Caller::new(CallerIdentity::Account(jid.clone()), role, domain)))
     }
 
     /// The same, if this is its password. Wrong ones count against `address`, as at a client's login.
     ///
     /// # Errors
     /// There were too many wrong passwords, or the store has not answered.
-    pub async fn caller_of_password(
+    pub async fn authenticate_password(
         &self,
         address: IpAddr,
         jid: &BareJid,
         password: &str,
-    ) -> Answer<Option<Caller>> {
+    ) -> OperationResult<Option<Caller>> {
         match self.verify_password(address, jid, password).await? {
-            true => self.caller_of_account(jid).await,
+            true => self.caller_for_account(jid).await,
             false => Ok(None),
         }
     }
@@ -138,16 +146,21 @@ impl Context {
     ///
     /// # Errors
     /// The same.
-    pub async fn verify_password(&self, address: IpAddr, jid: &BareJid, password: &str) -> Answer<bool> {
+    pub async fn verify_password(
+        &self,
+        address: IpAddr,
+        jid: &BareJid,
+        password: &str,
+    ) -> OperationResult<bool> {
         let iterations = u32::try_from(self.config().auth.scram_iterations).ok().and_then(Iterations::new);
         let iterations = iterations.ok_or_else(ControlError::failed)?;
         match self.services.check_password(address, jid, password, iterations).await {
             Ok(()) => Ok(true),
-            Err(Condition::NotAuthorized) => Ok(false),
-            Err(Condition::ResourceConstraint) => {
-                Err(ControlError::too_many("too many wrong passwords; try again in some minutes"))
+            Err(StanzaCondition::NotAuthorized) => Ok(false),
+            Err(StanzaCondition::ResourceConstraint) => {
+                Err(ControlError::too_many_requests("too many wrong passwords; try again in some minutes"))
             }
-            Err(Condition::RemoteServerTimeout) => {
+            Err(StanzaCondition::RemoteServerTimeout) => {
                 Err(ControlError::unavailable("the login provider did not answer; try again"))
             }
             Err(_) => Err(ControlError::unavailable("the store did not answer; try again")),

@@ -1,5 +1,5 @@
 //! The audit log: who has changed something or read private data, what, and when. Of the input, it has only the
-//! [`Target`]. Each entry is stored, and is also a line in the process's log.
+//! [`OperationTarget`]. Each entry is stored, and is also a line in the process's log.
 //!
 //! For a caller from the network, the entry is on disk before the operation begins, and gets its outcome afterwards.
 //! The operator at the socket must be able to work while the store is away. So that entry is written once, after the
@@ -8,16 +8,20 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_entities::registry::{self, Change};
+use stentor_entities::registry::{self, RegistryRequest};
 use tokio::time::timeout;
 
-use crate::limits::{AUDIT_LEVEL, AUDIT_PATIENCE, AUDIT_TEXT_CHARS_MAX};
+use crate::limits::{AUDIT_LEVEL, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
 use crate::registry::VERSION;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Identity, Target};
+use crate::{
+    AdminContext, Caller, CallerIdentity, ControlError, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
 /// What somebody did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Deed {
+#[schemars(rename = "Deed")]
+pub struct AuditEvent {
     /// The caller: `operator` for the command line, a token, or an account.
     pub by: String,
     /// The name of the operation.
@@ -29,7 +33,7 @@ pub struct Deed {
     /// More about its input.
     pub detail: Option<String>,
     /// How it ended.
-    pub outcome: Outcome,
+    pub outcome: AuditOutcome,
     /// The name of what it has created, such as a token's id.
     pub created: Option<String>,
     /// Why it failed.
@@ -39,7 +43,8 @@ pub struct Deed {
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+#[schemars(rename = "Outcome")]
+pub enum AuditOutcome {
     /// It still runs, or its member ended meanwhile.
     Begun,
     /// It was carried out.
@@ -50,18 +55,19 @@ pub enum Outcome {
 
 /// An entry as it is stored.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct AuditRecord {
     v: u8,
     /// When the operation began, in milliseconds since 1970 UTC.
     pub(crate) at: u64,
-    pub(crate) deed: Deed,
+    #[serde(rename = "deed")]
+    pub(crate) event: AuditEvent,
 }
 
 /// The entry of an operation under way.
-pub(crate) struct Audit<'a> {
-    context: &'a Context,
-    about: &'a About,
-    entry: Stored,
+pub(crate) struct PendingAudit<'a> {
+    context: &'a AdminContext,
+    about: &'a OperationMetadata,
+    entry: AuditRecord,
     domain: Option<String>,
     /// Its id, once it is stored.
     id: Option<u64>,
@@ -72,59 +78,59 @@ pub(crate) fn index(domain: &str) -> String {
     if domain.len() > CONTACT_BYTES_MAX { crate::tokens::digest(domain) } else { domain.to_owned() }
 }
 
-fn shortened(text: String) -> String {
+fn truncate_text(text: String) -> String {
     match text.char_indices().nth(AUDIT_TEXT_CHARS_MAX) {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
         None => text,
     }
 }
 
-impl<'a> Audit<'a> {
+impl<'a> PendingAudit<'a> {
     /// Begins the entry. `None` if the operation has none.
     ///
     /// # Errors
     /// The entry of a caller from the network could not be stored. The operation must not run.
     pub(crate) async fn begin(
-        context: &'a Context,
-        about: &'a About,
+        context: &'a AdminContext,
+        metadata: &'a OperationMetadata,
         caller: &Caller,
-        target: Target,
-    ) -> Answer<Option<Self>> {
-        let is_local = caller.identity == Identity::Operator;
+        target: OperationTarget,
+    ) -> OperationResult<Option<Self>> {
+        let is_local = caller.identity == CallerIdentity::Operator;
         // What users do to their own accounts would push the entries of administrators out of the log.
-        let is_own = matches!(caller.identity, Identity::Owner(_));
-        if about.effect == Effect::Reads || is_own || is_local && target.is_continued {
+        let is_own = matches!(caller.identity, CallerIdentity::Owner(_));
+        if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }
         let domain = caller.domain.clone().or_else(|| context.host_of(target.domains.first()?));
-        let deed = Deed {
+        let event = AuditEvent {
             by: caller.identity.to_string(),
-            operation: about.name.to_owned(),
+            operation: metadata.name.to_owned(),
             account: target.account,
             room: target.room,
-            detail: target.detail.map(shortened),
-            outcome: Outcome::Begun,
+            detail: target.detail.map(truncate_text),
+            outcome: AuditOutcome::Begun,
             created: None,
             error: None,
         };
-        let entry = Stored { v: VERSION, at: Context::now(), deed };
-        let mut audit = Self { context, about, entry, domain, id: None };
-        if about.effect == Effect::Stops {
+        let entry = AuditRecord { v: VERSION, at: AdminContext::now(), event };
+        let mut audit = Self { context, about: metadata, entry, domain, id: None };
+        if metadata.effect == OperationEffect::Stops {
             // Afterwards the store may be closed.
-            audit.entry.deed.outcome = Outcome::Done;
+            audit.entry.event.outcome = AuditOutcome::Done;
         }
-        match (is_local, about.effect) {
+        match (is_local, metadata.effect) {
             (false, _) => audit.store().await?,
-            (true, Effect::Stops) => audit.try_to_store().await,
+            (true, OperationEffect::Stops) => audit.try_to_store().await,
             (true, _) => {}
         }
         Ok(Some(audit))
     }
 
     /// Ends the entry with the name of what the operation has created, or with its error.
-    pub(crate) async fn end(mut self, result: Result<Option<String>, ControlError>) {
+    pub(crate) async fn finish(mut self, result: Result<Option<String>, ControlError>) {
         let command = self.about.command();
-        let Deed { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.deed;
+        let AuditEvent { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.event;
         match result {
             Ok(name) => {
                 let (invitation, made) = if command == "invite" { (&name, &None) } else { (&None, &name) };
@@ -138,42 +144,42 @@ impl<'a> Audit<'a> {
                     created = made,
                     "the operator ran a command"
                 );
-                (*outcome, *created) = (Outcome::Done, name);
+                (*outcome, *created) = (AuditOutcome::Done, name);
             }
             Err(why) => {
                 tracing::info!(command, by, account, room, detail, error = %why, "a command of the operator failed");
-                (*outcome, *error) = (Outcome::Failed, Some(shortened(why.message)));
+                (*outcome, *error) = (AuditOutcome::Failed, Some(truncate_text(why.message)));
             }
         }
-        if self.about.effect != Effect::Stops || *outcome == Outcome::Failed {
+        if self.about.effect != OperationEffect::Stops || *outcome == AuditOutcome::Failed {
             self.try_to_store().await;
         }
     }
 
     async fn try_to_store(&mut self) {
         // After a time-out the write is still under way.
-        if let Ok(Err(error)) = timeout(AUDIT_PATIENCE, self.store()).await {
+        if let Ok(Err(error)) = timeout(AUDIT_WRITE_TIMEOUT, self.store()).await {
             tracing::warn!(operation = self.about.name, %error, "could not store an entry of the audit log");
         }
     }
 
-    async fn store(&mut self) -> Answer<()> {
-        if self.context.level() < AUDIT_LEVEL {
+    async fn store(&mut self) -> OperationResult<()> {
+        if self.context.format_level() < AUDIT_LEVEL {
             return Ok(());
         }
-        let value = serde_json::to_string(&self.entry).map_err(ControlError::fault)?;
-        let change = match self.id {
-            Some(id) => Change::Amend(id, value),
-            None => Change::Append { domain: self.domain.as_deref().map(index), value },
+        let value = serde_json::to_string(&self.entry).map_err(ControlError::internal)?;
+        let request = match self.id {
+            Some(id) => RegistryRequest::Amend(id, value),
+            None => RegistryRequest::Append { domain: self.domain.as_deref().map(index), value },
         };
-        self.id = registry::appended(&self.context.register(change).await?).or(self.id);
+        self.id = registry::appended_id(&self.context.update_registry(request).await?).or(self.id);
         Ok(())
     }
 }
 
 /// Logs an operation for which the caller lacks the rights. It is not stored, since a reader could push the other
 /// entries of its domain out of the log that way.
-pub(crate) fn log_refusal(about: &About, caller: &Caller, error: &ControlError) {
-    let (command, by) = (about.command(), caller.identity.to_string());
+pub(crate) fn log_rejection(metadata: &OperationMetadata, caller: &Caller, error: &ControlError) {
+    let (command, by) = (metadata.command(), caller.identity.to_string());
     tracing::info!(command, by, %error, "a command was refused");
 }

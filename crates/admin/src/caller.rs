@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
-use crate::{About, Answer, ControlError, Ticket, audit};
+use crate::{ControlError, OperationMetadata, OperationResult, RequestPermits, audit};
 
 /// A set of rights. Each role has those of the roles before it.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
-pub enum Role {
+#[schemars(rename = "Role")]
+pub enum AdminRole {
     /// See the server's state, but no messages
     Read,
     /// Also invite, disable accounts, end sessions and manage rooms
@@ -24,14 +25,14 @@ pub enum Role {
     Administer,
 }
 
-impl Role {
+impl AdminRole {
     /// The role with its domain, for people.
-    pub fn within(self, domain: Option<&str>) -> String {
+    pub fn describe_with_domain(self, domain: Option<&str>) -> String {
         domain.map_or_else(|| self.to_string(), |domain| format!("{self} in {domain}"))
     }
 }
 
-impl fmt::Display for Role {
+impl fmt::Display for AdminRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Read => "read",
@@ -43,7 +44,7 @@ impl fmt::Display for Role {
 
 /// Who a caller is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Identity {
+pub enum CallerIdentity {
     /// Root or the server's own user, by the control socket.
     Operator,
     /// The holder of a token.
@@ -61,7 +62,7 @@ pub enum Identity {
     Script(String),
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for CallerIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operator => f.write_str("operator"),
@@ -76,56 +77,56 @@ impl fmt::Display for Identity {
 #[derive(Clone, Debug)]
 pub struct Caller {
     /// Who it is.
-    pub identity: Identity,
+    pub identity: CallerIdentity,
     /// What it may do.
-    pub role: Role,
+    pub role: AdminRole,
     /// The only domain that it may touch, with that domain's rooms and nodes. `None` for the whole server.
     pub domain: Option<String>,
     /// When its token ends, in milliseconds since 1970 UTC.
     pub expires: Option<u64>,
-    /// The places of its request. See [`Context::admit`](crate::Context::admit).
-    pub ticket: Option<Arc<Ticket>>,
+    /// The places of its request. See [`AdminContext::admit`](crate::AdminContext::admit).
+    pub permits: Option<Arc<RequestPermits>>,
     /// Receives the progress of a long operation.
     pub progress: Option<watch::Sender<String>>,
 }
 
 impl Caller {
     /// A caller that wants no progress.
-    pub fn new(identity: Identity, role: Role, domain: Option<String>) -> Self {
-        Self { identity, role, domain, expires: None, ticket: None, progress: None }
+    pub fn new(identity: CallerIdentity, role: AdminRole, domain: Option<String>) -> Self {
+        Self { identity, role, domain, expires: None, permits: None, progress: None }
     }
 
     /// The caller of the control socket, who may do everything.
     pub fn operator() -> Self {
-        Self::new(Identity::Operator, Role::Administer, None)
+        Self::new(CallerIdentity::Operator, AdminRole::Administer, None)
     }
 
     /// Tells the caller how far a long operation is. Only the latest text is kept, so this may be called often.
-    pub fn report(&self, progress: impl Into<String>) {
+    pub fn report_progress(&self, progress: impl Into<String>) {
         if let Some(sender) = &self.progress {
             sender.send_replace(progress.into());
         }
     }
 
     /// True if its role, and the way by which it has come, allow such an operation. The domain depends on the input.
-    pub fn may_call(&self, about: &About) -> bool {
-        self.role >= about.role && (!about.is_local || self.identity == Identity::Operator)
+    pub fn may_call(&self, metadata: &OperationMetadata) -> bool {
+        self.role >= metadata.role && (!metadata.is_local || self.identity == CallerIdentity::Operator)
     }
 
     /// True if it has at least these rights.
-    pub fn covers(&self, role: Role, domain: Option<&str>) -> bool {
+    pub fn has_rights(&self, role: AdminRole, domain: Option<&str>) -> bool {
         self.role >= role && self.domain.as_deref().is_none_or(|own| Some(own) == domain)
     }
 
     /// The name of its share: its domain if it is limited to one, or else its own.
-    pub(crate) fn holder(&self) -> String {
+    pub(crate) fn quota_key(&self) -> String {
         self.domain.clone().unwrap_or_else(|| self.identity.to_string())
     }
 
     /// Refuses an input that only an administrator may give to an operation of moderators.
-    pub(crate) fn expect_administrator(&self, what: &str) -> Answer<()> {
+    pub(crate) fn require_administrator(&self, what: &str) -> OperationResult<()> {
         match self.role {
-            Role::Administer => Ok(()),
+            AdminRole::Administer => Ok(()),
             role => Err(ControlError::forbidden(format!(
                 "{what} needs the role administer, but you have the role {role}"
             ))),
@@ -133,7 +134,7 @@ impl Caller {
     }
 
     /// A login provider's reason, as this caller may see it. It can name the operator's servers and keys.
-    pub(crate) fn provider_reason(&self, reason: impl fmt::Display) -> String {
+    pub(crate) fn redact_provider_reason(&self, reason: impl fmt::Display) -> String {
         match self.domain {
             Some(_) => "the login provider has said no, or has not answered; the server's operator sees why"
                 .to_owned(),
@@ -145,16 +146,16 @@ impl Caller {
     ///
     /// # Errors
     /// The role is too low, or only the control socket offers the operation.
-    pub fn expect_role(&self, about: &About) -> Answer<()> {
-        if self.may_call(about) {
+    pub fn require_role(&self, metadata: &OperationMetadata) -> OperationResult<()> {
+        if self.may_call(metadata) {
             return Ok(());
         }
-        let (command, needed, role) = (about.command(), about.role, self.role);
-        let error = ControlError::forbidden(match about.is_local {
+        let (command, needed, role) = (metadata.command(), metadata.role, self.role);
+        let error = ControlError::forbidden(match metadata.is_local {
             true => format!("`{command}` works only on the server's own machine"),
             false => format!("`{command}` needs the role {needed}, but you have the role {role}"),
         });
-        audit::log_refusal(about, self, &error);
+        audit::log_rejection(metadata, self, &error);
         Err(error)
     }
 }

@@ -5,20 +5,20 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stentor_config::{Config, Registration};
-use stentor_net::Services;
-use stentor_net::federation::Federation;
+use stentor_config::{Config, RegistrationPolicy};
+use stentor_net::SessionServices;
+use stentor_net::federation::FederationManager;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
-use crate::inputs::Domain;
-use crate::operations::process::Warning;
+use crate::inputs::DomainInput;
+use crate::operations::process::LogWarning;
 use crate::operations::server::ReloadReport;
-use crate::{Answer, Caller, ControlError};
+use crate::{Caller, ControlError, OperationResult};
 
 /// The phases in the life of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum ServerPhase {
     /// It serves clients.
     Running,
     /// New sessions are refused. Existing ones get time to end.
@@ -28,48 +28,48 @@ pub enum Phase {
 }
 
 /// What only the program can do, because it has built the server's parts.
-pub trait Process: Send + Sync {
+pub trait ProcessControl: Send + Sync {
     /// The configuration in force.
     fn config(&self) -> Arc<Config>;
 
     /// The names of the settings that the last reload has found changed, and that need a restart.
-    fn waiting(&self) -> Vec<String>;
+    fn settings_needing_restart(&self) -> Vec<String>;
 
     /// The last warnings and errors of the log, the newest first.
-    fn warnings(&self) -> Vec<Warning>;
+    fn warnings(&self) -> Vec<LogWarning>;
 
     /// Reads the configuration again, and applies what can change at run time.
-    fn reload(&self) -> Pin<Box<dyn Future<Output = Answer<ReloadReport>> + Send + '_>>;
+    fn reload(&self) -> Pin<Box<dyn Future<Output = OperationResult<ReloadReport>> + Send + '_>>;
 }
 
 /// The parts of the running server. A clone is cheap.
 #[derive(Clone)]
-pub struct Context {
+pub struct AdminContext {
     /// The parts that operations share with the jobs. Their fields and methods count as its own.
-    pub jobs: stentor_jobs::Context,
+    pub jobs: stentor_jobs::JobContext,
     /// What the connections of clients use: certificates, credentials, limits.
-    pub services: Arc<Services>,
+    pub services: Arc<SessionServices>,
     /// `None` if the server does not connect to others.
-    pub federation: Option<Arc<Federation>>,
+    pub federation: Option<Arc<FederationManager>>,
     /// `None` for a single server.
     pub cluster: Option<ClusterHandle>,
     /// The uploaded files. `None` without a web port.
-    pub files: Option<stentor_http::Files>,
+    pub files: Option<stentor_http::UploadAdmin>,
     /// The configuration, and its reload.
-    pub process: Arc<dyn Process>,
+    pub process: Arc<dyn ProcessControl>,
     /// Records the last minutes, for the overview.
-    pub monitor: Arc<crate::monitor::Monitor>,
+    pub monitor: Arc<crate::monitor::HealthMonitor>,
     /// The rates and places of callers from the network.
-    pub shares: Arc<crate::Shares>,
+    pub quotas: Arc<crate::CallerQuotas>,
     /// A change of it stops the server.
-    pub phase: watch::Sender<Phase>,
+    pub phase: watch::Sender<ServerPhase>,
     /// When the server began to run.
     pub started: Instant,
 }
 
-impl Context {
+impl AdminContext {
     /// The format level in force.
-    pub fn level(&self) -> u16 {
+    pub fn format_level(&self) -> u16 {
         self.administration.level().number()
     }
 
@@ -91,11 +91,11 @@ impl Context {
     }
 
     /// True if the users of a domain may invite people who then create an account.
-    pub fn do_users_invite(&self, domain: &str) -> bool {
+    pub fn can_users_invite(&self, domain: &str) -> bool {
         let host =
-            self.hosts().domains.host(domain).and_then(|served| self.config().settings_of(served.host));
+            self.hosts().domains.host(domain).and_then(|served| self.config().host_config(served.host));
         host.is_some_and(|it| {
-            it.users_invite && it.registration != Registration::Off && !it.login.has_provider()
+            it.users_invite && it.registration != RegistrationPolicy::Off && !it.login.has_provider()
         })
     }
 
@@ -103,7 +103,7 @@ impl Context {
     ///
     /// # Errors
     /// It is no member of a cluster.
-    pub fn cluster(&self) -> Answer<&ClusterHandle> {
+    pub fn cluster(&self) -> OperationResult<&ClusterHandle> {
         let message = "this server is not a member of a cluster: its configuration has no [cluster]";
         self.cluster.as_ref().ok_or_else(|| ControlError::not_configured(message))
     }
@@ -112,31 +112,35 @@ impl Context {
     ///
     /// # Errors
     /// The configuration turns them off.
-    pub fn federation(&self) -> Answer<&Federation> {
+    pub fn federation(&self) -> OperationResult<&FederationManager> {
         let message = "this server does not connect to others: federation.enabled is false";
         self.federation.as_deref().ok_or_else(|| ControlError::not_configured(message))
     }
 
     /// The only host that an operation may visit: the one that it names, or the caller's. `None` for all.
-    pub(crate) fn scope(&self, host: Option<&Domain>, caller: &Caller) -> Answer<Option<String>> {
+    pub(crate) fn scope(
+        &self,
+        host: Option<&DomainInput>,
+        caller: &Caller,
+    ) -> OperationResult<Option<String>> {
         let host = host.map(|host| host.0.clone()).or_else(|| caller.domain.clone());
-        host.iter().try_for_each(|host| self.expect_served(host))?;
+        host.iter().try_for_each(|host| self.require_served(host))?;
         Ok(host)
     }
 
     /// Milliseconds since 1970 UTC.
     pub fn now() -> u64 {
-        stentor_jobs::Context::now()
+        stentor_jobs::JobContext::now()
     }
 
     /// Such a time in the format of RFC 3339, to the second.
     pub fn timestamp(milliseconds: u64) -> String {
-        stentor_jobs::Context::timestamp(milliseconds)
+        stentor_jobs::JobContext::timestamp(milliseconds)
     }
 }
 
-impl Deref for Context {
-    type Target = stentor_jobs::Context;
+impl Deref for AdminContext {
+    type Target = stentor_jobs::JobContext;
 
     fn deref(&self) -> &Self::Target {
         &self.jobs

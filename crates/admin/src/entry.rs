@@ -7,35 +7,40 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::Value;
 
-use crate::cli::{Failure, FailureKind, Terminal};
-use crate::{About, Answer, Caller, Context, ControlError, OPERATIONS, Operation, Target};
+use crate::cli::{CliError, CliErrorKind, CliSession};
+use crate::{
+    AdminContext, Caller, ControlError, OPERATIONS, Operation, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
 /// An operation in the table.
 #[derive(Debug)]
-pub struct Entry {
+pub struct OperationEntry {
     /// Its declaration.
-    pub about: About,
-    pub(crate) parse: fn(Value) -> Answer<Box<dyn Call>>,
+    pub metadata: OperationMetadata,
+    pub(crate) parse: fn(Value) -> OperationResult<Box<dyn ErasedOperation>>,
     pub(crate) arguments: fn(clap::Command) -> clap::Command,
-    pub(crate) command: fn(&ArgMatches, &mut Terminal) -> Result<(), Failure>,
-    lines: fn(&Value, &Value) -> Option<Vec<String>>,
+    pub(crate) command: fn(&ArgMatches, &mut CliSession) -> Result<(), CliError>,
+    format_output: fn(&Value, &Value) -> Option<Vec<String>>,
     input: fn(&mut SchemaGenerator) -> Schema,
     output: fn(&mut SchemaGenerator) -> Schema,
     /// A reference to the schema of its answer, which the generator keeps under a name.
     pub(crate) named_output: fn(&mut SchemaGenerator) -> Schema,
 }
 
-impl Entry {
+impl OperationEntry {
     /// The line of an operation.
-    pub const fn of<O: Operation>() -> Self {
+    pub const fn new<O: Operation>() -> Self {
         Self {
-            about: O::ABOUT,
-            parse: |input| Ok(Box::new(serde_path_to_error::deserialize::<_, O>(input).map_err(bad_input)?)),
+            metadata: O::METADATA,
+            parse: |input| {
+                Ok(Box::new(serde_path_to_error::deserialize::<_, O>(input).map_err(input_error)?))
+            },
             arguments: O::augment_args,
-            command: |matches, terminal| O::from_arg_matches(matches).map_err(usage)?.command(terminal),
-            lines: |input, output| {
+            command: |matches, terminal| O::from_arg_matches(matches).map_err(usage_error)?.run_cli(terminal),
+            format_output: |input, output| {
                 let output = serde_json::from_value(output.clone()).ok()?;
-                Some(serde_json::from_value::<O>(input.clone()).ok()?.lines(&output))
+                Some(serde_json::from_value::<O>(input.clone()).ok()?.format_output(&output))
             },
             input: O::json_schema,
             output: O::Output::json_schema,
@@ -47,14 +52,14 @@ impl Entry {
     ///
     /// # Errors
     /// There is none.
-    pub fn named(name: &str) -> Answer<&'static Self> {
-        let found = OPERATIONS.iter().find(|entry| entry.about.name == name);
+    pub fn find(name: &str) -> OperationResult<&'static Self> {
+        let found = OPERATIONS.iter().find(|entry| entry.metadata.name == name);
         found.ok_or_else(|| ControlError::not_found(format!("there is no operation {name:.64}")))
     }
 
     /// The first paragraph of its help.
     pub fn summary(&self) -> String {
-        let command = (self.arguments)(clap::Command::new(self.about.name));
+        let command = (self.arguments)(clap::Command::new(self.metadata.name));
         command.get_about().map(ToString::to_string).unwrap_or_default()
     }
 
@@ -69,8 +74,8 @@ impl Entry {
     }
 
     /// The answer to this input as text for people, as the command prints it.
-    pub fn lines(&self, input: &Value, output: &Value) -> Vec<String> {
-        (self.lines)(input, output).unwrap_or_default()
+    pub fn format_output(&self, input: &Value, output: &Value) -> Vec<String> {
+        (self.format_output)(input, output).unwrap_or_default()
     }
 }
 
@@ -79,33 +84,34 @@ fn settings() -> SchemaSettings {
 }
 
 /// The error begins with the name of the field, if it is about one.
-fn bad_input(error: serde_path_to_error::Error<serde_json::Error>) -> ControlError {
+fn input_error(error: serde_path_to_error::Error<serde_json::Error>) -> ControlError {
     ControlError::bad_request(error)
 }
 
-fn usage(error: clap::Error) -> Failure {
-    Failure::of(FailureKind::Usage, error.to_string())
+fn usage_error(error: clap::Error) -> CliError {
+    CliError::with_kind(CliErrorKind::Usage, error.to_string())
 }
 
 /// The answer of an operation, and the name of what it has created.
-pub(crate) type Running<'a> = Pin<Box<dyn Future<Output = Answer<(Value, Option<String>)>> + Send + 'a>>;
+pub(crate) type OperationFuture<'a> =
+    Pin<Box<dyn Future<Output = OperationResult<(Value, Option<String>)>> + Send + 'a>>;
 
 /// An operation with its input.
-pub(crate) trait Call: Send {
-    fn touches(&self) -> Target;
+pub(crate) trait ErasedOperation: Send {
+    fn erased_target(&self) -> OperationTarget;
 
-    fn start<'a>(self: Box<Self>, context: &'a Context, caller: &'a Caller) -> Running<'a>;
+    fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a>;
 }
 
-impl<O: Operation> Call for O {
-    fn touches(&self) -> Target {
+impl<O: Operation> ErasedOperation for O {
+    fn erased_target(&self) -> OperationTarget {
         self.target()
     }
 
-    fn start<'a>(self: Box<Self>, context: &'a Context, caller: &'a Caller) -> Running<'a> {
+    fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a> {
         Box::pin(async move {
             let output = self.run(context, caller).await?;
-            Ok((serde_json::to_value(&output).map_err(ControlError::fault)?, O::created(&output)))
+            Ok((serde_json::to_value(&output).map_err(ControlError::internal)?, O::created_name(&output)))
         })
     }
 }

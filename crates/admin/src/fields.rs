@@ -4,11 +4,11 @@ use serde_json::{Map, Value};
 
 use crate::json::too_many_values;
 use crate::limits::INPUT_VALUES_MAX;
-use crate::{Answer, ControlError, Entry};
+use crate::{ControlError, OperationEntry, OperationResult};
 
 /// A field of a form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Field {
+pub struct InputField {
     /// Its key in the input.
     pub name: String,
     /// Its help text.
@@ -46,14 +46,14 @@ pub enum FieldKind {
     Choice(Vec<String>),
 }
 
-impl Entry {
+impl OperationEntry {
     /// The fields of its input, in the order of the command's arguments.
-    pub fn fields(&self) -> Vec<Field> {
+    pub fn fields(&self) -> Vec<InputField> {
         let schema = self.input_schema();
         let is_required = |name: &str| list(schema.get("required")).any(|required| required == name);
         let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
         let mut fields: Vec<_> = properties.map(|(name, it)| field(name, it, is_required(name))).collect();
-        let command = (self.arguments)(clap::Command::new(self.about.name));
+        let command = (self.arguments)(clap::Command::new(self.metadata.name));
         let place = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
         let setting = |name: &str| schema.get("properties")?.get(name)?.get("x-setting")?.as_u64();
         fields.sort_by_key(|field| (setting(&field.name), place(&field.name).unwrap_or(usize::MAX)));
@@ -65,7 +65,7 @@ impl Entry {
     ///
     /// # Errors
     /// A number cannot be read, or a list is too long.
-    pub fn input_of(&self, form: &[(String, String)]) -> Answer<Value> {
+    pub fn parse_form(&self, form: &[(String, String)]) -> OperationResult<Value> {
         let mut input = Map::new();
         for field in self.fields() {
             let texts = form.iter().filter(|(name, _)| *name == field.name).map(|(_, text)| text.as_str());
@@ -78,7 +78,7 @@ impl Entry {
                 return Err(too_many_values());
             }
             let values = texts.into_iter().filter(|text| !text.is_empty()).map(|text| field.value(text));
-            let mut values = values.collect::<Answer<Vec<_>>>()?;
+            let mut values = values.collect::<OperationResult<Vec<_>>>()?;
             let value = match field.is_list {
                 true => (is_sent || !values.is_empty()).then(|| values.into()),
                 false => values.pop().or((is_sent && field.kind == FieldKind::Text).then(|| "".into())),
@@ -89,8 +89,8 @@ impl Entry {
     }
 }
 
-impl Field {
-    fn value(&self, text: &str) -> Answer<Value> {
+impl InputField {
+    fn value(&self, text: &str) -> OperationResult<Value> {
         let no_number = |_| ControlError::bad_request(format!("{} must be a whole number", self.name));
         Ok(match self.kind {
             FieldKind::Flag => (!matches!(text, "0" | "false" | "off" | "no")).into(),
@@ -105,7 +105,7 @@ fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
     value.and_then(Value::as_array).into_iter().flatten()
 }
 
-fn field(name: &str, schema: &Value, is_required: bool) -> Field {
+fn field(name: &str, schema: &Value, is_required: bool) -> InputField {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let description = schema.get("description").map(text).unwrap_or_default().replace('\n', " ");
     let default = schema.get("default").filter(|it| !it.is_null() && !it.is_array()).map(text);
@@ -115,7 +115,7 @@ fn field(name: &str, schema: &Value, is_required: bool) -> Field {
     let one = list(one.get("anyOf")).next().unwrap_or(one);
     let (kind, format) = (kind(one), one.get("format").map(text).unwrap_or_default());
     let (is_list, is_setting) = (items.is_some(), schema.get("x-setting").is_some());
-    Field { name: name.to_owned(), description, kind, format, is_list, is_required, default, is_setting }
+    InputField { name: name.to_owned(), description, kind, format, is_list, is_required, default, is_setting }
 }
 
 fn kind(schema: &Value) -> FieldKind {
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn fields_follow_the_arguments() {
         let check = |name: &str, expected: &[(&str, FieldKind, bool)]| {
-            let fields = Entry::named(name).unwrap().fields();
+            let fields = OperationEntry::find(name).unwrap().fields();
             let found: Vec<_> =
                 fields.iter().map(|it| (&*it.name, it.kind.clone(), it.is_required)).collect();
             assert_eq!(found, expected, "{name}");
@@ -162,7 +162,7 @@ mod tests {
     fn form_becomes_the_input() {
         let check = |name: &str, form: &[(&str, &str)], expected: Option<Value>| {
             let form: Vec<_> = form.iter().map(|(name, text)| ((*name).into(), (*text).into())).collect();
-            assert_eq!(Entry::named(name).unwrap().input_of(&form).ok(), expected, "{form:?}");
+            assert_eq!(OperationEntry::find(name).unwrap().parse_form(&form).ok(), expected, "{form:?}");
         };
         check("invite", &[("days", " 3"), ("name", ""), ("other", "x")], Some(json!({ "days": 3 })));
         check("invite", &[("days", "soon")], None);

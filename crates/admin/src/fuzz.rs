@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::limits::{INPUT_VALUES_MAX, TABLE_ROWS_MAX};
-use crate::operations::account_sheet::Sheet;
+use crate::operations::account_sheet::AccountSheet;
 use crate::{OPERATIONS, json};
 
 /// A body of the API that is read is flat and within the limit. Each operation takes it, or names the mistake.
@@ -17,14 +17,14 @@ pub fn body(bytes: &[u8]) {
     assert!(fields.len() + items.len() <= INPUT_VALUES_MAX);
     assert!(items.iter().all(|item| !item.is_array() && !item.is_object()));
     for entry in OPERATIONS {
-        drop((entry.parse)(fields.clone().into()).map(|call| call.touches()));
+        drop((entry.parse)(fields.clone().into()).map(|call| call.erased_target()));
     }
 }
 
 /// The rows of a table are within the limit, and each has a line of the file to itself.
 pub fn table(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let Ok(Sheet { rows, .. }) = Sheet::parse(&text) else { return };
+    let Ok(AccountSheet { rows, .. }) = AccountSheet::parse(&text) else { return };
     let lines = 1 + text.matches(['\r', '\n']).count() as u64;
     assert!(rows.len() <= TABLE_ROWS_MAX && rows.is_sorted_by(|one, next| one.line < next.line));
     assert!(rows.iter().all(|row| (2..=lines).contains(&row.line)));

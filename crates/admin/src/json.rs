@@ -7,10 +7,10 @@ use serde_json::{Map, Value};
 use stentor_files::TextReader;
 
 use crate::limits::{INPUT_DEPTH_MAX, INPUT_VALUES_MAX};
-use crate::{Answer, ControlError};
+use crate::{ControlError, OperationResult};
 
 /// The fields in a body, which may have a byte-order mark or be in UTF-16. An empty one has none.
-pub(crate) fn read(body: &[u8]) -> Answer<Map<String, Value>> {
+pub(crate) fn read(body: &[u8]) -> OperationResult<Map<String, Value>> {
     let no_json =
         |error: &dyn std::error::Error| ControlError::bad_request(format!("the body is not JSON: {error}"));
     let mut text = Vec::with_capacity(body.len());
@@ -27,7 +27,7 @@ pub(crate) fn read(body: &[u8]) -> Answer<Map<String, Value>> {
 }
 
 /// Counts the brackets and commas outside strings.
-fn check_shape(text: &[u8]) -> Answer<()> {
+fn check_shape(text: &[u8]) -> OperationResult<()> {
     let (mut depth, mut values, mut is_in_string) = (0_usize, 0, false);
     let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {

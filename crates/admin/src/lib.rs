@@ -1,7 +1,7 @@
 //! Administration: everything that operators and backends can ask of a running server.
 //!
 //! Each request is an [`Operation`]: one struct, and one line in [`OPERATIONS`]. The command line, the HTTP API
-//! and the ad-hoc commands are loops over that table. Every call passes [`Context::dispatch`], which checks the [`Caller`]'s rights and
+//! and the ad-hoc commands are loops over that table. Every call passes [`AdminContext::dispatch`], which checks the [`Caller`]'s rights and
 //! writes the audit log.
 
 mod ad_hoc;
@@ -27,29 +27,31 @@ mod on_behalf;
 mod operation;
 pub mod operations;
 pub mod qr;
+mod quotas;
 mod range;
-mod rates;
+mod rate_limits;
 pub mod second_factor;
-mod shares;
 pub mod socket;
 mod submit;
 mod target;
 mod tokens;
 pub mod upgrade;
 
-pub use api::next_of;
-pub use audit::{Deed, Outcome};
-pub use caller::{Caller, Identity, Role};
-pub use context::{Context, Phase, Process};
-pub use entry::Entry;
-pub use fields::{Field, FieldKind};
-pub use listing::{Listing, Position};
-pub use operation::{About, AfterLast, Answer, Done, Effect, Operation, Page};
+pub use api::next_cursor;
+pub use audit::{AuditEvent, AuditOutcome};
+pub use caller::{AdminRole, Caller, CallerIdentity};
+pub use context::{AdminContext, ProcessControl, ServerPhase};
+pub use entry::OperationEntry;
+pub use fields::{FieldKind, InputField};
+pub use listing::{CursorPage, PageCursor};
+pub use operation::{
+    Done, LastEntryCursor, Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage,
+};
 pub use operations::OPERATIONS;
-pub use shares::{Shares, Ticket, read_body};
+pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_jobs::{ControlError, ControlErrorKind};
 use stentor_jobs::{certificates, domains, groups, members, providers, registry, requests, walk};
-pub use stentor_runtime::Chooser;
-pub use submit::Accepted;
-pub use target::Target;
-pub use tokens::Token;
+pub use stentor_runtime::PasswordOrigin;
+pub use submit::SubmissionResult;
+pub use target::OperationTarget;
+pub use tokens::ApiToken;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 pub use stentor_jobs::limits::{
-    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX, LOADED_PAGE, WALK_ATTEMPTS_MAX,
-    WALK_PAGE, WALK_RETRY_PAUSE,
+    CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_DELAY, DOMAINS_PER_CHANGE_MAX, LOADED_USERS_PAGE_SIZE,
+    WALK_ATTEMPTS_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY,
 };
 
 /// Connections at the same time. An import uses most of them, so that each commit has many owners. More wait in the
@@ -34,13 +34,13 @@ pub const TABLE_ROW_BYTES_MAX: usize = 64 << 10;
 pub const CONTROL_REQUEST_BYTES_MAX: usize = LARGE_INPUT_BYTES_MAX + 1_024;
 
 /// The time before the first report of an operation's progress, and between two reports.
-pub const PROGRESS_PAUSE: Duration = Duration::from_secs(2);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The longest reply is a page of sessions.
 pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
 
 /// Groups of one invitation.
-pub const GROUPS_OF_INVITATION_MAX: usize = 50;
+pub const INVITATION_GROUPS_MAX: usize = 50;
 
 /// Bytes of messages at which a page of an archive ends. One stanza has at most 256 KiB, unless `stanza_bytes_max` is
 /// greater.
@@ -50,22 +50,22 @@ pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
 pub const EXPORT_BYTES_MAX: usize = 64 << 20;
 
 /// Such answers that one member prepares at a time.
-pub const EXPORTS_AT_ONCE: usize = 2;
+pub const CONCURRENT_EXPORTS_MAX: usize = 2;
 
 /// The time limit for the next request, and for writing a reply.
-pub const CONTROL_IDLE: Duration = Duration::from_secs(30);
+pub const CONTROL_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time limit for a request that reads or writes a few records.
-pub const CONTROL_SHORT: Duration = Duration::from_secs(30);
+pub const CONTROL_SHORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time limit for a request whose work grows with the store, or that waits for sessions to end.
-pub const CONTROL_LONG: Duration = Duration::from_secs(4 * 3_600);
+pub const CONTROL_LONG_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
 
 /// How long the reader of a backup may read nothing. With sled, all writes wait meanwhile.
-pub const BACKUP_STALL: Duration = Duration::from_secs(60);
+pub const BACKUP_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long open replies may take after the server has stopped.
-pub const CONTROL_LINGER: Duration = Duration::from_secs(2);
+pub const CONTROL_LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest full address has 3,071 bytes (RFC 7622 3.1), or twice as many if each is escaped. 256 bytes are enough
 /// for the rest of an entry.
@@ -75,49 +75,49 @@ const _: () = assert!(6 * (3_071 + 4_096) + 256 < INPUT_BYTES_MAX);
 
 /// How long a command waits until the server has stopped. In this time, sessions end, and a member moves its
 /// accounts.
-pub const END_PATIENCE: Duration = Duration::from_secs(600);
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The time between two checks whether a connection is open that an operator has ordered.
-pub const PEER_CONNECT_CHECK: Duration = Duration::from_millis(200);
+pub const PEER_CONNECT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The time limit for such a connection. An attempt ends after a minute in any case.
-pub const PEER_CONNECT_TIME: Duration = Duration::from_secs(65);
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(65);
 
 /// The size of an announcement.
 pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
 
 /// The least time for an announcement to one account. Each stays loaded for a minute, so this bounds the memory.
-pub const ANNOUNCEMENT_PAUSE: Duration = Duration::from_micros(500);
+pub const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_micros(500);
 
 /// Messages of a spammer whose retraction one room announces.
 pub const RETRACTIONS_MAX: u64 = 100;
 
 /// Reports in a page. One can have some kilobytes.
-pub const REPORTS_PAGE: u16 = 100;
+pub const REPORTS_PAGE_SIZE: u16 = 100;
 
 /// Accounts or rooms whose size is counted at a time. Each has a portion of its messages in memory.
-pub const MEASURED_AT_ONCE: usize = 20;
+pub const CONCURRENT_MEASUREMENTS_MAX: usize = 20;
 
 /// Accounts of a table that are created at a time. Logins wait behind the hashing of their passwords.
-pub const CREATED_AT_ONCE: usize = 4;
+pub const CONCURRENT_CREATIONS_MAX: usize = 4;
 
 /// Bad rows of such a table that are named.
 pub const BAD_ROWS_MAX: usize = 1_000;
 
-const _: () = assert!(DOMAINS_AT_ONCE_MAX * 1_100 < INPUT_BYTES_MAX);
+const _: () = assert!(DOMAINS_PER_CHANGE_MAX * 1_100 < INPUT_BYTES_MAX);
 
 /// The time limit for all members to learn of a new format level. It is longer than the others need to remove a dead
 /// member.
-pub const LEVEL_CHANGE_TIME: Duration = Duration::from_secs(12);
+pub const LEVEL_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The least time between two questions for the format level, to the store or to a member.
-pub const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub const LEVEL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a login to the console lasts: a working day.
-pub const LOGIN_TIME: Duration = Duration::from_secs(12 * 3_600);
+pub const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 
 /// How long a login to the page of an account lasts. People also use it on computers that they share.
-pub const OWNER_LOGIN_TIME: Duration = Duration::from_secs(3_600);
+pub const OWNER_LOGIN_TTL: Duration = Duration::from_secs(3_600);
 
 /// Requests of one account to that page.
 pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
@@ -126,25 +126,25 @@ pub const OWNER_REQUESTS_PER_SECOND_MAX: u64 = 10;
 pub const WRONG_CODES_MAX: u32 = 5;
 
 /// That wait. It doubles with each further wrong code, up to about 17 hours.
-pub const WRONG_CODE_PAUSE: Duration = Duration::from_secs(60);
+pub const WRONG_CODE_DELAY: Duration = Duration::from_secs(60);
 
 /// Expired logins that are deleted with each new one.
-pub const EXPIRED_LOGINS_AT_ONCE: usize = 16;
+pub const EXPIRED_LOGINS_BATCH_SIZE: usize = 16;
 
 /// The time between two samples for the overview's charts.
-pub const HISTORY_STEP: Duration = Duration::from_secs(2);
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Samples that a member keeps: five minutes. Longer histories are a job for Prometheus.
-pub const HISTORY_STEPS: usize = 150;
+pub const SAMPLES_MAX: usize = 150;
 
 /// Steps between two looks at certificates and disks.
-pub const CONCERN_STEPS: usize = 3;
+pub const SAMPLES_PER_ALERT_CHECK: usize = 3;
 
 /// Domains or settings that one concern names.
-pub const CONCERN_NAMES_MAX: usize = 5;
+pub const ALERT_NAMES_MAX: usize = 5;
 
 /// How long the overview waits for a member. It must stay live while one hangs.
-pub const REPORT_TIME: Duration = Duration::from_secs(1);
+pub const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A disk with a smaller free part needs attention, unless it has [`FREE_BYTES_ENOUGH`].
 pub const FREE_PERCENT_MIN: u64 = 10;
@@ -159,7 +159,7 @@ pub const COMMIT_SECONDS_MAX: f64 = 0.5;
 pub const AUDIT_LEVEL: u16 = 2;
 
 /// How long an answer waits for an entry of the audit log that it can do without.
-pub const AUDIT_PATIENCE: Duration = Duration::from_secs(1);
+pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The longest detail or error in the audit log. A longer one ends with an ellipsis.
 pub const AUDIT_TEXT_CHARS_MAX: usize = 1_000;
@@ -180,29 +180,29 @@ pub const HTTP_CONNECTIONS_MAX: usize = 256;
 pub const HTTP_ADDRESS_CONNECTIONS_MAX: usize = 64;
 
 /// The time limit for the TLS handshake, and for the head of the first request.
-pub const HTTP_HEAD_TIME: Duration = Duration::from_secs(10);
+pub const HTTP_HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The time limit for the body of a request. The largest takes so long at about two megabits a second.
-pub const HTTP_BODY_TIME: Duration = Duration::from_secs(60);
+pub const HTTP_BODY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a connection may stay without a request.
-pub const HTTP_IDLE: Duration = Duration::from_secs(30);
+pub const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest time from an answer to the next request, whatever the peer sends or reads meanwhile.
-pub const HTTP_STALL: Duration = Duration::from_secs(60);
+pub const HTTP_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a connection may take to close.
-pub const HTTP_LINGER: Duration = Duration::from_secs(1);
+pub const HTTP_LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause after a connection could not be accepted. Most likely there are no descriptors left.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Calls from the network that run at the same time on one member, with those whose body is still arriving. One caller
 /// gets at most half of them.
-pub const RUNNING_MAX: usize = 256;
+pub const CONCURRENT_CALLS_MAX: usize = 256;
 
 /// The same for those with a large body. Each can take some times its size in memory.
-pub const LARGE_RUNNING_MAX: usize = 3;
+pub const CONCURRENT_LARGE_CALLS_MAX: usize = 3;
 
 /// A body with more bytes is large.
 pub const SMALL_BODY_BYTES_MAX: usize = 512 << 10;
@@ -211,7 +211,7 @@ pub const SMALL_BODY_BYTES_MAX: usize = 512 << 10;
 pub const LOGIN_CHECKS_PER_SECOND_MAX: u64 = 2;
 
 /// A sender may use the requests of so much time at once.
-pub const API_BURST: Duration = Duration::from_secs(5);
+pub const API_BURST_WINDOW: Duration = Duration::from_secs(5);
 
 /// Wrong tokens of one address. A token cannot be guessed, so this only protects the store.
 pub const WRONG_TOKENS_PER_SECOND_MAX: u64 = 20;
@@ -223,13 +223,13 @@ pub const API_RATES_MAX: usize = 4_096;
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
 /// How long an idempotency key is remembered at least.
-pub const RECEIPT_TIME: Duration = Duration::from_secs(24 * 3_600);
+pub const RECEIPT_TTL: Duration = Duration::from_secs(24 * 3_600);
 
 /// Receipts whose age is checked with each new one. So at most about one in so many is too old.
-pub const RECEIPTS_SWEPT: u32 = 8;
+pub const RECEIPT_SWEEP_BATCH_SIZE: u32 = 8;
 
 /// Ad-hoc commands whose sender's role is looked up at the same time on one member.
-pub const AD_HOC_ARRIVING_MAX: usize = 32;
+pub const AD_HOC_ROLE_LOOKUPS_MAX: usize = 32;
 
 /// The text in the result of an ad-hoc command. Clients accept stanzas of this size.
 pub const AD_HOC_RESULT_BYTES_MAX: usize = 60 << 10;

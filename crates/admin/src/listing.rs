@@ -2,65 +2,70 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Query};
+use stentor_engine::{EntityKey, StoreQuery};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{Failure, Terminal};
+use crate::cli::{CliError, CliSession};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::walk::{Owners, Walk};
-use crate::{Answer, Context, ControlError, Operation, Page};
+use crate::walk::{EntityWalk, WalkTarget};
+use crate::{AdminContext, ControlError, Operation, OperationResult, ResultPage};
 
 /// A page of a list. For the next one, pass `next` as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Position {
+#[schemars(rename = "Position")]
+pub struct PageCursor {
     /// The position of the next page.
     pub next: Option<String>,
 }
 
 /// A page of a list that has positions.
-pub type Listing<T> = Page<T, Position>;
+pub type CursorPage<T> = ResultPage<T, PageCursor>;
 
 /// A list that each host has.
-pub(crate) trait HostList: Sync {
+pub(crate) trait PerHostList: Sync {
     type Entry: Send;
 
     /// Questions to the store that find no row at a host whose list is empty.
-    fn probe(&self) -> Vec<Query>;
+    fn probe_queries(&self) -> Vec<StoreQuery>;
 
     /// A host's entries behind a position, and the position of further ones. A position has no `@`.
-    fn page(
+    fn read_page(
         &self,
-        context: &Context,
-        host: &Key,
+        context: &AdminContext,
+        host: &EntityKey,
         after: Option<&str>,
         limit: u32,
-    ) -> impl Future<Output = Answer<(Vec<Self::Entry>, Option<String>)>> + Send;
+    ) -> impl Future<Output = OperationResult<(Vec<Self::Entry>, Option<String>)>> + Send;
 }
 
-impl<T: Send> Listing<T> {
+impl<T: Send> CursorPage<T> {
     /// These entries, and the position of further ones.
-    pub(crate) fn of(entries: Vec<T>, next: Option<String>) -> Self {
-        Self { entries, has_more: next.is_some(), position: Position { next } }
+    pub(crate) fn from_entries(entries: Vec<T>, next: Option<String>) -> Self {
+        Self { entries, has_more: next.is_some(), position: PageCursor { next } }
     }
 
     /// The page behind `after` of a list that was read whole. `key` names an entry.
-    pub(crate) fn cut(all: impl Iterator<Item = T>, after: Option<String>, key: fn(&T) -> &String) -> Self {
+    pub(crate) fn paginate(
+        all: impl Iterator<Item = T>,
+        after: Option<String>,
+        key: fn(&T) -> &String,
+    ) -> Self {
         let mut entries: Vec<T> = all.filter(|entry| Some(key(entry)) > after.as_ref()).collect();
         entries.sort_by(|one, other| key(one).cmp(key(other)));
         let has_more = entries.len() > CONTROL_PAGE_ENTRIES_MAX;
         entries.truncate(CONTROL_PAGE_ENTRIES_MAX);
         let next = entries.last().filter(|_| has_more).map(|last| key(last).clone());
-        Self::of(entries, next)
+        Self::from_entries(entries, next)
     }
 
     /// A page of the lists of one host, or of all in the order of their domains.
     pub(crate) async fn read(
-        context: &Context,
-        list: &impl HostList<Entry = T>,
+        context: &AdminContext,
+        list: &impl PerHostList<Entry = T>,
         scope: Option<&str>,
         after: Option<&str>,
         limit: Option<u16>,
-    ) -> Answer<Self> {
+    ) -> OperationResult<Self> {
         let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
         let (mut position, first) = match after {
             None => (None, None),
@@ -73,42 +78,43 @@ impl<T: Send> Listing<T> {
                 (Some(at).filter(|at| !at.is_empty()), Some(host))
             }
         };
-        let mut walk =
-            Walk::new(context, Owners::Hosts, scope).after_host(first.as_ref().map_or("", BareJid::as_str));
-        let (mut entries, mut hosts) = (Vec::new(), Vec::from_iter(first.map(Key::User)));
+        let mut walk = EntityWalk::new(context, WalkTarget::Hosts, scope)
+            .after_host(first.as_ref().map_or("", BareJid::as_str));
+        let (mut entries, mut hosts) = (Vec::new(), Vec::from_iter(first.map(EntityKey::User)));
         loop {
             for host in &hosts {
                 let next = match limit.saturating_sub(entries.len()) {
                     0 => Some(String::new()),
                     left => {
-                        let (page, next) = list.page(context, host, position.take(), left as u32).await?;
+                        let (page, next) =
+                            list.read_page(context, host, position.take(), left as u32).await?;
                         entries.extend(page);
                         next
                     }
                 };
                 if let Some(next) = next {
-                    return Ok(Self::of(entries, Some(format!("{next}@{}", host.jid()))));
+                    return Ok(Self::from_entries(entries, Some(format!("{next}@{}", host.jid()))));
                 }
             }
-            let Some(page) = walk.next().await? else { return Ok(Self::of(entries, None)) };
-            hosts = context.having(page, &list.probe()).await?;
+            let Some(page) = walk.next_page().await? else { return Ok(Self::from_entries(entries, None)) };
+            hosts = context.filter_with_rows(page, &list.probe_queries()).await?;
         }
     }
 }
 
-impl Terminal {
-    /// Prints all pages of a [`Listing`] as one list. `after` is the operation's field of that name.
-    pub(crate) fn show_listing<T: Serialize + Send, O: Operation<Output = Listing<T>>>(
+impl CliSession {
+    /// Prints all pages of a [`CursorPage`] as one list. `after` is the operation's field of that name.
+    pub(crate) fn print_all_cursor_pages<T: Serialize + Send, O: Operation<Output = CursorPage<T>>>(
         &mut self,
         mut operation: O,
         after: fn(&mut O) -> &mut Option<String>,
-    ) -> Result<(), Failure> {
-        let mut all = Listing::of(Vec::new(), None);
+    ) -> Result<(), CliError> {
+        let mut all = CursorPage::from_entries(Vec::new(), None);
         loop {
             let page = self.call(&operation)?;
             all.entries.extend(page.entries);
             if page.position.next.is_none() {
-                return self.output.print(&all.entries, |_| operation.lines(&all));
+                return self.output.print(&all.entries, |_| operation.format_output(&all));
             }
             *after(&mut operation) = page.position.next;
         }

@@ -9,30 +9,30 @@ use std::time::Instant;
 
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, Reply};
-use stentor_entities::registry::Change;
+use stentor_engine::{CommandReply, FormatLevel};
+use stentor_entities::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
-use crate::inputs::Account;
-use crate::limits::{EXPIRED_LOGINS_AT_ONCE, LOGIN_TIME, OWNER_LOGIN_TIME};
+use crate::inputs::AccountJid;
+use crate::limits::{EXPIRED_LOGINS_BATCH_SIZE, LOGIN_TTL, OWNER_LOGIN_TTL};
 use crate::registry::VERSION;
 use crate::tokens::digest;
-use crate::{Answer, Caller, Context, ControlError, Identity};
+use crate::{AdminContext, Caller, CallerIdentity, ControlError, OperationResult};
 
 const LOGIN: &str = "login";
 const LINK: &str = "login-link";
 const OWNER: &str = "login-owner";
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct LoginRecord {
     v: u8,
-    holder: Holder,
+    holder: LoginPrincipal,
 }
 
 /// Whose rights a login has.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Holder {
+enum LoginPrincipal {
     /// The id of a token.
     Token(String),
     /// The id of a token that exists only for this login.
@@ -42,59 +42,71 @@ enum Holder {
 }
 
 /// When the login with this secret ends.
-fn end_of(secret: &str) -> Option<u64> {
+fn parse_expiry(secret: &str) -> Option<u64> {
     secret.split_once('.')?.0.parse().ok()
 }
 
 /// The name of the record for a secret. `None` if its time is over, or it is none.
-fn name_of(kind: &str, secret: &str) -> Option<String> {
-    let ends = end_of(secret)?;
-    (Context::now() < ends).then(|| format!("{kind} {ends:020} {}", digest(secret)))
+fn record_name(kind: &str, secret: &str) -> Option<String> {
+    let ends = parse_expiry(secret)?;
+    (AdminContext::now() < ends).then(|| format!("{kind} {ends:020} {}", digest(secret)))
 }
 
-impl Context {
+impl AdminContext {
     /// Stores a login or a link, and deletes some expired ones. Returns its secret.
-    async fn store_login(&self, kind: &str, holder: Holder, milliseconds: u64) -> Answer<String> {
+    async fn store_login(
+        &self,
+        kind: &str,
+        principal: LoginPrincipal,
+        milliseconds: u64,
+    ) -> OperationResult<String> {
         let mut random = [0; 32];
-        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        getrandom::fill(&mut random).map_err(ControlError::internal)?;
         let now = Self::now();
         let secret = format!("{}.{}", now + milliseconds, HEXLOWER.encode(&random));
-        let name = name_of(kind, &secret).ok_or_else(ControlError::failed)?;
+        let name = record_name(kind, &secret).ok_or_else(ControlError::failed)?;
         let (oldest, valid) =
-            (self.records(kind, "", EXPIRED_LOGINS_AT_ONCE).await?, format!("{kind} {now:020}"));
+            (self.registry_records(kind, "", EXPIRED_LOGINS_BATCH_SIZE).await?, format!("{kind} {now:020}"));
         let expired =
             oldest.iter().filter(|record| *record.key < *valid).map(|record| (record.key.to_string(), None));
-        let value = serde_json::json!(Stored { v: VERSION, holder }).to_string();
-        self.register(Change::Write(expired.chain([(name, Some(value))]).collect())).await?;
+        let value = serde_json::json!(LoginRecord { v: VERSION, holder: principal }).to_string();
+        self.update_registry(RegistryRequest::Write(expired.chain([(name, Some(value))]).collect())).await?;
         Ok(secret)
     }
 
     /// Deletes a login or a link. Of several calls at the same time, on any members, only one gets its holder.
-    async fn take_login(&self, kind: &str, secret: &str) -> Answer<Option<Holder>> {
-        let Some(name) = name_of(kind, secret) else { return Ok(None) };
-        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
-        Ok((self.register(Change::Take(vec![name])).await? == Reply::Done).then_some(holder))
+    async fn take_login(&self, kind: &str, secret: &str) -> OperationResult<Option<LoginPrincipal>> {
+        let Some(name) = record_name(kind, secret) else { return Ok(None) };
+        let Some(LoginRecord { holder: principal, .. }) = self.registry_record(&name).await? else {
+            return Ok(None);
+        };
+        Ok((self.update_registry(RegistryRequest::Take(vec![name])).await? == CommandReply::Done)
+            .then_some(principal))
     }
 
-    async fn credential_of(&self, jid: &BareJid) -> Answer<Option<String>> {
+    async fn credential_digest(&self, jid: &BareJid) -> OperationResult<Option<String>> {
         let found = self.services.credentials.credential(jid).await;
         let found = found.map_err(|_| ControlError::unavailable("the store did not answer; try again"))?;
         Ok(found.into_account().map(|credential| digest(&credential.to_json())))
     }
 
-    async fn caller_of_holder(&self, holder: &Holder, given: u64) -> Answer<Option<Caller>> {
-        match holder {
-            Holder::Token(id) | Holder::Link(id) => match self.token_with_id(id).await? {
+    async fn caller_for_principal(
+        &self,
+        principal: &LoginPrincipal,
+        given: u64,
+    ) -> OperationResult<Option<Caller>> {
+        match principal {
+            LoginPrincipal::Token(id) | LoginPrincipal::Link(id) => match self.token_with_id(id).await? {
                 // The token of a link only measures the login. It does not limit the tokens that are created in it.
-                Some(token) if matches!(holder, Holder::Link(_)) => {
-                    Ok(self.caller_of_token(token).await?.map(|caller| Caller { expires: None, ..caller }))
+                Some(token) if matches!(principal, LoginPrincipal::Link(_)) => {
+                    Ok(self.caller_for_token(token).await?.map(|caller| Caller { expires: None, ..caller }))
                 }
-                Some(token) => self.caller_of_token(token).await,
+                Some(token) => self.caller_for_token(token).await,
                 None => Ok(None),
             },
-            Holder::Account { .. } => match self.account_of(holder).await? {
+            LoginPrincipal::Account { .. } => match self.principal_account(principal).await? {
                 Some(jid) if self.second_factor_since(&jid).await? <= Some(given) => {
-                    self.caller_since(&jid, given).await
+                    self.caller_for_account_since(&jid, given).await
                 }
                 _ => Ok(None),
             },
@@ -102,19 +114,19 @@ impl Context {
     }
 
     /// The holder's account, if it still has that credential, and its provider still admits it.
-    async fn account_of(&self, holder: &Holder) -> Answer<Option<BareJid>> {
-        let Holder::Account { jid, credential } = holder else { return Ok(None) };
+    async fn principal_account(&self, principal: &LoginPrincipal) -> OperationResult<Option<BareJid>> {
+        let LoginPrincipal::Account { jid, credential } = principal else { return Ok(None) };
         let Ok(jid) = BareJid::parse(jid) else { return Ok(None) };
         // A login is shorter than the time for which an outage is excused.
-        let holds = self.credential_of(&jid).await?.as_ref() == Some(credential)
-            && self.providers.still_admits(&jid, Self::now()).await?;
+        let holds = self.credential_digest(&jid).await?.as_ref() == Some(credential)
+            && self.providers.is_still_admitted(&jid, Self::now()).await?;
         Ok(holds.then_some(jid))
     }
 
-    async fn holder_of(&self, jid: &BareJid) -> Answer<Holder> {
-        Ok(Holder::Account {
+    async fn account_principal(&self, jid: &BareJid) -> OperationResult<LoginPrincipal> {
+        Ok(LoginPrincipal::Account {
             jid: jid.to_string(),
-            credential: self.credential_of(jid).await?.unwrap_or_default(),
+            credential: self.credential_digest(jid).await?.unwrap_or_default(),
         })
     }
 
@@ -123,17 +135,17 @@ impl Context {
     ///
     /// # Errors
     /// The format level is too low, the account has used up its rate, or the store has not answered.
-    pub async fn log_in_owner(&self, jid: &BareJid) -> Answer<Option<String>> {
+    pub async fn log_in_owner(&self, jid: &BareJid) -> OperationResult<Option<String>> {
         let needed = FormatLevel::new(3);
         self.administration
             .level()
             .require(needed, "the page of an account")
             .map_err(ControlError::not_configured)?;
-        self.shares.rates.admit_owner(jid, Instant::now())?;
-        if !self.permits(jid).await?.holds(u64::MAX) {
+        self.quotas.rate_limits.admit_owner(jid, Instant::now())?;
+        if !self.permits(jid).await?.is_valid(u64::MAX) {
             return Ok(None);
         }
-        self.store_login(OWNER, self.holder_of(jid).await?, OWNER_LOGIN_TIME.as_millis() as u64)
+        self.store_login(OWNER, self.account_principal(jid).await?, OWNER_LOGIN_TTL.as_millis() as u64)
             .await
             .map(Some)
     }
@@ -142,75 +154,75 @@ impl Context {
     ///
     /// # Errors
     /// The account has used up its rate, or the store has not answered.
-    pub async fn owner_of_login(&self, secret: &str) -> Answer<Option<Account>> {
-        let Some(name) = name_of(OWNER, secret) else { return Ok(None) };
-        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
-        let Some(jid) = self.account_of(&holder).await? else { return Ok(None) };
-        self.shares.rates.admit_owner(&jid, Instant::now())?;
-        let given = end_of(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TIME.as_millis() as u64);
-        let holds = self.expect_served(jid.domain()).is_ok()
-            && self.permits(&jid).await?.holds(given)
-            && self.created(&jid).await? <= given;
-        Ok(holds.then_some(Account(jid)))
+    pub async fn authenticate_owner_login(&self, secret: &str) -> OperationResult<Option<AccountJid>> {
+        let Some(name) = record_name(OWNER, secret) else { return Ok(None) };
+        let Some(LoginRecord { holder, .. }) = self.registry_record(&name).await? else { return Ok(None) };
+        let Some(jid) = self.principal_account(&holder).await? else { return Ok(None) };
+        self.quotas.rate_limits.admit_owner(&jid, Instant::now())?;
+        let given = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
+        let holds = self.require_served(jid.domain()).is_ok()
+            && self.permits(&jid).await?.is_valid(given)
+            && self.account_created_at(&jid).await? <= given;
+        Ok(holds.then_some(AccountJid(jid)))
     }
 
     /// Ends such a login on all members.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn log_out_owner(&self, secret: &str) -> Answer<()> {
+    pub async fn log_out_owner(&self, secret: &str) -> OperationResult<()> {
         self.take_login(OWNER, secret).await.map(drop)
     }
 
     /// Stores a link that logs in once with this token, and returns its secret.
-    pub(crate) async fn store_link(&self, token: &str, milliseconds: u64) -> Answer<String> {
-        self.store_login(LINK, Holder::Link(token.to_owned()), milliseconds).await
+    pub(crate) async fn store_login_link(&self, token: &str, milliseconds: u64) -> OperationResult<String> {
+        self.store_login(LINK, LoginPrincipal::Link(token.to_owned()), milliseconds).await
     }
 
     /// Uses a link up. Returns the secret of its login, or `None` if the link is not valid.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn log_in_by_link(&self, link: &str) -> Answer<Option<String>> {
+    pub async fn log_in_by_link(&self, link: &str) -> OperationResult<Option<String>> {
         let Some(holder) = self.take_login(LINK, link).await? else { return Ok(None) };
-        if self.caller_of_holder(&holder, Self::now()).await?.is_none() {
+        if self.caller_for_principal(&holder, Self::now()).await?.is_none() {
             return Ok(None);
         }
-        self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await.map(Some)
+        self.store_login(LOGIN, holder, LOGIN_TTL.as_millis() as u64).await.map(Some)
     }
 
     /// Returns the secret of a new login for a caller who has shown a token or a password.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn log_in(&self, caller: &Caller) -> Answer<String> {
-        let holder = match &caller.identity {
-            Identity::Token { id, .. } => Holder::Token(id.clone()),
-            Identity::Account(jid) => self.holder_of(jid).await?,
-            Identity::Operator | Identity::Owner(_) | Identity::Script(_) => {
+    pub async fn log_in(&self, caller: &Caller) -> OperationResult<String> {
+        let principal = match &caller.identity {
+            CallerIdentity::Token { id, .. } => LoginPrincipal::Token(id.clone()),
+            CallerIdentity::Account(jid) => self.account_principal(jid).await?,
+            CallerIdentity::Operator | CallerIdentity::Owner(_) | CallerIdentity::Script(_) => {
                 return Err(ControlError::forbidden("the operator logs in by a link"));
             }
         };
-        self.store_login(LOGIN, holder, LOGIN_TIME.as_millis() as u64).await
+        self.store_login(LOGIN, principal, LOGIN_TTL.as_millis() as u64).await
     }
 
     /// The caller who is logged in with this secret. `None` if the login, its token or its account's role has ended.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn caller_of_login(&self, secret: &str) -> Answer<Option<Caller>> {
-        let Some(name) = name_of(LOGIN, secret) else { return Ok(None) };
-        let Some(Stored { holder, .. }) = self.record(&name).await? else { return Ok(None) };
-        let given = end_of(secret).unwrap_or(0).saturating_sub(LOGIN_TIME.as_millis() as u64);
-        self.caller_of_holder(&holder, given).await
+    pub async fn authenticate_login(&self, secret: &str) -> OperationResult<Option<Caller>> {
+        let Some(name) = record_name(LOGIN, secret) else { return Ok(None) };
+        let Some(LoginRecord { holder, .. }) = self.registry_record(&name).await? else { return Ok(None) };
+        let given = parse_expiry(secret).unwrap_or(0).saturating_sub(LOGIN_TTL.as_millis() as u64);
+        self.caller_for_principal(&holder, given).await
     }
 
     /// Ends a login on all members.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn log_out(&self, secret: &str) -> Answer<()> {
-        if let Some(Holder::Link(id)) = self.take_login(LOGIN, secret).await?
+    pub async fn log_out(&self, secret: &str) -> OperationResult<()> {
+        if let Some(LoginPrincipal::Link(id)) = self.take_login(LOGIN, secret).await?
             && let Some(token) = self.token_with_id(&id).await?
         {
             self.revoke_token(&token).await?;
@@ -225,10 +237,10 @@ mod tests {
 
     #[test]
     fn secret_names_a_record_until_it_ends() {
-        let (past, future) = (Context::now() - 1, Context::now() + 60_000);
-        assert_eq!(name_of(LOGIN, &format!("{past}.a")), None);
-        assert_eq!(name_of(LOGIN, "a"), None);
+        let (past, future) = (AdminContext::now() - 1, AdminContext::now() + 60_000);
+        assert_eq!(record_name(LOGIN, &format!("{past}.a")), None);
+        assert_eq!(record_name(LOGIN, "a"), None);
         let secret = format!("{future}.a");
-        assert!(name_of(LOGIN, &secret).is_some_and(|name| Some(name) != name_of(LINK, &secret)));
+        assert!(record_name(LOGIN, &secret).is_some_and(|name| Some(name) != record_name(LINK, &secret)));
     }
 }

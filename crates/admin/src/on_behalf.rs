@@ -1,22 +1,22 @@
 //! Requests in an account's name. The account answers them as it answers its clients, so they have the same rules.
 
-use stentor_engine::{Command, Reply};
-use stentor_entities::protocol::{Internal, operators::OnBehalf};
+use stentor_engine::{CommandReply, EntityCommand};
+use stentor_entities::protocol::{InternalElement, operators::OnBehalfRequest};
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition};
 
-use crate::{Answer, Context, ControlError, ControlErrorKind};
+use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
 
-impl Context {
+impl AdminContext {
     /// Sends a request, and returns its result or its error.
-    pub(crate) async fn exchange(&self, account: &BareJid, request: &Stanza) -> Answer<Stanza> {
+    pub(crate) async fn send_iq_as(&self, account: &BareJid, request: &Stanza) -> OperationResult<Stanza> {
         let (bytes, bytes_max) = (request.to_bytes(), self.config().limits.stanza_bytes_max);
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
         }
-        let request = OnBehalf { xml: String::from_utf8_lossy(&bytes).into_owned() };
-        match self.ask(account, Command::Request(request.to_iq())).await? {
-            Reply::Answer(answer) => Ok(answer),
+        let request = OnBehalfRequest { xml: String::from_utf8_lossy(&bytes).into_owned() };
+        match self.send_command(account, EntityCommand::Request(request.to_iq())).await? {
+            CommandReply::Response(result) => Ok(result),
             _ => Err(ControlError::failed()),
         }
     }
@@ -27,14 +27,14 @@ impl Context {
         (account, to): (&BareJid, Option<&BareJid>),
         kind: IqType,
         payload: &Element,
-    ) -> Answer<Option<Element>> {
+    ) -> OperationResult<Option<Element>> {
         let request = Stanza::iq(kind, "operator").with_to(to.unwrap_or(account).to_jid()).with(payload);
-        let answer = self.exchange(account, &request).await?;
-        let Some(error) = answer.error() else { return Ok(answer.payload()) };
+        let result = self.send_iq_as(account, &request).await?;
+        let Some(error) = result.error() else { return Ok(result.payload()) };
         let kind = match error.condition {
-            Condition::ItemNotFound => ControlErrorKind::NotFound,
-            Condition::Conflict => ControlErrorKind::Conflict,
-            Condition::InternalServerError => ControlErrorKind::Fault,
+            StanzaCondition::ItemNotFound => ControlErrorKind::NotFound,
+            StanzaCondition::Conflict => ControlErrorKind::Conflict,
+            StanzaCondition::InternalServerError => ControlErrorKind::Fault,
             _ => ControlErrorKind::Refused,
         };
         let named = || format!("{} refuses it: {}", to.unwrap_or(account), error.condition.name());

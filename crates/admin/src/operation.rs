@@ -6,12 +6,12 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::{Failure, Terminal};
-use crate::limits::{CONTROL_LONG, CONTROL_SHORT, INPUT_BYTES_MAX, LARGE_INPUT_BYTES_MAX};
-use crate::{Caller, Context, ControlError, Role, Target};
+use crate::cli::{CliError, CliSession};
+use crate::limits::{CONTROL_LONG_TIMEOUT, CONTROL_SHORT_TIMEOUT, INPUT_BYTES_MAX, LARGE_INPUT_BYTES_MAX};
+use crate::{AdminContext, AdminRole, Caller, ControlError, OperationTarget};
 
 /// The result of an operation.
-pub type Answer<T = Done> = Result<T, ControlError>;
+pub type OperationResult<T = Done> = Result<T, ControlError>;
 
 /// A request to the running server. The struct is its input: the arguments of the command, the body in the API, and
 /// the fields of a form. Its documentation is the help text, so its fields stay flat.
@@ -19,39 +19,43 @@ pub type Answer<T = Done> = Result<T, ControlError>;
 /// After a time-out, nobody knows whether it was carried out. So it must be safe to repeat.
 pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Send + 'static {
     /// Its name, and who may call it.
-    const ABOUT: About;
+    const METADATA: OperationMetadata;
 
     /// The answer. `--json` prints it.
     type Output: Serialize + DeserializeOwned + JsonSchema;
 
     /// What it touches. This decides whether a caller who is limited to a domain may call it, and is all that the
     /// audit log keeps of the input.
-    fn target(&self) -> Target;
+    fn target(&self) -> OperationTarget;
 
     /// Carries it out in the server. The caller's rights are checked. The future is dropped at the time limit.
-    fn run(self, context: &Context, caller: &Caller) -> impl Future<Output = Answer<Self::Output>> + Send;
+    fn run(
+        self,
+        context: &AdminContext,
+        caller: &Caller,
+    ) -> impl Future<Output = OperationResult<Self::Output>> + Send;
 
     /// The name of what it has created, for the audit log. It must not be a secret.
-    fn created(_output: &Self::Output) -> Option<String> {
+    fn created_name(_output: &Self::Output) -> Option<String> {
         None
     }
 
     /// The answer as text for people.
-    fn lines(&self, output: &Self::Output) -> Vec<String>;
+    fn format_output(&self, output: &Self::Output) -> Vec<String>;
 
     /// The command, in the process of the command line. Commands that read a password or a file, or ask for several
     /// pages, have their own.
     ///
     /// # Errors
     /// The command prints the failure, and ends with its exit code.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show(&self).map(drop)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.call_and_print(&self).map(drop)
     }
 }
 
-/// What an operation does to the server. All but [`Effect::Reads`] are in the audit log.
+/// What an operation does to the server. All but [`OperationEffect::Reads`] are in the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum OperationEffect {
     /// It shows the server's state.
     Reads,
     /// It hands out private data, such as messages.
@@ -66,17 +70,17 @@ pub enum Effect {
 
 /// The declaration of an operation.
 #[derive(Clone, Copy, Debug)]
-pub struct About {
+pub struct OperationMetadata {
     /// The words of its command, with dots between them: `user.add`.
     pub name: &'static str,
     /// The lowest role that may call it.
-    pub role: Role,
+    pub role: AdminRole,
     /// The operation's effect on data: it reads, changes or destroys.
-    pub effect: Effect,
+    pub effect: OperationEffect,
     /// The format level that it needs. It is refused until the cluster has that level.
     pub level: u16,
     /// How long it may take.
-    pub time_limit: Duration,
+    pub timeout: Duration,
     /// The largest input, as JSON.
     pub input_bytes_max: usize,
     /// True if only the control socket offers it.
@@ -85,15 +89,15 @@ pub struct About {
     pub part_of: Option<&'static str>,
 }
 
-impl About {
+impl OperationMetadata {
     /// An operation that needs format level 2, and reads or writes a few records.
-    pub const fn new(name: &'static str, role: Role, effect: Effect) -> Self {
+    pub const fn new(name: &'static str, role: AdminRole, effect: OperationEffect) -> Self {
         Self {
             name,
             role,
             effect,
             level: 2,
-            time_limit: CONTROL_SHORT,
+            timeout: CONTROL_SHORT_TIMEOUT,
             input_bytes_max: INPUT_BYTES_MAX,
             is_local: false,
             part_of: None,
@@ -106,17 +110,17 @@ impl About {
     }
 
     /// Its work grows with the store, or it waits for others.
-    pub const fn long(self) -> Self {
-        Self { time_limit: CONTROL_LONG, ..self }
+    pub const fn long_running(self) -> Self {
+        Self { timeout: CONTROL_LONG_TIMEOUT, ..self }
     }
 
     /// Its input holds a file.
-    pub const fn large(self) -> Self {
+    pub const fn large_input(self) -> Self {
         Self { input_bytes_max: LARGE_INPUT_BYTES_MAX, ..self }
     }
 
     /// Only the control socket offers it, for example because it takes a path.
-    pub const fn local(self) -> Self {
+    pub const fn local_only(self) -> Self {
         Self { is_local: true, ..self }
     }
 
@@ -140,13 +144,13 @@ pub struct Done {
 
 impl Done {
     /// The answer of an operation that has no more to say.
-    pub const OK: Answer = Ok(Self { done: true });
+    pub const OK: OperationResult = Ok(Self { done: true });
 }
 
 /// A page of a list. `P` says how to ask for the next one, and describes the page in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(description = "", rename = "{T}Page")]
-pub struct Page<T, P = AfterLast> {
+pub struct ResultPage<T, P = LastEntryCursor> {
     /// The entries.
     pub entries: Vec<T>,
     /// True if more entries may follow.
@@ -159,10 +163,11 @@ pub struct Page<T, P = AfterLast> {
 
 /// A page of a list. For the next one, pass the address or name of its last entry as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct AfterLast {}
+#[schemars(rename = "AfterLast")]
+pub struct LastEntryCursor {}
 
-impl<T> Page<T> {
+impl<T> ResultPage<T> {
     pub(crate) fn new(entries: Vec<T>, has_more: bool) -> Self {
-        Self { entries, has_more, position: AfterLast {} }
+        Self { entries, has_more, position: LastEntryCursor {} }
     }
 }

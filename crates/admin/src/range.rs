@@ -1,22 +1,26 @@
 //! The part of a list of addresses that a page is taken from.
 
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{Answer, ControlError};
+use crate::{ControlError, OperationResult};
 
 /// The longest localpart (RFC 7622 3.3), which is more than anybody types.
 const PREFIX_BYTES_MAX: usize = 1_023;
 
 /// The addresses with a prefix that follow an address. Reading begins at the first of them, so a search costs no more
 /// than a page.
-pub(crate) struct Range {
+pub(crate) struct AddressRange {
     prefix: String,
     /// A text that is less than all of them.
     pub(crate) after: Option<String>,
     pub(crate) limit: usize,
 }
 
-impl Range {
-    pub(crate) fn new(prefix: Option<String>, after: Option<String>, limit: Option<u16>) -> Answer<Self> {
+impl AddressRange {
+    pub(crate) fn new(
+        prefix: Option<String>,
+        after: Option<String>,
+        limit: Option<u16>,
+    ) -> OperationResult<Self> {
         let prefix = prefix.unwrap_or_default().trim().to_lowercase();
         if prefix.len() > PREFIX_BYTES_MAX || prefix.contains(char::is_control) {
             return Err(ControlError::bad_request("no address begins with this prefix"));

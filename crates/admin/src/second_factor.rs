@@ -8,14 +8,14 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use stentor_engine::FormatLevel;
-use stentor_entities::registry::Change;
+use stentor_entities::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use subtle::ConstantTimeEq as _;
 
-use crate::limits::{WRONG_CODE_PAUSE, WRONG_CODES_MAX};
+use crate::limits::{WRONG_CODE_DELAY, WRONG_CODES_MAX};
 use crate::registry::VERSION;
 use crate::tokens::digest;
-use crate::{Answer, Context, ControlError};
+use crate::{AdminContext, ControlError, OperationResult};
 
 /// RFC 6238 5.2.
 const STEP_MILLISECONDS: u64 = 30_000;
@@ -23,7 +23,7 @@ const STEP_MILLISECONDS: u64 = 30_000;
 const SECRET_BYTES: usize = 20;
 
 #[derive(Serialize, Deserialize)]
-struct Factor {
+struct TotpSecret {
     v: u8,
     /// In base32.
     secret: String,
@@ -32,7 +32,7 @@ struct Factor {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Use {
+struct TotpUsage {
     v: u8,
     /// The step of the last right code. RFC 6238 5.2 allows each code once.
     step: u64,
@@ -43,7 +43,7 @@ struct Use {
 }
 
 /// The names of the two records.
-fn names(jid: &BareJid) -> [String; 2] {
+fn record_names(jid: &BareJid) -> [String; 2] {
     ["second-factor", "second-factor-use"].map(|kind| format!("{kind} {}", digest(jid.as_str())))
 }
 
@@ -51,9 +51,9 @@ fn names(jid: &BareJid) -> [String; 2] {
 ///
 /// # Errors
 /// The system has no random bytes.
-pub fn new_secret() -> Answer<String> {
+pub fn new_secret() -> OperationResult<String> {
     let mut bytes = [0; SECRET_BYTES];
-    getrandom::fill(&mut bytes).map_err(ControlError::fault)?;
+    getrandom::fill(&mut bytes).map_err(ControlError::internal)?;
     Ok(BASE32_NOPAD.encode(&bytes))
 }
 
@@ -68,7 +68,7 @@ pub fn code(secret: &str, time: u64) -> Option<String> {
 }
 
 /// The step of a code that somebody has typed. A phone's clock may be one step off.
-fn step_of(secret: &str, typed: &str, now: u64) -> Option<u64> {
+fn matching_step(secret: &str, typed: &str, now: u64) -> Option<u64> {
     let typed = typed.replace(' ', "");
     let is_right =
         |time: &u64| code(secret, *time).is_some_and(|code| code.as_bytes().ct_eq(typed.as_bytes()).into());
@@ -76,80 +76,83 @@ fn step_of(secret: &str, typed: &str, now: u64) -> Option<u64> {
     times.into_iter().find(is_right).map(|time| time / STEP_MILLISECONDS)
 }
 
-fn wrong_code() -> ControlError {
+fn wrong_code_error() -> ControlError {
     ControlError::forbidden(
         "the code is wrong, or was used; type the one that your authenticator app shows now",
     )
 }
 
-impl Context {
-    async fn factor(&self, jid: &BareJid) -> Answer<Option<Factor>> {
-        let [name, _] = names(jid);
-        let Some(factor) = self.record::<Factor>(&name).await? else { return Ok(None) };
-        Ok((self.created(jid).await? <= factor.since).then_some(factor))
+impl AdminContext {
+    async fn totp_secret(&self, jid: &BareJid) -> OperationResult<Option<TotpSecret>> {
+        let [name, _] = record_names(jid);
+        let Some(totp_secret) = self.registry_record::<TotpSecret>(&name).await? else { return Ok(None) };
+        Ok((self.account_created_at(jid).await? <= totp_secret.since).then_some(totp_secret))
     }
 
     /// When an account has set up its second factor, if it has one.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn second_factor_since(&self, jid: &BareJid) -> Answer<Option<u64>> {
-        Ok(self.factor(jid).await?.map(|factor| factor.since))
+    pub async fn second_factor_since(&self, jid: &BareJid) -> OperationResult<Option<u64>> {
+        Ok(self.totp_secret(jid).await?.map(|factor| factor.since))
     }
 
     /// Gives an account its second factor, once its owner has shown a code. That ends its logins to the console.
     ///
     /// # Errors
     /// The code is wrong, the account has a factor, the format level is too low, or the store has not answered.
-    pub async fn set_second_factor(&self, jid: &BareJid, secret: &str, typed: &str) -> Answer<()> {
+    pub async fn set_second_factor(&self, jid: &BareJid, secret: &str, typed: &str) -> OperationResult<()> {
         let needed = FormatLevel::new(3);
         self.administration
             .level()
             .require(needed, "a second factor")
             .map_err(ControlError::not_configured)?;
-        let step = step_of(secret, typed, Self::now()).ok_or_else(wrong_code)?;
-        if self.factor(jid).await?.is_some() {
+        let step = matching_step(secret, typed, Self::now()).ok_or_else(wrong_code_error)?;
+        if self.totp_secret(jid).await?.is_some() {
             return Err(ControlError::conflict("this account has a second factor"));
         }
-        let factor = serde_json::json!(Factor { v: VERSION, secret: secret.to_owned(), since: Self::now() });
-        let values = [factor, serde_json::json!(Use { v: VERSION, step, ..Use::default() })];
-        let records = names(jid).into_iter().zip(values.map(|value| Some(value.to_string())));
-        self.register(Change::Write(records.collect())).await.map(drop)
+        let totp_secret =
+            serde_json::json!(TotpSecret { v: VERSION, secret: secret.to_owned(), since: Self::now() });
+        let values = [totp_secret, serde_json::json!(TotpUsage { v: VERSION, step, ..TotpUsage::default() })];
+        let records = record_names(jid).into_iter().zip(values.map(|value| Some(value.to_string())));
+        self.update_registry(RegistryRequest::Write(records.collect())).await.map(drop)
     }
 
     /// Checks the code of a login, if the account has a second factor.
     ///
     /// # Errors
     /// The code is missing or wrong, too many were wrong, or the store has not answered.
-    pub async fn check_second_factor(&self, jid: &BareJid, typed: &str) -> Answer<()> {
-        let Some(factor) = self.factor(jid).await? else { return Ok(()) };
+    pub async fn check_second_factor(&self, jid: &BareJid, typed: &str) -> OperationResult<()> {
+        let Some(factor) = self.totp_secret(jid).await? else { return Ok(()) };
         if typed.is_empty() {
             return Err(ControlError::forbidden("this account also needs the code of its authenticator app"));
         }
-        let _turn = self.shares.codes.lock().await;
-        let ([_, name], now) = (names(jid), Self::now());
-        let last: Use = self.record(&name).await?.unwrap_or_default();
+        let _turn = self.quotas.totp_lock.lock().await;
+        let ([_, name], now) = (record_names(jid), Self::now());
+        let last: TotpUsage = self.registry_record(&name).await?.unwrap_or_default();
         if now < last.barred_until {
             let message =
                 format!("too many codes were wrong; try again after {}", Self::timestamp(last.barred_until));
-            return Err(ControlError::too_many(message));
+            return Err(ControlError::too_many_requests(message));
         }
-        let step = step_of(&factor.secret, typed, now).filter(|step| *step > last.step);
+        let step = matching_step(&factor.secret, typed, now).filter(|step| *step > last.step);
         let wrong = if step.is_some() { 0 } else { last.wrong.saturating_add(1) };
-        let pause = wrong.checked_sub(WRONG_CODES_MAX).map(|more| WRONG_CODE_PAUSE * (1 << more.min(10)));
+        let pause = wrong.checked_sub(WRONG_CODES_MAX).map(|more| WRONG_CODE_DELAY * (1 << more.min(10)));
         let barred_until = pause.map_or(0, |pause| now + pause.as_millis() as u64);
         let next =
-            serde_json::json!(Use { v: VERSION, step: step.unwrap_or(last.step), wrong, barred_until });
-        self.register(Change::Write(vec![(name, Some(next.to_string()))])).await?;
-        step.map(drop).ok_or_else(wrong_code)
+            serde_json::json!(TotpUsage { v: VERSION, step: step.unwrap_or(last.step), wrong, barred_until });
+        self.update_registry(RegistryRequest::Write(vec![(name, Some(next.to_string()))])).await?;
+        step.map(drop).ok_or_else(wrong_code_error)
     }
 
     /// Removes an account's second factor.
-    pub(crate) async fn remove_second_factor(&self, jid: &BareJid) -> Answer<()> {
-        self.factor(jid)
+    pub(crate) async fn remove_second_factor(&self, jid: &BareJid) -> OperationResult<()> {
+        self.totp_secret(jid)
             .await?
             .ok_or_else(|| ControlError::not_found(format!("{jid} has no second factor")))?;
-        self.register(Change::Write(names(jid).map(|name| (name, None)).into())).await.map(drop)
+        self.update_registry(RegistryRequest::Write(record_names(jid).map(|name| (name, None)).into()))
+            .await
+            .map(drop)
     }
 }
 
@@ -164,7 +167,7 @@ mod tests {
         for (seconds, expected) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
             assert_eq!(code(&secret, seconds * 1_000).as_deref(), Some(expected));
         }
-        let steps = [0, 59, 89, 90].map(|seconds| step_of(&secret, "287 082", seconds * 1_000));
+        let steps = [0, 59, 89, 90].map(|seconds| matching_step(&secret, "287 082", seconds * 1_000));
         assert_eq!(steps, [Some(1), Some(1), Some(1), None]);
         assert_eq!(code("", 0), None);
     }

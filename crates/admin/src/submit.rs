@@ -8,133 +8,148 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Query, Record, Reply, Rows};
-use stentor_entities::submission::{RECEIPTS, Receipt, Submission};
-use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
+use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
+use stentor_entities::submission::{RECEIPTS, StanzaSubmission, SubmissionReceipt};
+use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
-use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, RECEIPT_TIME, RECEIPTS_SWEPT};
-use crate::requests::understood;
+use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, RECEIPT_SWEEP_BATCH_SIZE, RECEIPT_TTL};
+use crate::requests::check_reply;
 use crate::tokens::digest;
-use crate::{Answer, Context, ControlError, ControlErrorKind};
+use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
 
 /// The receipts of this process's requests that are under way. The limits for running operations bound them.
-static UNDER_WAY: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static IN_FLIGHT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A stanza that is on disk.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Accepted {
+#[schemars(rename = "Accepted")]
+pub struct SubmissionResult {
     /// The id of the message, its id in the room's archive, or the id of the item.
     pub id: String,
     /// True if an earlier request had the same idempotency key, so that nothing was sent.
     pub is_repeat: bool,
 }
 
-impl Accepted {
+impl SubmissionResult {
     pub(crate) fn lines(&self) -> Vec<String> {
         vec![format!("{} as {}", if self.is_repeat { "stored earlier" } else { "stored" }, self.id)]
     }
 }
 
 /// A request that may be a repeat.
-pub(crate) struct Repeatable {
-    entity: Key,
+pub(crate) struct IdempotentRequest {
+    entity: EntityKey,
     /// The name of its receipt, and the digest of its input.
     receipt: Option<(String, String)>,
 }
 
-impl Repeatable {
+impl IdempotentRequest {
     /// Fails while another request with this key is under way.
-    pub(crate) fn new(entity: Key, key: Option<&str>, input: &impl Serialize) -> Answer<Self> {
+    pub(crate) fn new(entity: EntityKey, key: Option<&str>, input: &impl Serialize) -> OperationResult<Self> {
         let Some(key) = key else { return Ok(Self { entity, receipt: None }) };
         if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
             return Err(ControlError::bad_request(format!(
                 "an idempotency key has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes"
             )));
         }
-        let input = serde_json::to_string(input).map_err(ControlError::fault)?;
+        let input = serde_json::to_string(input).map_err(ControlError::internal)?;
         let name = digest(&format!("{} {key}", entity.jid()));
-        if !UNDER_WAY.lock().insert(name.clone()) {
-            return Err(under_way());
+        if !IN_FLIGHT.lock().insert(name.clone()) {
+            return Err(in_flight_error());
         }
         Ok(Self { entity, receipt: Some((name, digest(&input))) })
     }
 
     /// The answer to the earlier request with this key, if there was one.
-    pub(crate) async fn first_answer(&self, context: &Context) -> Answer<Option<Accepted>> {
+    pub(crate) async fn previous_result(
+        &self,
+        context: &AdminContext,
+    ) -> OperationResult<Option<SubmissionResult>> {
         let Some((name, input)) = &self.receipt else { return Ok(None) };
-        let query = Query::Record { collection: RECEIPTS, key: name.as_str().into() };
-        let rows = context.read(self.entity.clone(), vec![query]).await?;
-        let [Rows::Record(Some(record))] = &rows[..] else { return Ok(None) };
-        match Receipt::read(&record.value) {
-            Some(Receipt { digest, id, .. }) if digest == *input => {
-                Ok(Some(Accepted { id, is_repeat: true }))
+        let query = StoreQuery::Record { collection: RECEIPTS, key: name.as_str().into() };
+        let query_result = context.read(self.entity.clone(), vec![query]).await?;
+        let [QueryResult::Record(Some(record))] = &query_result[..] else { return Ok(None) };
+        match SubmissionReceipt::decode(&record.value) {
+            Some(SubmissionReceipt { digest, id, .. }) if digest == *input => {
+                Ok(Some(SubmissionResult { id, is_repeat: true }))
             }
             _ => Err(ControlError::refused("this idempotency key was used for another request")),
         }
     }
 
-    async fn expired(&self, context: &Context) -> Answer<Vec<String>> {
+    async fn expired_receipts(&self, context: &AdminContext) -> OperationResult<Vec<String>> {
         let Some((name, _)) = &self.receipt else { return Ok(Vec::new()) };
-        let query =
-            Query::Records { collection: RECEIPTS, after: Some(name.as_str().into()), limit: RECEIPTS_SWEPT };
-        let rows = context.read(self.entity.clone(), vec![query]).await?;
-        let [Rows::Records(records)] = &rows[..] else { return Ok(Vec::new()) };
-        Ok(expired(records, Context::now()))
+        let query = StoreQuery::Records {
+            collection: RECEIPTS,
+            after: Some(name.as_str().into()),
+            limit: RECEIPT_SWEEP_BATCH_SIZE,
+        };
+        let query_result = context.read(self.entity.clone(), vec![query]).await?;
+        let [QueryResult::Records(records)] = &query_result[..] else { return Ok(Vec::new()) };
+        Ok(expired(records, AdminContext::now()))
     }
 
-    pub(crate) async fn submit(self, context: &Context, stanza: &Stanza) -> Answer<Accepted> {
+    pub(crate) async fn submit(
+        self,
+        context: &AdminContext,
+        stanza: &Stanza,
+    ) -> OperationResult<SubmissionResult> {
         let (bytes, bytes_max) = (stanza.to_bytes(), context.config().limits.stanza_bytes_max);
         if bytes.len() as u64 > bytes_max {
             return Err(ControlError::refused(format!("a stanza has at most {bytes_max} bytes")));
         }
         let stanza = String::from_utf8_lossy(&bytes).into_owned();
-        let submission =
-            Submission { stanza, receipt: self.receipt.clone(), expired: self.expired(context).await? };
-        let reply = context.administration.ask(self.entity.clone(), submission.command()).await;
-        if matches!(reply, None | Some(Reply::Failed | Reply::Exists))
-            && let Some(first) = self.first_answer(context).await?
+        let submission = StanzaSubmission {
+            stanza,
+            receipt: self.receipt.clone(),
+            expired: self.expired_receipts(context).await?,
+        };
+        let reply = context.administration.request(self.entity.clone(), submission.command()).await;
+        if matches!(reply, None | Some(CommandReply::Failed | CommandReply::Exists))
+            && let Some(first) = self.previous_result(context).await?
         {
             // Another member was first, or only the answer was lost.
             return Ok(first);
         }
-        if matches!(reply, Some(Reply::Exists)) {
-            return Err(under_way());
+        if matches!(reply, Some(CommandReply::Exists)) {
+            return Err(in_flight_error());
         }
-        let Reply::Answer(answer) = understood(&self.entity, reply)? else {
+        let CommandReply::Response(result) = check_reply(&self.entity, reply)? else {
             return Err(ControlError::failed());
         };
-        match answer.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root())) {
-            Some(error) => Err(refusal(error)),
-            None => Ok(Accepted { id: answer.id().unwrap_or_default().to_owned(), is_repeat: false }),
+        match result.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root())) {
+            Some(error) => Err(to_control_error(error)),
+            None => Ok(SubmissionResult { id: result.id().unwrap_or_default().to_owned(), is_repeat: false }),
         }
     }
 }
 
-impl Drop for Repeatable {
+impl Drop for IdempotentRequest {
     fn drop(&mut self) {
         if let Some((name, _)) = &self.receipt {
-            UNDER_WAY.lock().remove(name);
+            IN_FLIGHT.lock().remove(name);
         }
     }
 }
 
-fn under_way() -> ControlError {
+fn in_flight_error() -> ControlError {
     ControlError::conflict("a request with this idempotency key is under way; try again")
 }
 
 /// The names of the receipts whose time is over.
-fn expired(records: &[Record], now: u64) -> Vec<String> {
-    let is_over = |receipt: Receipt| u128::from(now.saturating_sub(receipt.at)) > RECEIPT_TIME.as_millis();
-    let over = records.iter().filter(|record| Receipt::read(&record.value).is_some_and(is_over));
+fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
+    let is_over =
+        |receipt: SubmissionReceipt| u128::from(now.saturating_sub(receipt.at)) > RECEIPT_TTL.as_millis();
+    let over = records.iter().filter(|record| SubmissionReceipt::decode(&record.value).is_some_and(is_over));
     over.map(|record| record.key.to_string()).collect()
 }
 
-fn refusal(error: StanzaError) -> ControlError {
+fn to_control_error(error: StanzaError) -> ControlError {
     let (kind, text) = match error.condition {
-        Condition::ItemNotFound => (ControlErrorKind::NotFound, "there is no such node"),
-        Condition::Conflict => (ControlErrorKind::Conflict, "it exists already"),
-        Condition::ResourceConstraint => (ControlErrorKind::Unavailable, "a limit is reached"),
-        Condition::Forbidden => (ControlErrorKind::Refused, "the account may not do this"),
+        StanzaCondition::ItemNotFound => (ControlErrorKind::NotFound, "there is no such node"),
+        StanzaCondition::Conflict => (ControlErrorKind::Conflict, "it exists already"),
+        StanzaCondition::ResourceConstraint => (ControlErrorKind::Unavailable, "a limit is reached"),
+        StanzaCondition::Forbidden => (ControlErrorKind::Refused, "the account may not do this"),
         _ => (ControlErrorKind::Refused, "it was refused"),
     };
     ControlError::new(kind, error.text.unwrap_or_else(|| format!("{text} ({})", error.condition.name())))
@@ -148,7 +163,7 @@ mod tests {
     fn receipt_stays_for_a_day() {
         let record = |key: &str, at: u64| {
             let value = format!(r#"{{"v":1,"at":{at},"digest":"d","id":"i"}}"#).into();
-            Record { key: key.into(), version: 1, value }
+            StoredRecord { key: key.into(), version: 1, value }
         };
         assert_eq!(expired(&[record("old", 0), record("new", 1)], 24 * 3_600_000 + 1), ["old"]);
     }

@@ -4,7 +4,7 @@ use stentor_xmpp::BareJid;
 
 /// What an operation touches. It goes into the audit log, so it must hold no secret and no text of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Target {
+pub struct OperationTarget {
     /// A limited caller must own all of these. Without any, the operation is about the whole server.
     pub(crate) domains: Vec<String>,
     /// True if the operation limits itself to the caller's domain.
@@ -18,7 +18,7 @@ pub struct Target {
     pub(crate) detail: Option<String>,
 }
 
-impl Target {
+impl OperationTarget {
     /// The whole server. A caller who is limited to a domain is refused.
     pub fn server() -> Self {
         Self::default()
@@ -26,12 +26,12 @@ impl Target {
 
     /// A domain, or one of its services.
     pub fn domain(domain: &str) -> Self {
-        Self::server().and_domain(domain)
+        Self::server().with_domain(domain)
     }
 
     /// An account.
     pub fn account(jid: &BareJid) -> Self {
-        Self::domain(jid.domain()).changing(jid)
+        Self::domain(jid.domain()).with_subject(jid)
     }
 
     /// A room.
@@ -46,24 +46,24 @@ impl Target {
     }
 
     /// It changes this account, which may be of any domain. A caller with fewer rights than the account is refused.
-    pub fn changing(self, jid: &BareJid) -> Self {
-        self.naming(jid).also_changing([jid])
+    pub fn with_subject(self, jid: &BareJid) -> Self {
+        self.with_audited_account(jid).with_subjects([jid])
     }
 
     /// The same for further accounts, which the audit log does not name.
-    pub fn also_changing<'a>(mut self, accounts: impl IntoIterator<Item = &'a BareJid>) -> Self {
+    pub fn with_subjects<'a>(mut self, accounts: impl IntoIterator<Item = &'a BareJid>) -> Self {
         self.subjects.extend(accounts.into_iter().cloned());
         self
     }
 
     /// It also touches this domain.
-    pub fn and_domain(mut self, domain: &str) -> Self {
+    pub fn with_domain(mut self, domain: &str) -> Self {
         self.domains.push(domain.to_owned());
         self
     }
 
     /// The audit log names this account, which may be of any domain.
-    pub fn naming(self, account: &impl ToString) -> Self {
+    pub fn with_audited_account(self, account: &impl ToString) -> Self {
         Self { account: Some(account.to_string()), ..self }
     }
 

@@ -6,26 +6,26 @@
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use stentor_engine::Reply;
-use stentor_entities::registry::Change;
+use stentor_engine::CommandReply;
+use stentor_entities::registry::RegistryRequest;
 use subtle::ConstantTimeEq;
 
 use crate::limits::TOKENS_MAX;
 use crate::registry::{VERSION, decode};
-use crate::{Answer, Caller, Context, ControlError, Identity, Role};
+use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationResult};
 
 const ID_BYTES: usize = 6;
 
 /// A token as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Token {
+pub struct ApiToken {
     v: u8,
     /// Its id, which is no secret.
     pub id: String,
     /// The name that its creator gave it.
     pub name: String,
     /// What its holder may do.
-    pub role: Role,
+    pub role: AdminRole,
     /// The domain to which it is limited.
     pub domain: Option<String>,
     /// When it was created, in milliseconds since 1970 UTC.
@@ -36,7 +36,7 @@ pub struct Token {
     digest: String,
 }
 
-impl Token {
+impl ApiToken {
     /// The beginning of every token, by which scanners for secrets can find one.
     pub const PREFIX: &str = "stentor_";
 
@@ -44,22 +44,22 @@ impl Token {
     ///
     /// # Errors
     /// The system has no random numbers.
-    pub fn new(name: String, role: Role, domain: Option<String>) -> Answer<(Self, String)> {
+    pub fn new(name: String, role: AdminRole, domain: Option<String>) -> OperationResult<(Self, String)> {
         let mut random = [0; ID_BYTES + 32];
-        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        getrandom::fill(&mut random).map_err(ControlError::internal)?;
         let (id, rest) = random.split_at(ID_BYTES);
         let id = HEXLOWER.encode(id);
         let text = format!("{}{id}_{}", Self::PREFIX, HEXLOWER.encode(rest));
-        let (created, digest) = (Context::now(), digest(&text));
+        let (created, digest) = (AdminContext::now(), digest(&text));
         Ok((Self { v: VERSION, id, name, role, domain, created, expires: None, digest }, text))
     }
 
     /// True if its time is over.
     pub fn is_expired(&self) -> bool {
-        self.expires.is_some_and(|expires| expires <= Context::now())
+        self.expires.is_some_and(|expires| expires <= AdminContext::now())
     }
 
-    fn names(&self) -> [String; 2] {
+    fn record_names(&self) -> [String; 2] {
         [format!("token {}", self.id), format!("{} {}", index(self.domain.as_deref()), self.id)]
     }
 }
@@ -74,54 +74,57 @@ pub(crate) fn digest(text: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(text))
 }
 
-impl Context {
+impl AdminContext {
     /// Stores a new token, and deletes those of its domain that have ended.
     ///
     /// # Errors
     /// The domain has too many, or the store has not answered.
-    pub async fn store_token(&self, token: &Token) -> Answer<()> {
-        let others = self.records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
-        let expired = others.iter().filter_map(|record| decode::<Token>(&record.key, &record.value));
-        let start = self.start_of(token.domain.as_deref()).await?;
+    pub async fn store_token(&self, token: &ApiToken) -> OperationResult<()> {
+        let others = self.registry_records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
+        let expired = others.iter().filter_map(|record| decode::<ApiToken>(&record.key, &record.value));
+        let start = self.domain_start_time(token.domain.as_deref()).await?;
         let expired: Vec<_> = expired.filter(|token| token.is_expired() || token.created < start).collect();
         if others.len() - expired.len() >= TOKENS_MAX {
             let message = format!("the server and each domain can have {TOKENS_MAX} tokens: revoke some");
             return Err(ControlError::refused(message));
         }
-        let value = serde_json::to_string(token).map_err(ControlError::fault)?;
-        let deleted = expired.iter().flat_map(Token::names).map(|name| (name, None));
-        let records = deleted.chain(token.names().map(|name| (name, Some(value.clone()))));
-        self.register(Change::Write(records.collect())).await.map(drop)
+        let value = serde_json::to_string(token).map_err(ControlError::internal)?;
+        let deleted = expired.iter().flat_map(ApiToken::record_names).map(|name| (name, None));
+        let records = deleted.chain(token.record_names().map(|name| (name, Some(value.clone()))));
+        self.update_registry(RegistryRequest::Write(records.collect())).await.map(drop)
     }
 
     /// Revokes a token. Of several calls at the same time, on any members, only one returns true.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn revoke_token(&self, token: &Token) -> Answer<bool> {
-        Ok(matches!(self.register(Change::Take(token.names().into())).await?, Reply::Done))
+    pub async fn revoke_token(&self, token: &ApiToken) -> OperationResult<bool> {
+        Ok(matches!(
+            self.update_registry(RegistryRequest::Take(token.record_names().into())).await?,
+            CommandReply::Done
+        ))
     }
 
     /// The stored token with this id. It may have expired.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn token_with_id(&self, id: &str) -> Answer<Option<Token>> {
+    pub async fn token_with_id(&self, id: &str) -> OperationResult<Option<ApiToken>> {
         if id.len() != 2 * ID_BYTES || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Ok(None);
         }
-        self.record(&format!("token {id}")).await
+        self.registry_record(&format!("token {id}")).await
     }
 
     /// The stored token with this secret text. It may have expired.
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn token(&self, text: &str) -> Answer<Option<Token>> {
-        let Some((id, _)) = text.strip_prefix(Token::PREFIX).and_then(|rest| rest.split_once('_')) else {
+    pub async fn token_with_secret(&self, text: &str) -> OperationResult<Option<ApiToken>> {
+        let Some((id, _)) = text.strip_prefix(ApiToken::PREFIX).and_then(|rest| rest.split_once('_')) else {
             return Ok(None);
         };
-        let is_it = |token: &Token| token.digest.as_bytes().ct_eq(digest(text).as_bytes()).into();
+        let is_it = |token: &ApiToken| token.digest.as_bytes().ct_eq(digest(text).as_bytes()).into();
         Ok(self.token_with_id(id).await?.filter(is_it))
     }
 
@@ -129,16 +132,23 @@ impl Context {
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn caller_of_token(&self, token: Token) -> Answer<Option<Caller>> {
-        let is_valid = !token.is_expired() && self.has_kept(token.domain.as_deref(), token.created).await?;
-        let Token { id, name, role, domain, expires, .. } = token;
-        Ok(is_valid.then(|| Caller { expires, ..Caller::new(Identity::Token { id, name }, role, domain) }))
+    pub async fn caller_for_token(&self, token: ApiToken) -> OperationResult<Option<Caller>> {
+        let is_valid =
+            !token.is_expired() && self.is_same_domain_since(token.domain.as_deref(), token.created).await?;
+        let ApiToken { id, name, role, domain, expires, .. } = token;
+        Ok(is_valid
+            .then(|| Caller { expires, ..Caller::new(CallerIdentity::Token { id, name }, role, domain) }))
     }
 
     /// The tokens after an id: those of a domain, or all.
-    pub(crate) async fn tokens(&self, domain: Option<&str>, after: &str, limit: usize) -> Answer<Vec<Token>> {
+    pub(crate) async fn list_tokens(
+        &self,
+        domain: Option<&str>,
+        after: &str,
+        limit: usize,
+    ) -> OperationResult<Vec<ApiToken>> {
         let prefix = domain.map_or_else(|| "token".to_owned(), |domain| index(Some(domain)));
-        let records = self.records(&prefix, after, limit).await?;
+        let records = self.registry_records(&prefix, after, limit).await?;
         Ok(records.iter().filter_map(|record| decode(&record.key, &record.value)).collect())
     }
 }

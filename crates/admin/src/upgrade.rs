@@ -1,23 +1,23 @@
 //! The format level in a cluster. One member raises it in the store, and the others follow.
 
 use stentor_engine::FormatLevel;
-use stentor_jobs::members::{Question, ask_all};
-use stentor_runtime::Administration;
+use stentor_jobs::members::{MemberAdminRequest, request_from_all_members};
+use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::time::sleep;
 
-use crate::limits::{LEVEL_CHANGE_TIME, LEVEL_RETRY_PAUSE};
+use crate::limits::{LEVEL_CHANGE_TIMEOUT, LEVEL_RETRY_DELAY};
 
 /// Follows the store's level until it is the newest. The routing table gets a new version when the level rises.
-pub async fn follow(administration: Administration, cluster: Option<ClusterHandle>) {
-    let Some(mut tables) = cluster.map(|cluster| cluster.tables()) else { return };
+pub async fn follow_format_level(runtime_handle: RuntimeHandle, cluster: Option<ClusterHandle>) {
+    let Some(mut tables) = cluster.map(|cluster| cluster.watch_table()) else { return };
     loop {
         tables.mark_unchanged();
-        match administration.follow_level().await {
+        match runtime_handle.refresh_level().await {
             Ok(FormatLevel::NEWEST) => return,
             Ok(_) if tables.changed().await.is_err() => return,
             // The store has failed, or the table has changed. It does so with each slot that moves.
-            Ok(_) | Err(_) => sleep(LEVEL_RETRY_PAUSE).await,
+            Ok(_) | Err(_) => sleep(LEVEL_RETRY_DELAY).await,
         }
     }
 }
@@ -26,14 +26,17 @@ pub async fn follow(administration: Administration, cluster: Option<ClusterHandl
 ///
 /// # Errors
 /// Names who did not answer in time.
-pub(crate) async fn announce(administration: &Administration, cluster: &ClusterHandle) -> Result<(), String> {
+pub(crate) async fn propagate_format_level(
+    runtime_handle: &RuntimeHandle,
+    cluster: &ClusterHandle,
+) -> Result<(), String> {
     let is_newest = |level: &FormatLevel| *level >= FormatLevel::NEWEST;
-    let times = (LEVEL_RETRY_PAUSE, LEVEL_CHANGE_TIME);
-    ask_all(
-        administration,
+    let times = (LEVEL_RETRY_DELAY, LEVEL_CHANGE_TIMEOUT);
+    request_from_all_members(
+        runtime_handle,
         cluster,
         |it| *it.1.info.name != *cluster.name(),
-        Question::Level,
+        MemberAdminRequest::Level,
         is_newest,
         times,
     )

@@ -6,8 +6,8 @@
 use std::time::Instant;
 
 use stentor_auth::{
-    ChannelBindings, Credential, Exchange, Found, Iterations, Offer, Salts, Security, ServerNonce,
-    ServerSecret, Settings, Step,
+    ChannelBindings, Credential, CredentialLookup, Iterations, MechanismOffer, Salts, SaslExchange,
+    SaslSettings, SaslStep, ServerNonce, ServerSecret, StreamSecurity,
 };
 
 const EXCHANGES: usize = 10_000;
@@ -16,8 +16,8 @@ fn main() {
     let credential =
         Credential::derive("pencil", &Salts::from_random([[1; 16]; 3]), Iterations::default()).unwrap();
     let stored = credential.to_json();
-    let security = Security::Tls { bindings: ChannelBindings::default(), client: None };
-    let offer = Offer::new(&Settings::default(), "example.org", security);
+    let security = StreamSecurity::Tls { bindings: ChannelBindings::default(), client: None };
+    let offer = MechanismOffer::new(&SaslSettings::default(), "example.org", security);
     let secret = ServerSecret::new([1; 32]);
     for mechanism in ["SCRAM-SHA-1", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
         // [does not exist, exists]: nanoseconds to read the store, to get the challenge, and to get the failure.
@@ -27,22 +27,22 @@ fn main() {
         for turn in 0..2 * EXCHANGES {
             let exists = turn % 2;
             let began = Instant::now();
-            let found = match exists {
-                0 => Found::nobody(),
-                _ => Found::Account(Credential::from_json(&stored).unwrap()),
+            let lookup = match exists {
+                0 => CredentialLookup::not_found(),
+                _ => CredentialLookup::Account(Credential::from_json(&stored).unwrap()),
             };
             read[exists].push(began.elapsed().as_nanos() as f64);
             let nonce = ServerNonce::from_random([2; 18]);
-            let mut exchange = Exchange::start(&offer, mechanism, nonce, &secret).unwrap();
-            exchange.response(b"n,,n=user,r=abc");
+            let mut exchange = SaslExchange::start(&offer, mechanism, nonce, &secret).unwrap();
+            exchange.on_response(b"n,,n=user,r=abc");
             let began = Instant::now();
-            let challenge = exchange.credentials(Ok(found));
+            let challenge = exchange.on_credentials(Ok(lookup));
             first[exists].push(began.elapsed().as_nanos() as f64);
-            assert!(matches!(challenge, Step::Challenge(_)));
+            assert!(matches!(challenge, SaslStep::Challenge(_)));
             let began = Instant::now();
-            let failure = exchange.response(b"c=biws,r=abcAgICAgICAgICAgICAgICAgIC,p=AAAA");
+            let failure = exchange.on_response(b"c=biws,r=abcAgICAgICAgICAgICAgICAgIC,p=AAAA");
             last[exists].push(began.elapsed().as_nanos() as f64);
-            assert!(matches!(failure, Step::Failure(_)));
+            assert!(matches!(failure, SaslStep::Failure(_)));
         }
         report(mechanism, "reading", read);
         report(mechanism, "challenge", first);
@@ -61,7 +61,7 @@ fn report(mechanism: &str, step: &str, [mut unknown, mut known]: [Vec<f64>; 2]) 
     );
 }
 
-struct Summary {
+struct TimingSummary {
     count: f64,
     median: f64,
     mean: f64,
@@ -69,11 +69,11 @@ struct Summary {
 }
 
 /// Summarises the times without the slowest tenth, in which the machine was busy with something else.
-fn summary(times: &mut Vec<f64>) -> Summary {
+fn summary(times: &mut Vec<f64>) -> TimingSummary {
     times.sort_by(f64::total_cmp);
     times.truncate(times.len() * 9 / 10);
     let count = times.len() as f64;
     let mean = times.iter().sum::<f64>() / count;
     let variance = times.iter().map(|time| (time - mean).powi(2)).sum::<f64>() / count;
-    Summary { count, median: times[times.len() / 2], mean, variance }
+    TimingSummary { count, median: times[times.len() / 2], mean, variance }
 }

@@ -39,8 +39,9 @@ impl ClientIdentities {
             })
             .peekable();
         if addresses.peek().is_none() {
-            let accounts =
-                common_name_domains.into_iter().filter_map(|domain| named_account(&certificate, domain));
+            let accounts = common_name_domains
+                .into_iter()
+                .filter_map(|domain| account_from_common_name(&certificate, domain));
             return Ok(Self(accounts.collect()));
         }
         let mut identities = Vec::new();
@@ -63,13 +64,13 @@ impl ClientIdentities {
     }
 
     /// The users of this domain, which must be prepared.
-    pub(crate) fn at(&self, domain: &str) -> Vec<BareJid> {
+    pub(crate) fn for_domain(&self, domain: &str) -> Vec<BareJid> {
         self.0.iter().filter(|jid| jid.domain() == domain).cloned().collect()
     }
 }
 
 /// The account at `domain` that the subject's only common name stands for.
-fn named_account(certificate: &X509Certificate<'_>, domain: &str) -> Option<BareJid> {
+fn account_from_common_name(certificate: &X509Certificate<'_>, domain: &str) -> Option<BareJid> {
     let mut names = certificate.subject().iter_common_name();
     let (Some(name), None) = (names.next(), names.next()) else { return None };
     let name = name.as_str().ok().filter(|name| !name.contains('/'))?;

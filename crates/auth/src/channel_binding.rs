@@ -9,7 +9,7 @@ use x509_parser::prelude::FromDer;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 use x509_parser::x509::AlgorithmIdentifier;
 
-use crate::Hash;
+use crate::HashAlgorithm;
 
 /// A type of channel binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -126,7 +126,11 @@ fn signature_hash(algorithm: &AlgorithmIdentifier<'_>) -> Option<SignatureHash> 
 /// XEP-0474 0.5.0: the hash of the offered mechanisms and channel bindings, which the client compares with those that
 /// it received. Both lists are sorted by octets and joined by U+001E. U+001F separates them, if there are channel
 /// bindings.
-pub(crate) fn offer_hash(hash: Hash, mechanisms: &[&str], bindings: &[&str]) -> crate::hash::Key {
+pub(crate) fn offer_hash(
+    hash: HashAlgorithm,
+    mechanisms: &[&str],
+    bindings: &[&str],
+) -> crate::hash::SecretKey {
     let sorted = |names: &[&str]| {
         let mut names = names.to_vec();
         names.sort_unstable();

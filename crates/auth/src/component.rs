@@ -4,7 +4,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::hash::{Hash, Key};
+use crate::hash::{HashAlgorithm, SecretKey};
 
 /// The secret that a component shares with this server.
 #[derive(Clone)]
@@ -18,17 +18,17 @@ impl ComponentSecret {
 
     /// Also accepts another reading of the secret's file.
     #[must_use]
-    pub fn or(mut self, other: Option<&[u8]>) -> Self {
+    pub fn with_alternative(mut self, other: Option<&[u8]>) -> Self {
         self.0.extend(other.map(|other| Zeroizing::new(other.to_owned())));
         self
     }
 
     /// Checks the handshake for a stream (3). The time does not depend on the difference.
-    pub fn is_handshake(&self, handshake: &str, stream_id: &str) -> bool {
+    pub fn verify_handshake(&self, handshake: &str, stream_id: &str) -> bool {
         self.0.iter().any(|reading| {
             let text = Zeroizing::new([stream_id.as_bytes(), reading].concat());
-            let expected = data_encoding::HEXLOWER.encode(Hash::Sha1.digest(&text).as_bytes());
-            Key::new(expected.into_bytes()).is(handshake.trim().as_bytes())
+            let expected = data_encoding::HEXLOWER.encode(HashAlgorithm::Sha1.digest(&text).as_bytes());
+            SecretKey::new(expected.into_bytes()).constant_time_eq(handshake.trim().as_bytes())
         })
     }
 }
@@ -47,12 +47,12 @@ mod tests {
     fn handshake_depends_on_stream_and_secret() {
         let secret = ComponentSecret::new(b"secret");
         let check = |handshake, id, expected| {
-            assert_eq!(secret.is_handshake(handshake, id), expected, "{handshake} {id}");
+            assert_eq!(secret.verify_handshake(handshake, id), expected, "{handshake} {id}");
         };
         check("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D32", true);
         check("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D33", false);
         check("", "3BF96D32", false);
-        let either = ComponentSecret::new(b"other").or(Some(b"secret"));
-        assert!(either.is_handshake("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D32"));
+        let either = ComponentSecret::new(b"other").with_alternative(Some(b"secret"));
+        assert!(either.verify_handshake("b09ea9b3b7f586be8a08d0a3dd7466f110aeb136", "3BF96D32"));
     }
 }

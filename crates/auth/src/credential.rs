@@ -12,7 +12,7 @@ use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use crate::DialbackSecret;
-use crate::hash::{Hash, Key};
+use crate::hash::{HashAlgorithm, SecretKey};
 use crate::limits::{
     CREDENTIAL_BYTES_MAX, ITERATIONS_DEFAULT, ITERATIONS_MAX, ITERATIONS_MIN, SALT_BYTES, SALT_BYTES_MAX,
 };
@@ -66,18 +66,18 @@ pub struct Credential {
 pub(crate) struct ScramKeys {
     pub(crate) salt: Vec<u8>,
     pub(crate) iterations: Iterations,
-    pub(crate) stored_key: Key,
-    pub(crate) server_key: Key,
+    pub(crate) stored_key: SecretKey,
+    pub(crate) server_key: SecretKey,
     /// The keys of the same password in the form of SASLprep, if that differs. Some clients use SASLprep (RFC 5802
     /// 2.2), others RFC 8265, and others neither.
-    pub(crate) sasl_prepared: Option<KeyPair>,
+    pub(crate) sasl_prepared: Option<ScramKeyPair>,
 }
 
 /// The keys that check a client's proof, and create the server's.
 #[derive(Clone)]
-pub(crate) struct KeyPair {
-    pub(crate) stored_key: Key,
-    pub(crate) server_key: Key,
+pub(crate) struct ScramKeyPair {
+    pub(crate) stored_key: SecretKey,
+    pub(crate) server_key: SecretKey,
 }
 
 impl Credential {
@@ -95,20 +95,20 @@ impl Credential {
         let keys = |hash, salt: [u8; SALT_BYTES]| {
             let derive =
                 |password: &str| ScramKeys::derive(hash, password.as_bytes(), salt.to_vec(), iterations);
-            let sasl_prepared = other.as_ref().map(|other| derive(other).pair());
+            let sasl_prepared = other.as_ref().map(|other| derive(other).into_key_pair());
             Some(ScramKeys { sasl_prepared, ..derive(&password) })
         };
         Ok(Self {
-            sha_1: keys(Hash::Sha1, sha_1),
-            sha_256: keys(Hash::Sha256, sha_256),
-            sha_512: keys(Hash::Sha512, sha_512),
+            sha_1: keys(HashAlgorithm::Sha1, sha_1),
+            sha_256: keys(HashAlgorithm::Sha256, sha_256),
+            sha_512: keys(HashAlgorithm::Sha512, sha_512),
         })
     }
 
     /// A credential of full size that fits no password.
     pub(crate) fn zeros() -> Self {
-        let keys = |hash: Hash| {
-            let key = || Key::new(vec![0; hash.output_bytes()]);
+        let keys = |hash: HashAlgorithm| {
+            let key = || SecretKey::new(vec![0; hash.output_bytes()]);
             Some(ScramKeys {
                 salt: vec![0; SALT_BYTES],
                 iterations: Iterations::default(),
@@ -117,7 +117,11 @@ impl Credential {
                 sasl_prepared: None,
             })
         };
-        Self { sha_1: keys(Hash::Sha1), sha_256: keys(Hash::Sha256), sha_512: keys(Hash::Sha512) }
+        Self {
+            sha_1: keys(HashAlgorithm::Sha1),
+            sha_256: keys(HashAlgorithm::Sha256),
+            sha_512: keys(HashAlgorithm::Sha512),
+        }
     }
 
     /// Reads the output of [`Credential::to_json`].
@@ -128,47 +132,52 @@ impl Credential {
         if json.len() > CREDENTIAL_BYTES_MAX {
             return Err(CredentialError::TooLong);
         }
-        let AtRest { v, sha_1, sha_256, sha_512 } = serde_json::from_str(json)?;
+        let StoredCredential { v, sha_1, sha_256, sha_512 } = serde_json::from_str(json)?;
         if v != VERSION {
             return Err(CredentialError::Version(v));
         }
-        let read = |hash, keys: Option<KeysAtRest>| keys.map(|keys| keys.read(hash)).transpose();
+        let read = |hash, keys: Option<StoredScramKeys>| keys.map(|keys| keys.decode(hash)).transpose();
         Ok(Self {
-            sha_1: read(Hash::Sha1, sha_1)?,
-            sha_256: read(Hash::Sha256, sha_256)?,
-            sha_512: read(Hash::Sha512, sha_512)?,
+            sha_1: read(HashAlgorithm::Sha1, sha_1)?,
+            sha_256: read(HashAlgorithm::Sha256, sha_256)?,
+            sha_512: read(HashAlgorithm::Sha512, sha_512)?,
         })
     }
 
     /// The stored form: `{"v":1,"SHA-1":{"salt":"..","iterations":10000,"stored_key":"..",..},..}`.
     pub fn to_json(&self) -> String {
-        let write = |keys: &Option<ScramKeys>| keys.as_ref().map(KeysAtRest::write);
-        let at_rest = AtRest {
+        let write = |keys: &Option<ScramKeys>| keys.as_ref().map(StoredScramKeys::encode);
+        let credential = StoredCredential {
             v: VERSION,
             sha_1: write(&self.sha_1),
             sha_256: write(&self.sha_256),
             sha_512: write(&self.sha_512),
         };
-        serde_json::to_string(&at_rest).expect("strings and numbers alone, with names for keys")
+        serde_json::to_string(&credential).expect("strings and numbers alone, with names for keys")
     }
 
     /// True if the credential has keys for a hash function. Without them, SCRAM with that function fails like for an
     /// unknown account.
-    pub fn has(&self, hash: Hash) -> bool {
+    pub fn has_keys(&self, hash: HashAlgorithm) -> bool {
         self.keys(hash).is_some()
     }
 
-    pub(crate) fn keys(&self, hash: Hash) -> Option<&ScramKeys> {
+    pub(crate) fn keys(&self, hash: HashAlgorithm) -> Option<&ScramKeys> {
         match hash {
-            Hash::Sha1 => self.sha_1.as_ref(),
-            Hash::Sha256 => self.sha_256.as_ref(),
-            Hash::Sha512 => self.sha_512.as_ref(),
+            HashAlgorithm::Sha1 => self.sha_1.as_ref(),
+            HashAlgorithm::Sha256 => self.sha_256.as_ref(),
+            HashAlgorithm::Sha512 => self.sha_512.as_ref(),
         }
     }
 }
 
 impl ScramKeys {
-    pub(crate) fn derive(hash: Hash, password: &[u8], salt: Vec<u8>, iterations: Iterations) -> Self {
+    pub(crate) fn derive(
+        hash: HashAlgorithm,
+        password: &[u8],
+        salt: Vec<u8>,
+        iterations: Iterations,
+    ) -> Self {
         let salted = hash.salted_password(password, &salt, iterations.get());
         let client_key = hash.hmac(salted.as_bytes(), &[b"Client Key"]);
         Self {
@@ -180,13 +189,13 @@ impl ScramKeys {
         }
     }
 
-    fn pair(self) -> KeyPair {
-        KeyPair { stored_key: self.stored_key, server_key: self.server_key }
+    fn into_key_pair(self) -> ScramKeyPair {
+        ScramKeyPair { stored_key: self.stored_key, server_key: self.server_key }
     }
 
     /// The server key for the stored key that `proves` accepts. It is always called twice, so that the time reveals
     /// nothing about the password.
-    pub(crate) fn proven(&self, proves: impl Fn(&Key) -> bool) -> Option<&Key> {
+    pub(crate) fn verify_proof(&self, proves: impl Fn(&SecretKey) -> bool) -> Option<&SecretKey> {
         let own = (&self.stored_key, &self.server_key);
         let other = self.sasl_prepared.as_ref().map_or(own, |pair| (&pair.stored_key, &pair.server_key));
         let (is_own, is_other) = (proves(own.0), proves(other.0));
@@ -211,18 +220,18 @@ fn sasl_prepare(prepared: &str) -> String {
 /// A secret of the server, which is the same on all members. It gives accounts that do not exist a constant salt, so
 /// that nobody can tell them from existing ones.
 #[derive(Clone)]
-pub struct ServerSecret(Key);
+pub struct ServerSecret(SecretKey);
 
 impl ServerSecret {
     /// From 32 bytes of the system's random number generator. They must be stored, and never change.
     pub fn new(random: [u8; 32]) -> Self {
-        Self(Key::new(random.to_vec()))
+        Self(SecretKey::new(random.to_vec()))
     }
 
     /// A key for another purpose. It reveals nothing about this secret.
     pub fn derive(&self, purpose: &str) -> Vec<u8> {
         // No label of a hash function begins like this.
-        Hash::Sha256.hmac(self.0.as_bytes(), &[b"purpose\0", purpose.as_bytes()]).as_bytes().to_vec()
+        HashAlgorithm::Sha256.hmac(self.0.as_bytes(), &[b"purpose\0", purpose.as_bytes()]).as_bytes().to_vec()
     }
 
     /// The secret of dialback keys.
@@ -231,12 +240,17 @@ impl ServerSecret {
     }
 
     /// Keys for an account that does not exist, or that has none for this hash function. No proof fits them.
-    pub(crate) fn fake_keys(&self, hash: Hash, account: &BareJid, iterations: Iterations) -> ScramKeys {
+    pub(crate) fn fake_keys(
+        &self,
+        hash: HashAlgorithm,
+        account: &BareJid,
+        iterations: Iterations,
+    ) -> ScramKeys {
         // Each purpose has its own label. Neither the name of a hash function nor a JID contains a NUL, so different
         // inputs never give the same text.
         let derive = |label: &[u8]| {
             let parts = [label, b"\0", hash.name().as_bytes(), b"\0", account.as_str().as_bytes()];
-            Hash::Sha512.hmac(self.0.as_bytes(), &parts)
+            HashAlgorithm::Sha512.hmac(self.0.as_bytes(), &parts)
         };
         ScramKeys {
             salt: derive(b"salt").truncated(SALT_BYTES).as_bytes().to_vec(),
@@ -268,12 +282,12 @@ pub enum CredentialError {
     Version(u32),
     /// A key or salt is no valid base64, or has the wrong length.
     #[error("{} keys are malformed", .0.name())]
-    Keys(Hash),
+    Keys(HashAlgorithm),
     /// The number of iterations is out of bounds.
     #[error("{count} iterations of {}", .hash.name())]
     Iterations {
         /// The hash function.
-        hash: Hash,
+        hash: HashAlgorithm,
         /// The number.
         count: u32,
     },
@@ -281,58 +295,58 @@ pub enum CredentialError {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct AtRest {
+struct StoredCredential {
     v: u32,
     #[serde(rename = "SHA-1", default, skip_serializing_if = "Option::is_none")]
-    sha_1: Option<KeysAtRest>,
+    sha_1: Option<StoredScramKeys>,
     #[serde(rename = "SHA-256", default, skip_serializing_if = "Option::is_none")]
-    sha_256: Option<KeysAtRest>,
+    sha_256: Option<StoredScramKeys>,
     #[serde(rename = "SHA-512", default, skip_serializing_if = "Option::is_none")]
-    sha_512: Option<KeysAtRest>,
+    sha_512: Option<StoredScramKeys>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct KeysAtRest {
+struct StoredScramKeys {
     salt: String,
     iterations: u32,
     stored_key: String,
     server_key: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    sasl_prepared: Option<PairAtRest>,
+    sasl_prepared: Option<StoredKeyPair>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PairAtRest {
+struct StoredKeyPair {
     stored_key: String,
     server_key: String,
 }
 
-impl KeysAtRest {
-    fn write(keys: &ScramKeys) -> Self {
+impl StoredScramKeys {
+    fn encode(keys: &ScramKeys) -> Self {
         Self {
             salt: STANDARD.encode(&keys.salt),
             iterations: keys.iterations.get(),
             stored_key: STANDARD.encode(keys.stored_key.as_bytes()),
             server_key: STANDARD.encode(keys.server_key.as_bytes()),
-            sasl_prepared: keys.sasl_prepared.as_ref().map(|pair| PairAtRest {
+            sasl_prepared: keys.sasl_prepared.as_ref().map(|pair| StoredKeyPair {
                 stored_key: STANDARD.encode(pair.stored_key.as_bytes()),
                 server_key: STANDARD.encode(pair.server_key.as_bytes()),
             }),
         }
     }
 
-    fn read(self, hash: Hash) -> Result<ScramKeys, CredentialError> {
+    fn decode(self, hash: HashAlgorithm) -> Result<ScramKeys, CredentialError> {
         let count = self.iterations;
         let iterations = Iterations::new(count).ok_or(CredentialError::Iterations { hash, count })?;
         let decode = |text: &str, lengths: std::ops::RangeInclusive<usize>| match STANDARD.decode(text) {
             Ok(bytes) if lengths.contains(&bytes.len()) => Ok(bytes),
             _ => Err(CredentialError::Keys(hash)),
         };
-        let key = |text: &str| decode(text, hash.output_bytes()..=hash.output_bytes()).map(Key::new);
-        let pair = |pair: PairAtRest| {
-            Ok::<_, CredentialError>(KeyPair {
+        let key = |text: &str| decode(text, hash.output_bytes()..=hash.output_bytes()).map(SecretKey::new);
+        let pair = |pair: StoredKeyPair| {
+            Ok::<_, CredentialError>(ScramKeyPair {
                 stored_key: key(&pair.stored_key)?,
                 server_key: key(&pair.server_key)?,
             })
@@ -354,10 +368,10 @@ mod tests {
     #[test]
     fn sasl_prepare_agrees_with_stringprep() {
         // stringprep refuses characters that Unicode 3.2 did not have.
-        for letter in ('\0'..=char::MAX).filter(|letter| *letter != '\u{1806}') {
-            let text = format!("{letter}a");
+        for character in ('\0'..=char::MAX).filter(|character| *character != '\u{1806}') {
+            let text = format!("{character}a");
             if let (Ok(prepared), Ok(expected)) = (prepare_password(&text), stringprep::saslprep(&text)) {
-                assert_eq!(sasl_prepare(&prepared), expected, "{letter:?}");
+                assert_eq!(sasl_prepare(&prepared), expected, "{character:?}");
             }
         }
     }

@@ -5,18 +5,18 @@ use std::fmt;
 
 use data_encoding::HEXLOWER;
 
-use crate::hash::{Hash, Key};
+use crate::hash::{HashAlgorithm, SecretKey};
 
 /// The secret for dialback keys. It is the same on all members of a cluster, so each of them can check the keys of
 /// all.
 #[derive(Clone)]
-pub struct DialbackSecret(Key);
+pub struct DialbackSecret(SecretKey);
 
 impl DialbackSecret {
     /// From a secret of any length.
     pub fn new(secret: &[u8]) -> Self {
         // XEP-0185 2: the key of the HMAC is the hash of the secret in hexadecimal.
-        Self(Key::new(HEXLOWER.encode(Hash::Sha256.digest(secret).as_bytes()).into_bytes()))
+        Self(SecretKey::new(HEXLOWER.encode(HashAlgorithm::Sha256.digest(secret).as_bytes()).into_bytes()))
     }
 
     /// The key for a stream. It depends on the receiving domain, the initiating domain, and the stream's id, which
@@ -26,14 +26,15 @@ impl DialbackSecret {
     }
 
     /// Checks whether `key` is the one for this stream. The time does not depend on the difference.
-    pub fn is_key(&self, key: &str, receiving: &str, originating: &str, stream_id: &str) -> bool {
-        Key::new(self.key(receiving, originating, stream_id).into_bytes()).is(key.as_bytes())
+    pub fn verify_key(&self, key: &str, receiving: &str, originating: &str, stream_id: &str) -> bool {
+        SecretKey::new(self.key(receiving, originating, stream_id).into_bytes())
+            .constant_time_eq(key.as_bytes())
     }
 
-    fn mac(&self, receiving: &str, originating: &str, stream_id: &str) -> Key {
+    fn mac(&self, receiving: &str, originating: &str, stream_id: &str) -> SecretKey {
         // No domain contains a space, so different inputs never give the same text.
         let parts = [receiving, " ", originating, " ", stream_id];
-        Hash::Sha256.hmac(self.0.as_bytes(), &parts.map(str::as_bytes))
+        HashAlgorithm::Sha256.hmac(self.0.as_bytes(), &parts.map(str::as_bytes))
     }
 }
 
@@ -70,10 +71,10 @@ mod tests {
         for (secret, [receiving, originating, id], key) in table {
             let secret = DialbackSecret::new(secret.as_bytes());
             assert_eq!(secret.key(receiving, originating, id), key);
-            assert!(secret.is_key(key, receiving, originating, id));
-            assert!(!secret.is_key(key, originating, receiving, id));
-            assert!(!secret.is_key(&key[1..], receiving, originating, id));
-            assert!(!secret.is_key("", receiving, originating, id));
+            assert!(secret.verify_key(key, receiving, originating, id));
+            assert!(!secret.verify_key(key, originating, receiving, id));
+            assert!(!secret.verify_key(&key[1..], receiving, originating, id));
+            assert!(!secret.verify_key("", receiving, originating, id));
         }
     }
 }

@@ -3,29 +3,29 @@
 
 use std::{fmt, mem};
 
-use stentor_xmpp::{BareJid, spelling_elsewhere};
+use stentor_xmpp::{BareJid, legacy_localpart};
 
 use crate::limits::{MESSAGE_BYTES_MAX, PROVIDER_MESSAGE_BYTES_MAX};
 use crate::{
-    Fault, Found, Mechanism, Offer, PlainCheck, PlainVerdict, ProviderLogin, ProviderVerdict, SaslFailure,
-    ServerNonce, ServerSecret, external, plain, provider, scram,
+    AuthBackendError, CredentialLookup, Mechanism, MechanismOffer, PasswordCheck, PasswordVerdict,
+    ProviderLogin, ProviderVerdict, SaslFailure, ServerNonce, ServerSecret, external, plain, provider, scram,
 };
 
 /// The next step. Debug output does not show the data.
-pub enum Step {
-    /// Send this in a `<challenge/>`, and pass the answer to [`Exchange::response`].
+pub enum SaslStep {
+    /// Send this in a `<challenge/>`, and pass the answer to [`SaslExchange::on_response`].
     Challenge(Vec<u8>),
-    /// Look up the credential of an account, and pass the result to [`Exchange::credentials`]. Read nothing from the
+    /// Look up the credential of an account, and pass the result to [`SaslExchange::on_credentials`]. Read nothing from the
     /// client meanwhile.
     NeedCredentials {
         /// The account.
         identity: BareJid,
     },
-    /// Run this check on a thread for blocking work, and pass the result to [`Exchange::verified`]. Read nothing from
+    /// Run this check on a thread for blocking work, and pass the result to [`SaslExchange::on_password_verdict`]. Read nothing from
     /// the client meanwhile.
-    Verify(PlainCheck),
-    /// Ask the domain's provider, and pass the result to [`Exchange::provided`]. Read nothing from the client meanwhile.
-    AskProvider(ProviderLogin),
+    Verify(PasswordCheck),
+    /// Ask the domain's provider, and pass the result to [`SaslExchange::on_provider_verdict`]. Read nothing from the client meanwhile.
+    CheckWithProvider(ProviderLogin),
     /// The client has authenticated. The exchange has ended.
     Success {
         /// The authenticated account, which is also the authorization identity.
@@ -40,57 +40,57 @@ pub enum Step {
 /// One authentication. A call out of order makes it fail, and it can never succeed afterwards. If the client sends
 /// another `<auth/>` before the end, another exchange begins, and this one is dropped (RFC 6120 6.4.2). Debug output
 /// shows only the mechanism.
-pub struct Exchange {
+pub struct SaslExchange {
     mechanism: Mechanism,
-    state: State,
+    state: ExchangeState,
     /// The account is disabled. Authentication fails even with the right credential.
     is_disabled: bool,
 }
 
 /// The event for which an exchange waits.
-pub(crate) enum State {
+pub(crate) enum ExchangeState {
     /// The client's first message, for SCRAM, PLAIN and EXTERNAL.
-    Scram(Box<scram::Start>),
-    Plain(plain::Start),
-    External(external::Start),
+    Scram(Box<scram::ScramStart>),
+    Plain(plain::PlainStart),
+    External(external::ExternalStart),
     /// Any message. The value is the guest's account.
     Anonymous(BareJid),
     /// The account's credential, for the same mechanisms.
-    ScramLookUp(Box<scram::LookUp>),
-    PlainLookUp(plain::LookUp),
-    ExternalLookUp(BareJid),
+    ScramLookup(Box<scram::ScramLookup>),
+    PlainLookup(plain::PlainLookup),
+    ExternalLookup(BareJid),
     /// SCRAM: the client's final message.
-    ScramChallenged(Box<scram::Challenged>),
+    ScramChallenged(Box<scram::ScramChallenge>),
     /// PLAIN: the result of the password check.
     PlainCheck(BareJid),
     /// The client's first message, for the provider of this domain.
-    Provider(String, provider::Refusal),
+    Provider(String, provider::ErrorChallenge),
     /// The provider's answer.
-    ProviderAsked(provider::Refusal),
+    ProviderPending(provider::ErrorChallenge),
     /// OAUTHBEARER: the client's answer to the error.
-    BearerRefused,
+    BearerRejected,
     /// Nothing: the exchange has ended.
     Done,
 }
 
-impl State {
+impl ExchangeState {
     /// The account that is being looked up, if a user has typed its name.
     fn typed_identity(&mut self) -> Option<&mut BareJid> {
         match self {
-            Self::ScramLookUp(look_up) => Some(&mut look_up.identity),
-            Self::PlainLookUp(look_up) => Some(&mut look_up.identity),
+            Self::ScramLookup(look_up) => Some(&mut look_up.identity),
+            Self::PlainLookup(look_up) => Some(&mut look_up.identity),
             _ => None,
         }
     }
 }
 
-impl Exchange {
+impl SaslExchange {
     /// Begins an exchange by the mechanism in `<auth/>`. `nonce` must never be used twice. `secret` is the server's.
     ///
     /// # Errors
     /// The mechanism is not offered: `encryption-required` before TLS, otherwise `invalid-mechanism`.
     pub fn start(
-        offer: &Offer,
+        offer: &MechanismOffer,
         mechanism: &str,
         nonce: ServerNonce,
         secret: &ServerSecret,
@@ -98,24 +98,30 @@ impl Exchange {
         let mechanism = offer.mechanism(mechanism)?;
         let secret = secret.clone();
         let state = match mechanism {
-            Mechanism::Scram { hash, is_plus } => {
-                State::Scram(Box::new(scram::Start { hash, is_plus, offer: offer.clone(), nonce, secret }))
-            }
+            Mechanism::Scram { hash, is_plus } => ExchangeState::Scram(Box::new(scram::ScramStart {
+                hash,
+                is_plus,
+                offer: offer.clone(),
+                nonce,
+                secret,
+            })),
             Mechanism::OAuthBearer => {
-                State::Provider(offer.domain.clone(), Some(provider::invalid_token(offer)))
+                ExchangeState::Provider(offer.domain.clone(), Some(provider::invalid_token(offer)))
             }
-            Mechanism::Plain if offer.has_provider => State::Provider(offer.domain.clone(), None),
-            Mechanism::Plain => State::Plain(plain::Start {
+            Mechanism::Plain if offer.has_provider => ExchangeState::Provider(offer.domain.clone(), None),
+            Mechanism::Plain => ExchangeState::Plain(plain::PlainStart {
                 domain: offer.domain.clone(),
                 iterations: offer.iterations,
                 secret,
             }),
-            Mechanism::External => State::External(external::Start { identities: offer.identities.clone() }),
+            Mechanism::External => {
+                ExchangeState::External(external::ExternalStart { identities: offer.identities.clone() })
+            }
             // A token needs no exchange.
             Mechanism::HashedToken(_) => return Err(SaslFailure::InvalidMechanism),
             Mechanism::Anonymous => {
                 let guest = stentor_xmpp::guest(&offer.domain, nonce.bytes());
-                State::Anonymous(guest.ok_or(SaslFailure::TemporaryAuthFailure)?)
+                ExchangeState::Anonymous(guest.ok_or(SaslFailure::TemporaryAuthFailure)?)
             }
         };
         Ok(Self { mechanism, state, is_disabled: false })
@@ -128,33 +134,41 @@ impl Exchange {
 
     /// Handles the data in `<auth/>`. In all these mechanisms the client speaks first. If the data is missing, an
     /// empty challenge asks for it (RFC 4422 3.3).
-    pub fn initial(&mut self, response: Option<&[u8]>) -> Step {
+    pub fn on_initial_response(&mut self, response: Option<&[u8]>) -> SaslStep {
         match (response, &self.state) {
-            (Some(response), _) => self.response(response),
+            (Some(response), _) => self.on_response(response),
             // XEP-0175 2: a guest need not send any data.
-            (None, State::Anonymous(_)) => self.response(&[]),
-            (None, State::Scram(_) | State::Plain(_) | State::External(_) | State::Provider(..)) => {
-                Step::Challenge(Vec::new())
-            }
+            (None, ExchangeState::Anonymous(_)) => self.on_response(&[]),
+            (
+                None,
+                ExchangeState::Scram(_)
+                | ExchangeState::Plain(_)
+                | ExchangeState::External(_)
+                | ExchangeState::Provider(..),
+            ) => SaslStep::Challenge(Vec::new()),
             (None, _) => self.fail(SaslFailure::MalformedRequest),
         }
     }
 
     /// Handles the data in `<response/>`.
-    pub fn response(&mut self, message: &[u8]) -> Step {
-        let is_for_provider = matches!(self.state, State::Provider(..));
+    pub fn on_response(&mut self, message: &[u8]) -> SaslStep {
+        let is_for_provider = matches!(self.state, ExchangeState::Provider(..));
         if message.len() > if is_for_provider { PROVIDER_MESSAGE_BYTES_MAX } else { MESSAGE_BYTES_MAX } {
             return self.fail(SaslFailure::MalformedRequest);
         }
-        let next = match mem::replace(&mut self.state, State::Done) {
-            State::Scram(start) => start.client_first(message),
-            State::ScramChallenged(challenged) => challenged.client_final(message),
-            State::Plain(start) => start.message(message),
-            State::External(start) => start.message(message),
-            State::Provider(domain, refusal) => provider::message(self.mechanism, domain, refusal, message),
-            State::BearerRefused => Err(SaslFailure::NotAuthorized),
+        let next = match mem::replace(&mut self.state, ExchangeState::Done) {
+            ExchangeState::Scram(start) => start.on_client_first(message),
+            ExchangeState::ScramChallenged(challenged) => challenged.on_client_final(message),
+            ExchangeState::Plain(start) => start.on_message(message),
+            ExchangeState::External(start) => start.on_message(message),
+            ExchangeState::Provider(domain, refusal) => {
+                provider::message(self.mechanism, domain, refusal, message)
+            }
+            ExchangeState::BearerRejected => Err(SaslFailure::NotAuthorized),
             // XEP-0175 2: a guest may send trace information, which is ignored.
-            State::Anonymous(identity) => Ok((State::Done, Step::Success { identity, data: None })),
+            ExchangeState::Anonymous(identity) => {
+                Ok((ExchangeState::Done, SaslStep::Success { identity, data: None }))
+            }
             _ => Err(SaslFailure::MalformedRequest),
         };
         self.advance(next)
@@ -162,50 +176,50 @@ impl Exchange {
 
     /// Handles the result of the look-up. For an account that does not exist, the exchange continues like any other,
     /// and fails at the end.
-    pub fn credentials(&mut self, found: Result<Found, Fault>) -> Step {
-        let Ok(found) = found else { return self.fail(SaslFailure::TemporaryAuthFailure) };
-        if let (Found::Nobody(_), Some(identity)) = (&found, self.state.typed_identity())
-            && let Some(other) = other_spelling(identity)
+    pub fn on_credentials(&mut self, lookup: Result<CredentialLookup, AuthBackendError>) -> SaslStep {
+        let Ok(lookup) = lookup else { return self.fail(SaslFailure::TemporaryAuthFailure) };
+        if let (CredentialLookup::NotFound(_), Some(identity)) = (&lookup, self.state.typed_identity())
+            && let Some(other) = legacy_spelling(identity)
         {
             identity.clone_from(&other);
-            return Step::NeedCredentials { identity: other };
+            return SaslStep::NeedCredentials { identity: other };
         }
-        self.is_disabled = matches!(found, Found::Disabled(_));
-        let next = match mem::replace(&mut self.state, State::Done) {
-            State::ScramLookUp(look_up) => Ok(look_up.credentials(found)),
-            State::PlainLookUp(look_up) => Ok(look_up.credentials(found)),
-            State::ExternalLookUp(identity) => external::credentials(identity, found),
+        self.is_disabled = matches!(lookup, CredentialLookup::Disabled(_));
+        let next = match mem::replace(&mut self.state, ExchangeState::Done) {
+            ExchangeState::ScramLookup(look_up) => Ok(look_up.on_credentials(lookup)),
+            ExchangeState::PlainLookup(look_up) => Ok(look_up.on_credentials(lookup)),
+            ExchangeState::ExternalLookup(identity) => external::on_credentials(identity, lookup),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)
     }
 
     /// Handles the result of the password check that this exchange has requested.
-    pub fn verified(&mut self, verdict: PlainVerdict) -> Step {
-        let next = match mem::replace(&mut self.state, State::Done) {
-            State::PlainCheck(identity) => plain::verified(identity, verdict),
+    pub fn on_password_verdict(&mut self, verdict: PasswordVerdict) -> SaslStep {
+        let next = match mem::replace(&mut self.state, ExchangeState::Done) {
+            ExchangeState::PlainCheck(identity) => plain::on_verdict(identity, verdict),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)
     }
 
     /// Handles the answer of the provider that this exchange has asked.
-    pub fn provided(&mut self, verdict: ProviderVerdict) -> Step {
-        let next = match mem::replace(&mut self.state, State::Done) {
-            State::ProviderAsked(refusal) => provider::verdict(refusal, verdict),
+    pub fn on_provider_verdict(&mut self, verdict: ProviderVerdict) -> SaslStep {
+        let next = match mem::replace(&mut self.state, ExchangeState::Done) {
+            ExchangeState::ProviderPending(refusal) => provider::verdict(refusal, verdict),
             _ => Err(SaslFailure::TemporaryAuthFailure),
         };
         self.advance(next)
     }
 
     #[cfg(test)]
-    pub(crate) fn into_state(self) -> State {
+    pub(crate) fn into_state(self) -> ExchangeState {
         self.state
     }
 
-    fn advance(&mut self, next: Result<(State, Step), SaslFailure>) -> Step {
+    fn advance(&mut self, next: Result<(ExchangeState, SaslStep), SaslFailure>) -> SaslStep {
         match next {
-            Ok((_, Step::Success { .. })) if self.is_disabled => self.fail(SaslFailure::AccountDisabled),
+            Ok((_, SaslStep::Success { .. })) if self.is_disabled => self.fail(SaslFailure::AccountDisabled),
             Ok((state, step)) => {
                 self.state = state;
                 step
@@ -214,13 +228,13 @@ impl Exchange {
         }
     }
 
-    fn fail(&mut self, failure: SaslFailure) -> Step {
-        self.state = State::Done;
-        Step::Failure(failure)
+    fn fail(&mut self, failure: SaslFailure) -> SaslStep {
+        self.state = ExchangeState::Done;
+        SaslStep::Failure(failure)
     }
 }
 
-impl fmt::Debug for Step {
+impl fmt::Debug for SaslStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Challenge(_) => f.write_str("Challenge(..)"),
@@ -228,7 +242,7 @@ impl fmt::Debug for Step {
                 f.debug_struct("NeedCredentials").field("identity", identity).finish()
             }
             Self::Verify(_) => f.write_str("Verify(..)"),
-            Self::AskProvider(login) => login.fmt(f),
+            Self::CheckWithProvider(login) => login.fmt(f),
             Self::Success { identity, .. } => {
                 f.debug_struct("Success").field("identity", identity).finish_non_exhaustive()
             }
@@ -237,7 +251,7 @@ impl fmt::Debug for Step {
     }
 }
 
-impl fmt::Debug for Exchange {
+impl fmt::Debug for SaslExchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Exchange").field("mechanism", &self.mechanism).finish_non_exhaustive()
     }
@@ -245,11 +259,11 @@ impl fmt::Debug for Exchange {
 
 /// The address under which a server of RFC 6122 has stored an account, if it differs: `strasse` for `straße`. Users of
 /// an imported account may type either, so a login tries this one if the first has no account.
-pub fn other_spelling(account: &BareJid) -> Option<BareJid> {
-    let local = spelling_elsewhere(account.local().filter(|local| !local.is_ascii())?)?;
+pub fn legacy_spelling(account: &BareJid) -> Option<BareJid> {
+    let local = legacy_localpart(account.local().filter(|local| !local.is_ascii())?)?;
     // A name that changes again would be looked up without end.
     let other = BareJid::new(Some(&local), account.domain()).ok()?;
-    other.local().and_then(spelling_elsewhere).is_none().then_some(other)
+    other.local().and_then(legacy_localpart).is_none().then_some(other)
 }
 
 /// The account for a simple user name (RFC 6120 6.3.7) at a domain. An authorization identity must be the account's

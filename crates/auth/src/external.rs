@@ -2,18 +2,18 @@
 
 use stentor_xmpp::BareJid;
 
-use crate::exchange::{State, Step};
-use crate::{Found, SaslFailure};
+use crate::exchange::{ExchangeState, SaslStep};
+use crate::{CredentialLookup, SaslFailure};
 
 /// The state before the client's message.
-pub(crate) struct Start {
+pub(crate) struct ExternalStart {
     /// The certificate's users at this host.
     pub(crate) identities: Vec<BareJid>,
 }
 
-impl Start {
+impl ExternalStart {
     /// Handles the message, which is the authorization identity or empty.
-    pub(crate) fn message(self, message: &[u8]) -> Result<(State, Step), SaslFailure> {
+    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
         let identity = match (message, self.identities.as_slice()) {
             ([], [only]) => only.clone(),
             // XEP-0178 2: if the certificate has several addresses, the client must name one.
@@ -24,15 +24,18 @@ impl Start {
                 .filter(|authzid| identities.contains(authzid))
                 .ok_or(SaslFailure::InvalidAuthzid)?,
         };
-        Ok((State::ExternalLookUp(identity.clone()), Step::NeedCredentials { identity }))
+        Ok((ExchangeState::ExternalLookup(identity.clone()), SaslStep::NeedCredentials { identity }))
     }
 }
 
 /// The certificate has proved the address. This checks whether the account exists.
-pub(crate) fn credentials(identity: BareJid, found: Found) -> Result<(State, Step), SaslFailure> {
-    match found {
-        Found::Account(_) => Ok((State::Done, Step::Success { identity, data: None })),
-        Found::Disabled(_) => Err(SaslFailure::AccountDisabled),
-        Found::Nobody(_) => Err(SaslFailure::NotAuthorized),
+pub(crate) fn on_credentials(
+    identity: BareJid,
+    lookup: CredentialLookup,
+) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    match lookup {
+        CredentialLookup::Account(_) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
+        CredentialLookup::Disabled(_) => Err(SaslFailure::AccountDisabled),
+        CredentialLookup::NotFound(_) => Err(SaslFailure::NotAuthorized),
     }
 }

@@ -79,11 +79,11 @@ impl SaslFailure {
 /// answered by `temporary-auth-failure`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("credentials could not be looked up: {reason}")]
-pub struct Fault {
+pub struct AuthBackendError {
     reason: String,
 }
 
-impl Fault {
+impl AuthBackendError {
     /// A fault with its reason, for the log.
     pub fn new(reason: impl fmt::Display) -> Self {
         Self { reason: reason.to_string() }

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 /// A hash function for SCRAM (RFC 5802, RFC 7677).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Hash {
+pub enum HashAlgorithm {
     /// SHA-1, 20 bytes.
     Sha1,
     /// SHA-256, 32 bytes.
@@ -20,7 +20,7 @@ pub enum Hash {
     Sha512,
 }
 
-impl Hash {
+impl HashAlgorithm {
     /// Its name in the IANA registry of hash function textual names.
     pub fn name(self) -> &'static str {
         match self {
@@ -40,16 +40,16 @@ impl Hash {
     }
 
     /// `H(data)`.
-    pub(crate) fn digest(self, data: &[u8]) -> Key {
+    pub(crate) fn digest(self, data: &[u8]) -> SecretKey {
         match self {
-            Self::Sha1 => Key::new(Sha1::digest(data).to_vec()),
-            Self::Sha256 => Key::new(Sha256::digest(data).to_vec()),
-            Self::Sha512 => Key::new(Sha512::digest(data).to_vec()),
+            Self::Sha1 => SecretKey::new(Sha1::digest(data).to_vec()),
+            Self::Sha256 => SecretKey::new(Sha256::digest(data).to_vec()),
+            Self::Sha512 => SecretKey::new(Sha512::digest(data).to_vec()),
         }
     }
 
     /// `HMAC(key, data)`, with `data` given in parts.
-    pub(crate) fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Key {
+    pub(crate) fn hmac(self, key: &[u8], parts: &[&[u8]]) -> SecretKey {
         match self {
             Self::Sha1 => mac::<Hmac<Sha1>>(key, parts),
             Self::Sha256 => mac::<Hmac<Sha256>>(key, parts),
@@ -58,7 +58,7 @@ impl Hash {
     }
 
     /// `Hi(password, salt, iterations)`: PBKDF2 with one block of output. This blocks for some milliseconds.
-    pub(crate) fn salted_password(self, password: &[u8], salt: &[u8], iterations: u32) -> Key {
+    pub(crate) fn salted_password(self, password: &[u8], salt: &[u8], iterations: u32) -> SecretKey {
         let mut out = Zeroizing::new(vec![0; self.output_bytes()]);
         match self {
             Self::Sha1 => pbkdf2::pbkdf2::<Hmac<Sha1>>(password, salt, iterations, &mut out),
@@ -66,23 +66,23 @@ impl Hash {
             Self::Sha512 => pbkdf2::pbkdf2::<Hmac<Sha512>>(password, salt, iterations, &mut out),
         }
         .expect("HMAC takes a key of any length");
-        Key(out)
+        SecretKey(out)
     }
 }
 
-fn mac<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> Key {
+fn mac<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> SecretKey {
     let mut mac = M::new_from_slice(key).expect("HMAC takes a key of any length");
     for part in parts {
         mac.update(part);
     }
-    Key::new(mac.finalize().into_bytes().to_vec())
+    SecretKey::new(mac.finalize().into_bytes().to_vec())
 }
 
 /// A short secret. It is compared in constant time, not shown by `Debug`, and cleared when it is dropped.
 #[derive(Clone)]
-pub(crate) struct Key(Zeroizing<Vec<u8>>);
+pub(crate) struct SecretKey(Zeroizing<Vec<u8>>);
 
-impl Key {
+impl SecretKey {
     pub(crate) fn new(bytes: Vec<u8>) -> Self {
         Self(Zeroizing::new(bytes))
     }
@@ -92,7 +92,7 @@ impl Key {
     }
 
     /// True if `other` is equal. The time depends only on the lengths.
-    pub(crate) fn is(&self, other: &[u8]) -> bool {
+    pub(crate) fn constant_time_eq(&self, other: &[u8]) -> bool {
         self.0.ct_eq(other).into()
     }
 
@@ -107,7 +107,7 @@ impl Key {
     }
 }
 
-impl fmt::Debug for Key {
+impl fmt::Debug for SecretKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Key(..)")
     }

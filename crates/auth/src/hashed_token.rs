@@ -5,7 +5,7 @@ use stentor_xmpp::BareJid;
 
 use crate::channel_binding::ChannelBindingType;
 use crate::exchange::identity;
-use crate::{Hash, Mechanism, Offer, SaslFailure};
+use crate::{HashAlgorithm, Mechanism, MechanismOffer, SaslFailure};
 
 /// The channel binding of each mechanism, the stronger first.
 const MECHANISMS: [Option<ChannelBindingType>; 3] =
@@ -19,7 +19,7 @@ pub struct TokenProof {
     proof: Vec<u8>,
 }
 
-impl Offer {
+impl MechanismOffer {
     /// The mechanisms for tokens on this stream. There are none without TLS.
     pub fn token_mechanisms(&self) -> impl Iterator<Item = Mechanism> + '_ {
         let is_there = |binding: &Option<ChannelBindingType>| match binding {
@@ -63,8 +63,8 @@ impl TokenProof {
 
     /// The server's own proof. `None` if the client does not have this token.
     pub fn check(&self, token: &str) -> Option<Vec<u8>> {
-        let by = |role: &[u8]| Hash::Sha256.hmac(token.as_bytes(), &[role, &self.data]);
-        by(b"Initiator").is(&self.proof).then(|| by(b"Responder").as_bytes().to_vec())
+        let by = |role: &[u8]| HashAlgorithm::Sha256.hmac(token.as_bytes(), &[role, &self.data]);
+        by(b"Initiator").constant_time_eq(&self.proof).then(|| by(b"Responder").as_bytes().to_vec())
     }
 }
 
@@ -80,20 +80,22 @@ impl std::fmt::Debug for TokenProof {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ChannelBindings, Security, Settings};
+    use crate::{ChannelBindings, SaslSettings, StreamSecurity};
 
     #[test]
     fn token_proof_is_valid_on_one_connection_only() {
         let offer = |exporter| {
-            let security = Security::Tls { bindings: ChannelBindings::new(exporter, None), client: None };
-            Offer::new(&Settings::default(), "a.example", security)
+            let security =
+                StreamSecurity::Tls { bindings: ChannelBindings::new(exporter, None), client: None };
+            MechanismOffer::new(&SaslSettings::default(), "a.example", security)
         };
         let message = |data: &[u8]| {
-            let proof = Hash::Sha256.hmac(b"secret", &[b"Initiator", data]);
+            let proof = HashAlgorithm::Sha256.hmac(b"secret", &[b"Initiator", data]);
             [b"juliet\0", proof.as_bytes()].concat()
         };
         let (bound, plain) = (offer(Some([7; 32])), offer(None));
-        let names = |offer: &Offer| offer.token_mechanisms().map(Mechanism::name).collect::<Vec<_>>();
+        let names =
+            |offer: &MechanismOffer| offer.token_mechanisms().map(Mechanism::name).collect::<Vec<_>>();
         assert_eq!(names(&bound), ["HT-SHA-256-EXPR", "HT-SHA-256-NONE"]);
         assert_eq!(names(&plain), ["HT-SHA-256-NONE"]);
         let proof = bound.token_proof("HT-SHA-256-EXPR", &message(&[7; 32])).unwrap();

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
 
-use crate::{Credential, Hash, ServerSecret, TokenProof};
+use crate::{Credential, HashAlgorithm, ServerSecret, TokenProof};
 
 /// The version of the stored form.
 const VERSION: u32 = 1;
@@ -53,18 +53,18 @@ pub struct TokenRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenVerdict {
     /// The client has a valid token.
-    Good {
+    Valid {
         /// The token's number.
         number: Box<str>,
         /// Proves to the client that the server has the token as well.
-        answer: Vec<u8>,
+        server_proof: Vec<u8>,
         /// True if at least half of the token's lifetime is over.
-        is_old: bool,
+        needs_renewal: bool,
     },
     /// The client's token has expired (XEP-0484 4.2).
     Expired,
     /// The client has no token of this account.
-    Wrong,
+    Invalid,
 }
 
 impl KnownClient {
@@ -98,20 +98,20 @@ impl KnownClient {
         for kept in
             [&self.new, &self.current].into_iter().flatten().filter(|kept| *kept.mechanism == *mechanism)
         {
-            let Some(answer) = proof.check(&secret.token(proof.identity(), id, &kept.number)) else {
+            let Some(server_proof) = proof.check(&secret.token(proof.identity(), id, &kept.number)) else {
                 continue;
             };
             if kept.ends <= now || *kept.credential != *credential {
                 return TokenVerdict::Expired;
             }
-            let is_old = kept.ends - now < lifetime / 2;
-            return TokenVerdict::Good { number: kept.number.clone(), answer, is_old };
+            let needs_renewal = kept.ends - now < lifetime / 2;
+            return TokenVerdict::Valid { number: kept.number.clone(), server_proof, needs_renewal };
         }
-        TokenVerdict::Wrong
+        TokenVerdict::Invalid
     }
 
     /// The client has logged in by the token with this number. Older tokens become invalid (XEP-0484 3.5).
-    pub fn used(&mut self, number: &str) {
+    pub fn record_token_use(&mut self, number: &str) {
         if self.new.as_ref().is_some_and(|new| *new.number == *number) {
             self.current = self.new.take();
         }
@@ -119,14 +119,14 @@ impl KnownClient {
 
     /// Makes all tokens of this client invalid. A client that uses one gets the error that it has expired (XEP-0484
     /// 4.2).
-    pub fn end_tokens(&mut self) {
+    pub fn expire_tokens(&mut self) {
         for kept in [&mut self.current, &mut self.new].into_iter().flatten() {
             kept.ends = 0;
         }
     }
 
     /// Revokes the token with this number.
-    pub fn forget(&mut self, number: &str) {
+    pub fn revoke_token(&mut self, number: &str) {
         for place in [&mut self.current, &mut self.new] {
             place.take_if(|kept| *kept.number == *number);
         }
@@ -145,7 +145,7 @@ impl Credential {
     /// Identifies this credential. Another credential has another digest, even if it is for the same password. The
     /// digest reveals nothing about the password.
     pub fn digest(&self) -> String {
-        let digest = Hash::Sha256.digest(self.to_json().as_bytes());
+        let digest = HashAlgorithm::Sha256.digest(self.to_json().as_bytes());
         URL_SAFE_NO_PAD.encode(digest.truncated(16).as_bytes())
     }
 }

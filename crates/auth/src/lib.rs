@@ -1,9 +1,9 @@
 //! The server's side of SASL for XMPP (RFC 4422, RFC 6120 6): the mechanisms as state machines, the stored form of
 //! passwords, and the interface for looking up accounts.
 //!
-//! An [`Offer`] has the mechanisms of a stream. An [`Exchange`] runs one of them, and returns the next [`Step`]. It
+//! An [`MechanismOffer`] has the mechanisms of a stream. An [`SaslExchange`] runs one of them, and returns the next [`SaslStep`]. It
 //! does no I/O, and has no clock and no randomness. Its caller passes in nonces, salts and the results of look-ups.
-//! Two functions take milliseconds, [`Credential::derive`] and [`PlainCheck::run`]. Run them on a thread for blocking
+//! Two functions take milliseconds, [`Credential::derive`] and [`PasswordCheck::run`]. Run them on a thread for blocking
 //! work.
 //!
 //! The crate has these mechanisms:
@@ -22,7 +22,7 @@ mod certificate;
 mod channel_binding;
 mod component;
 mod credential;
-mod credentials;
+mod credential_source;
 mod dialback;
 mod exchange;
 mod external;
@@ -44,15 +44,17 @@ pub use certificate::{CertificateError, ClientIdentities};
 pub use channel_binding::{ChannelBindingType, ChannelBindings, tls_server_end_point};
 pub use component::ComponentSecret;
 pub use credential::{Credential, CredentialError, Iterations, Salts, ServerSecret};
-pub use credentials::{ClientLookup, Credentials, Decoy, Found, Lookup};
+pub use credential_source::{
+    CredentialFuture, CredentialLookup, CredentialSource, DecoyCredential, KnownClientFuture,
+};
 pub use dialback::DialbackSecret;
-pub use exchange::{Exchange, Step, other_spelling};
-pub use failure::{Fault, NS_SASL, SaslFailure};
-pub use hash::Hash;
+pub use exchange::{SaslExchange, SaslStep, legacy_spelling};
+pub use failure::{AuthBackendError, NS_SASL, SaslFailure};
+pub use hash::HashAlgorithm;
 pub use hashed_token::TokenProof;
 pub use known_client::{KnownClient, TokenRecord, TokenVerdict};
-pub use mechanism::{Family, Mechanism};
-pub use offer::{NS_CHANNEL_BINDING, Offer, Security, Settings};
-pub use plain::{PlainCheck, PlainVerdict};
-pub use provider::{Asked, LoginProviders, ProviderLogin, ProviderVerdict};
+pub use mechanism::{Mechanism, MechanismFamily};
+pub use offer::{MechanismOffer, NS_CHANNEL_BINDING, SaslSettings, StreamSecurity};
+pub use plain::{PasswordCheck, PasswordVerdict};
+pub use provider::{LoginProviders, ProviderFuture, ProviderLogin, ProviderVerdict};
 pub use scram::ServerNonce;

@@ -41,7 +41,7 @@ pub const CREDENTIAL_BYTES_MAX: usize = 4_096;
 
 /// How long a token is valid, in milliseconds (XEP-0484 4.2): 60 days. A client that returns within the last 30 gets
 /// another one.
-pub const TOKEN_MILLISECONDS: u64 = 60 * 24 * 3_600 * 1_000;
+pub const TOKEN_TTL_MILLISECONDS: u64 = 60 * 24 * 3_600 * 1_000;
 
 /// Addresses in one client certificate. A certificate with more is refused.
 pub const CERTIFICATE_ADDRESSES_MAX: usize = 64;

@@ -1,14 +1,14 @@
 //! The SASL mechanisms, and the names by which administrators choose them.
 
-use crate::{ChannelBindingType, Hash};
+use crate::{ChannelBindingType, HashAlgorithm};
 
 /// A group of mechanisms that an administrator can choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
+pub enum MechanismFamily {
     /// [`Mechanism::External`].
     External,
     /// [`Mechanism::Scram`] with this hash function, with and without channel binding.
-    Scram(Hash),
+    Scram(HashAlgorithm),
     /// [`Mechanism::Plain`], which shows the password to the server, and to anybody who can read the connection.
     Plain,
     /// [`Mechanism::OAuthBearer`]. It needs a provider.
@@ -25,7 +25,7 @@ pub enum Mechanism {
     /// RFC 5802, RFC 7677.
     Scram {
         /// The hash function.
-        hash: Hash,
+        hash: HashAlgorithm,
         /// True for the variant with channel binding, `-PLUS`.
         is_plus: bool,
     },
@@ -42,12 +42,12 @@ pub enum Mechanism {
 impl Mechanism {
     const ALL: [Self; 10] = [
         Self::External,
-        Self::Scram { hash: Hash::Sha512, is_plus: true },
-        Self::Scram { hash: Hash::Sha256, is_plus: true },
-        Self::Scram { hash: Hash::Sha1, is_plus: true },
-        Self::Scram { hash: Hash::Sha512, is_plus: false },
-        Self::Scram { hash: Hash::Sha256, is_plus: false },
-        Self::Scram { hash: Hash::Sha1, is_plus: false },
+        Self::Scram { hash: HashAlgorithm::Sha512, is_plus: true },
+        Self::Scram { hash: HashAlgorithm::Sha256, is_plus: true },
+        Self::Scram { hash: HashAlgorithm::Sha1, is_plus: true },
+        Self::Scram { hash: HashAlgorithm::Sha512, is_plus: false },
+        Self::Scram { hash: HashAlgorithm::Sha256, is_plus: false },
+        Self::Scram { hash: HashAlgorithm::Sha1, is_plus: false },
         Self::Plain,
         Self::OAuthBearer,
         Self::Anonymous,
@@ -57,12 +57,12 @@ impl Mechanism {
     pub fn name(self) -> &'static str {
         match self {
             Self::External => "EXTERNAL",
-            Self::Scram { hash: Hash::Sha1, is_plus: false } => "SCRAM-SHA-1",
-            Self::Scram { hash: Hash::Sha1, is_plus: true } => "SCRAM-SHA-1-PLUS",
-            Self::Scram { hash: Hash::Sha256, is_plus: false } => "SCRAM-SHA-256",
-            Self::Scram { hash: Hash::Sha256, is_plus: true } => "SCRAM-SHA-256-PLUS",
-            Self::Scram { hash: Hash::Sha512, is_plus: false } => "SCRAM-SHA-512",
-            Self::Scram { hash: Hash::Sha512, is_plus: true } => "SCRAM-SHA-512-PLUS",
+            Self::Scram { hash: HashAlgorithm::Sha1, is_plus: false } => "SCRAM-SHA-1",
+            Self::Scram { hash: HashAlgorithm::Sha1, is_plus: true } => "SCRAM-SHA-1-PLUS",
+            Self::Scram { hash: HashAlgorithm::Sha256, is_plus: false } => "SCRAM-SHA-256",
+            Self::Scram { hash: HashAlgorithm::Sha256, is_plus: true } => "SCRAM-SHA-256-PLUS",
+            Self::Scram { hash: HashAlgorithm::Sha512, is_plus: false } => "SCRAM-SHA-512",
+            Self::Scram { hash: HashAlgorithm::Sha512, is_plus: true } => "SCRAM-SHA-512-PLUS",
             Self::Plain => "PLAIN",
             Self::OAuthBearer => "OAUTHBEARER",
             Self::HashedToken(Some(ChannelBindingType::TlsExporter)) => "HT-SHA-256-EXPR",

@@ -5,18 +5,18 @@ use stentor_xmpp::BareJid;
 use crate::channel_binding::{ChannelBindingType, ChannelBindings};
 use crate::credential::Iterations;
 use crate::failure::NS_SASL;
-use crate::{ClientIdentities, Family, Hash, Mechanism, SaslFailure};
+use crate::{ClientIdentities, HashAlgorithm, Mechanism, MechanismFamily, SaslFailure};
 
 /// The namespace of the channel-binding feature (XEP-0440).
 pub const NS_CHANNEL_BINDING: &str = "urn:xmpp:sasl-cb:0";
 
 /// The administrator's settings for authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct SaslSettings {
     /// The offered groups of mechanisms, each once, the preferred first (RFC 6120 6.3.3). The default is EXTERNAL,
     /// then SCRAM with each hash function, and no PLAIN. EXTERNAL is offered only if the client's certificate names
     /// an account here (XEP-0178 2). RFC 6120 13.8 requires servers to implement SCRAM with SHA-1.
-    pub families: Vec<Family>,
+    pub families: Vec<MechanismFamily>,
     /// True to offer the `-PLUS` variants. Turn it off only if TLS ends before this server.
     pub channel_binding: bool,
     /// True to send XEP-0474's attribute in SCRAM's first answer. Turn it off for clients that cannot handle it.
@@ -30,14 +30,14 @@ pub struct Settings {
     pub openid_configuration: Option<String>,
 }
 
-impl Default for Settings {
+impl Default for SaslSettings {
     fn default() -> Self {
         Self {
             families: vec![
-                Family::External,
-                Family::Scram(Hash::Sha512),
-                Family::Scram(Hash::Sha256),
-                Family::Scram(Hash::Sha1),
+                MechanismFamily::External,
+                MechanismFamily::Scram(HashAlgorithm::Sha512),
+                MechanismFamily::Scram(HashAlgorithm::Sha256),
+                MechanismFamily::Scram(HashAlgorithm::Sha1),
             ],
             channel_binding: true,
             downgrade_protection: true,
@@ -48,24 +48,24 @@ impl Default for Settings {
     }
 }
 
-impl Settings {
+impl SaslSettings {
     /// The mechanisms by preference. All SCRAM mechanisms with channel binding come before those without, because
     /// they are never weaker.
     fn mechanisms(&self) -> Vec<Mechanism> {
         let scram = |hash, is_plus| Mechanism::Scram { hash, is_plus };
         let with_binding = self.families.iter().filter_map(|family| match family {
-            Family::Scram(hash) if self.channel_binding => Some(scram(*hash, true)),
+            MechanismFamily::Scram(hash) if self.channel_binding => Some(scram(*hash, true)),
             _ => None,
         });
         let mut with_binding: Vec<_> = with_binding.collect();
         let mut mechanisms = Vec::new();
         for family in &self.families {
             match family {
-                Family::External => mechanisms.push(Mechanism::External),
-                Family::Plain => mechanisms.push(Mechanism::Plain),
-                Family::OAuthBearer => mechanisms.push(Mechanism::OAuthBearer),
-                Family::Anonymous => mechanisms.push(Mechanism::Anonymous),
-                Family::Scram(hash) => {
+                MechanismFamily::External => mechanisms.push(Mechanism::External),
+                MechanismFamily::Plain => mechanisms.push(Mechanism::Plain),
+                MechanismFamily::OAuthBearer => mechanisms.push(Mechanism::OAuthBearer),
+                MechanismFamily::Anonymous => mechanisms.push(Mechanism::Anonymous),
+                MechanismFamily::Scram(hash) => {
                     mechanisms.append(&mut with_binding);
                     mechanisms.push(scram(*hash, false));
                 }
@@ -77,7 +77,7 @@ impl Settings {
 
 /// The security of a stream.
 #[derive(Clone, Debug)]
-pub enum Security {
+pub enum StreamSecurity {
     /// No TLS. No mechanism is offered.
     Clear,
     /// TLS.
@@ -92,7 +92,7 @@ pub enum Security {
 /// The mechanisms offered on one stream. They depend on the stream and the settings, and never on the account that
 /// the client names. They stay the same until the stream is restarted.
 #[derive(Clone, Debug)]
-pub struct Offer {
+pub struct MechanismOffer {
     pub(crate) domain: String,
     pub(crate) is_tls: bool,
     pub(crate) bindings: ChannelBindings,
@@ -104,15 +104,15 @@ pub struct Offer {
     mechanisms: Vec<Mechanism>,
 }
 
-impl Offer {
+impl MechanismOffer {
     /// The offer to a client of `domain`, which must be a prepared domainpart.
-    pub fn new(settings: &Settings, domain: &str, security: Security) -> Self {
+    pub fn new(settings: &SaslSettings, domain: &str, security: StreamSecurity) -> Self {
         let (is_tls, bindings, client) = match security {
-            Security::Clear => (false, ChannelBindings::default(), None),
-            Security::Tls { bindings, client } => (true, bindings, client),
+            StreamSecurity::Clear => (false, ChannelBindings::default(), None),
+            StreamSecurity::Tls { bindings, client } => (true, bindings, client),
         };
         let bindings = if settings.channel_binding { bindings } else { ChannelBindings::default() };
-        let identities = client.map(|identities| identities.at(domain)).unwrap_or_default();
+        let identities = client.map(|identities| identities.for_domain(domain)).unwrap_or_default();
         let is_offered = |mechanism: &Mechanism| match mechanism {
             _ if !is_tls => false,
             Mechanism::External => !identities.is_empty(),

@@ -5,22 +5,22 @@ use stentor_xmpp::{BareJid, prepare_password};
 use zeroize::Zeroizing;
 
 use crate::credential::ScramKeys;
-use crate::exchange::{State, Step, identity};
-use crate::{Found, Hash, Iterations, SaslFailure, ServerSecret};
+use crate::exchange::{ExchangeState, SaslStep, identity};
+use crate::{CredentialLookup, HashAlgorithm, Iterations, SaslFailure, ServerSecret};
 
 /// The hash functions for the check. The first one for which the account has keys is used.
-const HASHES: [Hash; 3] = [Hash::Sha256, Hash::Sha512, Hash::Sha1];
+const HASHES: [HashAlgorithm; 3] = [HashAlgorithm::Sha256, HashAlgorithm::Sha512, HashAlgorithm::Sha1];
 
 /// The state before the client's message.
-pub(crate) struct Start {
+pub(crate) struct PlainStart {
     pub(crate) domain: String,
     pub(crate) iterations: Iterations,
     pub(crate) secret: ServerSecret,
 }
 
 /// The state while the keys are looked up.
-pub(crate) struct LookUp {
-    start: Start,
+pub(crate) struct PlainLookup {
+    start: PlainStart,
     pub(crate) identity: BareJid,
     password: Zeroizing<String>,
 }
@@ -40,37 +40,37 @@ pub(crate) fn parse<'a>(message: &'a [u8], domain: &str) -> Result<(BareJid, &'a
     Ok((identity(username, authzid, domain)?, password))
 }
 
-impl Start {
-    pub(crate) fn message(self, message: &[u8]) -> Result<(State, Step), SaslFailure> {
+impl PlainStart {
+    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
         let (identity, password) = parse(message, &self.domain)?;
         let password = prepare_password(password).map_err(|_| SaslFailure::NotAuthorized)?;
         let password = Zeroizing::new(password.into_owned());
-        let look_up = LookUp { identity: identity.clone(), password, start: self };
-        Ok((State::PlainLookUp(look_up), Step::NeedCredentials { identity }))
+        let plain_lookup = PlainLookup { identity: identity.clone(), password, start: self };
+        Ok((ExchangeState::PlainLookup(plain_lookup), SaslStep::NeedCredentials { identity }))
     }
 }
 
-impl LookUp {
-    pub(crate) fn credentials(self, found: Found) -> (State, Step) {
-        let Start { secret, iterations, .. } = &self.start;
-        let check = PlainCheck::new(found, &self.identity, self.password, secret, *iterations);
-        (State::PlainCheck(self.identity), Step::Verify(check))
+impl PlainLookup {
+    pub(crate) fn on_credentials(self, lookup: CredentialLookup) -> (ExchangeState, SaslStep) {
+        let PlainStart { secret, iterations, .. } = &self.start;
+        let check = PasswordCheck::new(lookup, &self.identity, self.password, secret, *iterations);
+        (ExchangeState::PlainCheck(self.identity), SaslStep::Verify(check))
     }
 }
 
 /// A password that must be checked. This is **blocking work** of some milliseconds (PBKDF2). Do it on a thread for
 /// blocking work, and never on an arbiter.
-pub struct PlainCheck {
+pub struct PasswordCheck {
     password: Zeroizing<String>,
-    hash: Hash,
+    hash: HashAlgorithm,
     keys: ScramKeys,
     is_known: bool,
 }
 
-impl PlainCheck {
+impl PasswordCheck {
     /// The check of a prepared password. An account that does not exist gets false keys with so many iterations.
     pub fn new(
-        found: Found,
+        lookup: CredentialLookup,
         account: &BareJid,
         password: Zeroizing<String>,
         secret: &ServerSecret,
@@ -78,7 +78,7 @@ impl PlainCheck {
     ) -> Self {
         let [preferred, ..] = HASHES;
         let fake = secret.fake_keys(preferred, account, iterations);
-        let (credential, exists) = found.into_parts();
+        let (credential, exists) = lookup.into_parts();
         let real = HASHES.into_iter().find_map(|hash| Some((hash, credential.keys(hash)?)));
         let real = real.filter(|_| exists);
         let is_known = real.is_some();
@@ -87,38 +87,42 @@ impl PlainCheck {
     }
 
     /// Checks the password. This takes the same time for an account that does not exist.
-    pub fn run(self) -> PlainVerdict {
+    pub fn run(self) -> PasswordVerdict {
         let (salt, iterations) = (self.keys.salt.clone(), self.keys.iterations);
         let derived = ScramKeys::derive(self.hash, self.password.as_bytes(), salt, iterations);
-        let proven = self.keys.proven(|stored_key| stored_key.is(derived.stored_key.as_bytes()));
-        PlainVerdict { is_right: proven.is_some() & self.is_known }
+        let proven =
+            self.keys.verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
+        PasswordVerdict { is_valid: proven.is_some() & self.is_known }
     }
 }
 
-impl std::fmt::Debug for PlainCheck {
+impl std::fmt::Debug for PasswordCheck {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("PlainCheck(..)")
     }
 }
 
-/// The result of a [`PlainCheck`]. Pass it to the exchange that requested the check.
+/// The result of a [`PasswordCheck`]. Pass it to the exchange that requested the check.
 #[derive(Debug)]
-pub struct PlainVerdict {
-    is_right: bool,
+pub struct PasswordVerdict {
+    is_valid: bool,
 }
 
-impl PlainVerdict {
+impl PasswordVerdict {
     /// True if the account exists, and has this password.
-    pub fn is_right(&self) -> bool {
-        self.is_right
+    pub fn is_valid(&self) -> bool {
+        self.is_valid
     }
 }
 
-pub(crate) fn verified(identity: BareJid, verdict: PlainVerdict) -> Result<(State, Step), SaslFailure> {
-    if !verdict.is_right {
+pub(crate) fn on_verdict(
+    identity: BareJid,
+    verdict: PasswordVerdict,
+) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    if !verdict.is_valid {
         return Err(SaslFailure::NotAuthorized);
     }
-    Ok((State::Done, Step::Success { identity, data: None }))
+    Ok((ExchangeState::Done, SaslStep::Success { identity, data: None }))
 }
 
 #[cfg(test)]
@@ -128,10 +132,12 @@ mod tests {
     /// The check fails even if the fake keys should fit the password.
     #[test]
     fn unknown_account_fails_even_with_right_keys() {
-        let keys = ScramKeys::derive(Hash::Sha256, b"pencil", vec![1], Iterations::default());
+        let keys = ScramKeys::derive(HashAlgorithm::Sha256, b"pencil", vec![1], Iterations::default());
         let check = |is_known| {
             let password = Zeroizing::new("pencil".to_owned());
-            PlainCheck { password, hash: Hash::Sha256, keys: keys.clone(), is_known }.run().is_right
+            PasswordCheck { password, hash: HashAlgorithm::Sha256, keys: keys.clone(), is_known }
+                .run()
+                .is_valid
         };
         assert!(check(true));
         assert!(!check(false));

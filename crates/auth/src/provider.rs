@@ -9,18 +9,18 @@ use std::sync::Arc;
 use stentor_xmpp::BareJid;
 use zeroize::Zeroizing;
 
-use crate::exchange::{State, Step};
-use crate::scram::sasl_name;
-use crate::{Fault, Mechanism, Offer, SaslFailure, plain};
+use crate::exchange::{ExchangeState, SaslStep};
+use crate::scram::decode_sasl_name;
+use crate::{AuthBackendError, Mechanism, MechanismOffer, SaslFailure, plain};
 
 /// The separator of OAUTHBEARER's pairs (RFC 7628 3.1).
 const SEPARATOR: char = '\u{1}';
 
 /// The challenge that comes before the failure of a wrong login. Only OAUTHBEARER has one.
-pub(crate) type Refusal = Option<Vec<u8>>;
+pub(crate) type ErrorChallenge = Option<Vec<u8>>;
 
 /// The answer to a token that is refused (RFC 7628 3.2.2). It never says why.
-pub(crate) fn invalid_token(offer: &Offer) -> Vec<u8> {
+pub(crate) fn invalid_token(offer: &MechanismOffer) -> Vec<u8> {
     let issuer = offer.openid_configuration.as_deref().map(|url| ("openid-configuration", url));
     serde_json::Value::from_iter([("status", "invalid_token")].into_iter().chain(issuer)).to_string().into()
 }
@@ -45,54 +45,64 @@ impl fmt::Debug for ProviderLogin {
 pub type ProviderVerdict = Result<BareJid, SaslFailure>;
 
 /// The future answer of a provider.
-pub type Asked<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+pub type ProviderFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The providers of all domains.
 pub trait LoginProviders: Send + Sync {
     /// True if a provider checks the logins of this domain.
     fn has_provider(&self, domain: &str) -> bool;
 
-    /// Checks a login. Pass the result to [`Exchange::provided`](crate::Exchange::provided).
-    fn verify(self: Arc<Self>, login: ProviderLogin) -> Asked<ProviderVerdict>;
+    /// Checks a login. Pass the result to [`SaslExchange::on_provider_verdict`](crate::SaslExchange::on_provider_verdict).
+    fn verify(self: Arc<Self>, login: ProviderLogin) -> ProviderFuture<ProviderVerdict>;
 
     /// Resolves to true if the account may still use a token of this server. `seen` is the last login of the token's
     /// device, in milliseconds since 1970 UTC.
-    fn confirm(self: Arc<Self>, account: BareJid, seen: u64) -> Asked<Result<bool, Fault>>;
+    fn confirm(
+        self: Arc<Self>,
+        account: BareJid,
+        seen: u64,
+    ) -> ProviderFuture<Result<bool, AuthBackendError>>;
 }
 
 /// Handles the client's first message.
 pub(crate) fn message(
     mechanism: Mechanism,
     domain: String,
-    refusal: Refusal,
+    error_challenge: ErrorChallenge,
     message: &[u8],
-) -> Result<(State, Step), SaslFailure> {
+) -> Result<(ExchangeState, SaslStep), SaslFailure> {
     let (account, secret) = match mechanism {
-        Mechanism::OAuthBearer => bearer(message, &domain)?,
+        Mechanism::OAuthBearer => parse_bearer(message, &domain)?,
         _ => plain::parse(message, &domain).map(|(account, password)| (Some(account), password))?,
     };
     if secret.is_empty() {
         // RFC 7628 4.3: a client without a token asks so what it needs.
-        return verdict(refusal, Err(SaslFailure::NotAuthorized));
+        return verdict(error_challenge, Err(SaslFailure::NotAuthorized));
     }
     let secret = Zeroizing::new(secret.to_owned());
-    Ok((State::ProviderAsked(refusal), Step::AskProvider(ProviderLogin { domain, account, secret })))
+    Ok((
+        ExchangeState::ProviderPending(error_challenge),
+        SaslStep::CheckWithProvider(ProviderLogin { domain, account, secret }),
+    ))
 }
 
 /// Handles the provider's answer.
-pub(crate) fn verdict(refusal: Refusal, verdict: ProviderVerdict) -> Result<(State, Step), SaslFailure> {
-    match (verdict, refusal) {
-        (Ok(identity), _) => Ok((State::Done, Step::Success { identity, data: None })),
+pub(crate) fn verdict(
+    error_challenge: ErrorChallenge,
+    verdict: ProviderVerdict,
+) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    match (verdict, error_challenge) {
+        (Ok(identity), _) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
         // RFC 7628 3.2.3: the failure follows the client's answer to this challenge.
-        (Err(SaslFailure::NotAuthorized), Some(refusal)) => {
-            Ok((State::BearerRefused, Step::Challenge(refusal)))
+        (Err(SaslFailure::NotAuthorized), Some(error_challenge)) => {
+            Ok((ExchangeState::BearerRejected, SaslStep::Challenge(error_challenge)))
         }
         (Err(failure), _) => Err(failure),
     }
 }
 
 /// The account and the token in `client-resp` (RFC 7628 3.1).
-fn bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>, &'a str), SaslFailure> {
+fn parse_bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>, &'a str), SaslFailure> {
     const MALFORMED: SaslFailure = SaslFailure::MalformedRequest;
     let message = std::str::from_utf8(message).map_err(|_| MALFORMED)?;
     let (header, pairs) = message.split_once(SEPARATOR).ok_or(MALFORMED)?;
@@ -100,7 +110,7 @@ fn bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>, &'a s
     let authzid = header.strip_prefix(['n', 'y']).and_then(|rest| rest.strip_prefix(',')?.strip_suffix(','));
     let account = match authzid.ok_or(MALFORMED)? {
         "" | "a=" => None,
-        named => Some(account(&sasl_name(named.strip_prefix("a=").ok_or(MALFORMED)?)?, domain)?),
+        named => Some(account(&decode_sasl_name(named.strip_prefix("a=").ok_or(MALFORMED)?)?, domain)?),
     };
     let pairs = pairs.strip_suffix(SEPARATOR).and_then(|it| it.strip_suffix(SEPARATOR)).ok_or(MALFORMED)?;
     let mut values = pairs.split(SEPARATOR).filter_map(|pair| pair.strip_prefix("auth="));
@@ -143,7 +153,7 @@ mod tests {
             ("^", Err(MalformedRequest)),
         ] {
             let message = message.replace('^', "\u{1}");
-            let found = bearer(message.as_bytes(), "a.example");
+            let found = parse_bearer(message.as_bytes(), "a.example");
             let found =
                 found.as_ref().map(|(account, token)| (account.as_ref().map(BareJid::as_str), *token));
             assert_eq!(found.map_err(|failure| *failure), expected, "{message:?}");

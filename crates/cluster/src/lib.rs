@@ -8,13 +8,13 @@ pub mod limits;
 pub mod link;
 pub mod wire;
 
+mod coordinator;
+mod detached_streams;
 mod peer;
 mod slots;
-mod steward;
-mod unattended;
 
-pub use gossip::{Gossip, GossipConfig, GossipEvent, GossipKeys, GossipOutput, GossipSeal, Refusal};
+pub use coordinator::{CoordinatorAction, GossipHint, MembershipEnd, RegisterRequestKind, SlotCoordinator};
+pub use detached_streams::{SessionEnd, SessionEndReason};
+pub use gossip::{Gossip, GossipCipher, GossipConfig, GossipError, GossipEvent, GossipKeys, GossipOutput};
 pub use peer::PeerMessage;
-pub use slots::{Admission, Moved, Slots};
-pub use steward::{Action, Ending, Hint, Question, Steward};
-pub use unattended::{EndReason, SessionEnd};
+pub use slots::{RouteDecision, SlotChanges, SlotRouter};

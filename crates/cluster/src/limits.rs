@@ -9,34 +9,34 @@ pub const HELD_EVENTS_MAX: usize = 65_536;
 
 /// Effects of an arbiter that wait while this member's lease has run out. The limit is some seconds of a busy
 /// arbiter. Beyond the limit, the arbiter accepts no more events.
-pub const STALLED_MAX: usize = 65_536;
+pub const STALLED_EFFECTS_MAX: usize = 65_536;
 
 /// Stanzas of broadcasts that are handed out at a time, for each thread of the cluster. A thread delivers them in about
 /// two milliseconds.
-pub const BROADCAST_PORTION: usize = 256;
+pub const BROADCAST_BATCH_SIZE: usize = 256;
 /// The same for all threads together. The sender's thread routes them in about as long.
-pub const BROADCAST_PORTION_MAX: usize = 16_384;
+pub const BROADCAST_BATCH_SIZE_MAX: usize = 16_384;
 /// Receivers of the broadcasts that wait at an arbiter: ten messages of the largest room.
 pub const BROADCAST_BACKLOG_MAX: usize = 1_000_000;
 
-/// Sessions of an arbiter that ended in the last [`GATHER_MS`]. If their user moves, the arbiter hands over their
+/// Sessions of an arbiter that ended in the last [`GATHER_TIMEOUT_MS`]. If their user moves, the arbiter hands over their
 /// streams. Each takes about 1 kB, and the stanzas that its client has not acknowledged.
-pub const ENDED_MAX: usize = 10_000;
+pub const ENDED_STREAMS_MAX: usize = 10_000;
 /// Events of an arbiter that another member returned, and that wait for the newer table.
-pub const RETURNED_MAX: usize = 65_536;
+pub const RETURNED_EVENTS_MAX: usize = 65_536;
 
 /// The limit of open questions, from administration and from other members. Each message of another server counts as
 /// one until it is durable: up to 64 for each stream. So there are many when the store does not respond.
-pub const ASKS_MAX: usize = 65_536;
+pub const PENDING_REQUESTS_MAX: usize = 65_536;
 
 /// The time between two renewals of the lease, and between two readings of the others' leases, in ms.
-pub const RENEW_MS: u64 = 500;
+pub const RENEW_INTERVAL_MS: u64 = 500;
 /// The duration of a lease, in ms on the holder's clock. It counts from the moment before the renewal was sent. Five
 /// renewals may fail.
 pub const LEASE_MS: u64 = 3_000;
 /// How long a member's counter must stay unchanged before the member may be fenced, in ms on the observer's clock. It
 /// is longer than a lease by the possible difference in speed of two clocks.
-pub const SILENT_MS: u64 = 3_300;
+pub const FENCE_TIMEOUT_MS: u64 = 3_300;
 /// The longest time between two readings of leases that belong to one observation. After a longer one, this member
 /// was stopped or waited for the store. Then it cannot know whether others had to wait as well.
 pub const OBSERVATION_GAP_MS: u64 = 1_500;
@@ -44,41 +44,43 @@ pub const OBSERVATION_GAP_MS: u64 = 1_500;
 /// not given each other's slots.
 pub const FRESH_MS: u64 = 2_000;
 /// How long each live member with a lower id has to fence a silent member, before this one does it, in ms.
-pub const FENCE_STAGGER_MS: u64 = RENEW_MS;
+pub const FENCE_STAGGER_MS: u64 = RENEW_INTERVAL_MS;
 /// The highest number of such members to wait for.
 pub const FENCE_STAGGER_MAX: u64 = 3;
 /// The pause after a question that was not answered, before the next of its kind, in ms.
-pub const RETRY_MS: u64 = 500;
+pub const RETRY_DELAY_MS: u64 = 500;
 /// After a change was refused because another member's came first, the pause before the next is a random number of
 /// these units, in ms.
-pub const CHANGE_PAUSE_MS: u64 = 20;
+pub const CHANGE_BACKOFF_MS: u64 = 20;
 /// The upper limit of that number.
-pub const CHANGE_PAUSES_MAX: u64 = 32;
+pub const CHANGE_BACKOFF_UNITS_MAX: u64 = 32;
 /// Slots of a member that move away at the same time. Their users wait meanwhile.
 pub const MOVES_MAX: usize = 256;
 /// How long slots that are ready to move wait for others, to move together with them, in ms.
-pub const QUIET_MS: u64 = 100;
+pub const MOVE_DELAY_MS: u64 = 100;
 /// How long a link must be down until sessions of users at the other member are ended, in ms. A session waits as long
 /// for its user.
-pub const UNREACHABLE_MS: u64 = stentor_engine::limits::ATTACH_TIME_MAX;
+pub const UNREACHABLE_TIMEOUT_MS: u64 = stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 /// How long a slot's next owner waits for the other members to hand over their sessions, in ms. The time is enough to
 /// fence one of them.
-pub const GATHER_MS: u64 = 12_000;
+pub const GATHER_TIMEOUT_MS: u64 = 12_000;
 /// How long a link must be down until a slot's next owner no longer waits for that member, in ms. By then a dead
 /// member is usually removed, and a lost connection was tried several times.
-pub const APART_MS: u64 = 5_000;
-/// The same if the link was silent for [`PEER_SILENT_MS`] before. The time is enough for a new connection.
-pub const APART_AFTER_SILENCE_MS: u64 = 1_000;
+pub const UNLINKED_TIMEOUT_MS: u64 = 5_000;
+/// The same if the link was silent for [`PEER_TIMEOUT_MS`] before. The time is enough for a new connection.
+pub const UNLINKED_AFTER_SILENCE_MS: u64 = 1_000;
 /// The most slots of a member, in percent of its share by weight. A lower limit moves more slots between other members
 /// when one comes or goes. Clusters of up to some ten members hardly ever reach it.
 pub const SHARE_PERCENT_MAX: u64 = 110;
 
 const _: () = assert!(
-    SILENT_MS * 100 >= LEASE_MS * 104 && OBSERVATION_GAP_MS > 2 * RENEW_MS && FRESH_MS > 2 * RENEW_MS,
+    FENCE_TIMEOUT_MS * 100 >= LEASE_MS * 104
+        && OBSERVATION_GAP_MS > 2 * RENEW_INTERVAL_MS
+        && FRESH_MS > 2 * RENEW_INTERVAL_MS,
     "a lease has ended on its holder's clock before it may be fenced; a lost answer or two do not matter"
 );
 const _: () = assert!(
-    GATHER_MS > SILENT_MS + FENCE_STAGGER_MS * FENCE_STAGGER_MAX + OBSERVATION_GAP_MS,
+    GATHER_TIMEOUT_MS > FENCE_TIMEOUT_MS + FENCE_STAGGER_MS * FENCE_STAGGER_MAX + OBSERVATION_GAP_MS,
     "a member that died is removed rather than waited for to the end"
 );
 
@@ -113,24 +115,24 @@ pub const CREDIT_EVENTS: u64 = 2_048;
 pub const CREDIT_BYTES: u64 = 1024 * 1024;
 /// Frames that may be received before an acknowledgement must be sent. Until then it waits for other data to travel
 /// with.
-pub const HELD_BACK_FRAMES_MAX: u64 = 64;
+pub const UNACKNOWLEDGED_FRAMES_MAX: u64 = 64;
 /// The longest time that an acknowledgement waits, in ms.
-pub const TELL_MS: u64 = 20;
+pub const ACK_DELAY_MS: u64 = 20;
 /// The longest time without sending anything, in ms.
-pub const HEARTBEAT_MS: u64 = 2_000;
+pub const HEARTBEAT_INTERVAL_MS: u64 = 2_000;
 /// A peer that was silent for this long counts as lost, in ms.
-pub const PEER_SILENT_MS: u64 = 6_000;
+pub const PEER_TIMEOUT_MS: u64 = 6_000;
 /// The time to open a connection, and then the time for the peer's greeting, in ms.
-pub const CONNECT_MS: u64 = 5_000;
+pub const CONNECT_TIMEOUT_MS: u64 = 5_000;
 /// The pause between a lost connection and the next attempt, in ms. It doubles with each failure.
 pub const BACKOFF_MS: u64 = 100;
 /// The longest pause.
 pub const BACKOFF_MAX_MS: u64 = 3_000;
 
-const _: () = assert!(PEER_SILENT_MS > 2 * HEARTBEAT_MS, "one heartbeat may be late");
+const _: () = assert!(PEER_TIMEOUT_MS > 2 * HEARTBEAT_INTERVAL_MS, "one heartbeat may be late");
 const _: () = assert!(LINK_BYTES_MAX as u64 > CREDIT_BYTES && LINK_EVENTS_MAX as u64 > CREDIT_EVENTS);
 const _: () = assert!(
-    BACKOFF_MAX_MS * 5 / 4 < APART_MS && APART_MS < GATHER_MS,
+    BACKOFF_MAX_MS * 5 / 4 < UNLINKED_TIMEOUT_MS && UNLINKED_TIMEOUT_MS < GATHER_TIMEOUT_MS,
     "a lost connection is tried again while its hand-over is waited for"
 );
 
@@ -146,24 +148,26 @@ pub const GOSSIP_SENDERS_MAX: usize = 4_096;
 /// How often another member is probed. The two times below are how long it has to answer before others are asked to
 /// probe it, and how long it is suspected before it counts as dead. With these values, all of 100 members know of a
 /// crash within 10 seconds.
-pub const GOSSIP_PROBE: Duration = Duration::from_millis(500);
-/// See [`GOSSIP_PROBE`].
-pub const GOSSIP_PROBE_ANSWER: Duration = Duration::from_millis(150);
-/// See [`GOSSIP_PROBE`].
-pub const GOSSIP_SUSPICION: Duration = Duration::from_secs(3);
+pub const GOSSIP_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// See [`GOSSIP_PROBE_INTERVAL`].
+pub const GOSSIP_PROBE_TIMEOUT: Duration = Duration::from_millis(150);
+/// See [`GOSSIP_PROBE_INTERVAL`].
+pub const GOSSIP_SUSPICION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often a member exchanges its whole list with another. A few rounds are enough after many members joined at
 /// once.
-pub const GOSSIP_SWAP: Duration = Duration::from_secs(5);
+pub const GOSSIP_SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often this member announces itself to members of the table that gossip does not know. This is the time while
 /// it knows no member at all; the next is for all other cases.
-pub const GOSSIP_ANNOUNCE_ALONE: Duration = Duration::from_secs(1);
-/// See [`GOSSIP_ANNOUNCE_ALONE`].
-pub const GOSSIP_ANNOUNCE_MISSING: Duration = Duration::from_secs(5);
+pub const GOSSIP_ANNOUNCE_ALONE_INTERVAL: Duration = Duration::from_secs(1);
+/// See [`GOSSIP_ANNOUNCE_ALONE_INTERVAL`].
+pub const GOSSIP_ANNOUNCE_MISSING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number of members to announce to at a time. Each that answers names the others.
 pub const GOSSIP_ANNOUNCE_MISSING_MAX: usize = 3;
 
-const _: () =
-    assert!(GOSSIP_PROBE.as_millis() > 2 * GOSSIP_PROBE_ANSWER.as_millis(), "others must have time to try");
+const _: () = assert!(
+    GOSSIP_PROBE_INTERVAL.as_millis() > 2 * GOSSIP_PROBE_TIMEOUT.as_millis(),
+    "others must have time to try"
+);

@@ -15,9 +15,9 @@ pub enum PeerMessage {
         version: u64,
     },
     /// The sender is about to give slots away. It has sent everything that it had to send as their owner.
-    Passing(u64),
-    /// The answer to the [`PeerMessage::Passing`] with this number. Everything that came before that was delivered.
-    Passed(u64),
+    MoveBarrier(u64),
+    /// The answer to the [`PeerMessage::MoveBarrier`] with this number. Everything that came before that was delivered.
+    MoveBarrierAck(u64),
     /// The sender's whole list of members, for gossip.
     Membership(Bytes),
 }

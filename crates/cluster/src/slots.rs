@@ -1,7 +1,7 @@
 //! Decides about each event for an entity: handle it here, send it to the member that owns the slot, or let it wait
 //! while the slot moves.
 //!
-//! Each arbiter has one [`Slots`], and asks it before every event. A slot that this member has gained is *gathering*
+//! Each arbiter has one [`SlotRouter`], and asks it before every event. A slot that this member has gained is *gathering*
 //! until all other members have handed over their sessions. Until then only attachments are let in, because all other
 //! decisions depend on which sessions exist. A slot that is about to move is *quiescing*: no event is let in until it
 //! has another owner. Before the first table, no slot has an owner. Events for a slot without an owner wait for the
@@ -11,43 +11,45 @@ use crate::arbiter::is_overtaken;
 use crate::limits::HELD_EVENTS_MAX;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
-use stentor_engine::{Epoch, Event, FromSession, Key, MemberId, Slot, Table, TakenOver};
+use stentor_engine::{
+    EntityEvent, EntityKey, Epoch, FromSession, MemberId, RoutingTable, Slot, TakeoverState,
+};
 
 /// The decision about an event.
 #[derive(Debug)]
-pub enum Admission {
+pub enum RouteDecision {
     /// This member owns the slot, in this epoch.
-    Here(Epoch, Event),
+    Local(Epoch, EntityEvent),
     /// Another member owns the slot, in this epoch.
-    There(MemberId, Epoch, Event),
+    Remote(MemberId, Epoch, EntityEvent),
     /// The event waits here until the slot is gathered, or has another owner.
-    Held,
+    HeldSlot,
     /// The event would have to wait, but the limit is reached. The caller answers it by `declined`.
-    Refused(Event),
+    Rejected(EntityEvent),
 }
 
 /// The changes of a newer table, for one arbiter.
 #[derive(Debug, Default)]
-pub struct Moved {
+pub struct SlotChanges {
     /// Slots with another owner or epoch. The sessions of their users must attach again.
     pub slots: HashSet<Slot>,
     /// The slots among them that this member owned. Their entities have ended, and none of their effects may leave.
     pub lost: BTreeSet<Slot>,
     /// Events that waited for these slots, in order. They must be admitted again. Timers are not among them, because
     /// only the entity that set a timer understands it.
-    pub released: Vec<(Key, Event)>,
+    pub released: Vec<(EntityKey, EntityEvent)>,
     /// Events that waited for slots which now belong to another member. They would arrive there too late, so they are
     /// to be refused.
-    pub declined: Vec<(Key, Event)>,
+    pub declined: Vec<(EntityKey, EntityEvent)>,
     /// Members that are no longer in the table.
-    pub gone: BTreeSet<MemberId>,
+    pub removed_members: BTreeSet<MemberId>,
 }
 
-impl Moved {
-    fn release(&mut self, events: Vec<(Key, Event)>, is_ours: bool) {
+impl SlotChanges {
+    fn release(&mut self, events: Vec<(EntityKey, EntityEvent)>, is_ours: bool) {
         for (key, event) in events {
             match event {
-                Event::Timer(_) => {}
+                EntityEvent::Timer(_) => {}
                 event if !is_ours && is_overtaken(&event) => self.declined.push((key, event)),
                 event => self.released.push((key, event)),
             }
@@ -56,46 +58,46 @@ impl Moved {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Why {
-    Gathers,
-    Quiesces,
-    IsNobodys,
+enum HoldReason {
+    Gathering,
+    Quiescing,
+    Unowned,
 }
 
 #[derive(Debug)]
-struct Held {
-    why: Why,
-    events: Vec<(Key, Event)>,
+struct HeldSlot {
+    reason: HoldReason,
+    events: Vec<(EntityKey, EntityEvent)>,
 }
 
-impl Held {
-    fn new(why: Why) -> Self {
-        Self { why, events: Vec::new() }
+impl HeldSlot {
+    fn new(reason: HoldReason) -> Self {
+        Self { reason, events: Vec::new() }
     }
 }
 
 /// The slots as one arbiter sees them. See the module's documentation.
 #[derive(Debug)]
-pub struct Slots {
+pub struct SlotRouter {
     me: MemberId,
-    table: Arc<Table>,
+    table: Arc<RoutingTable>,
     /// This member's slots that are gathering or quiescing, and slots without an owner for which events wait. The
     /// first member has all slots in here at once, so this is a map without reserved memory.
-    held: BTreeMap<Slot, Held>,
+    held: BTreeMap<Slot, HeldSlot>,
     waiting: usize,
     /// Slots that their last owner gave to this member on purpose. The value is that owner, as long as it may still
     /// be lost.
     given: BTreeMap<Slot, Option<MemberId>>,
 }
 
-impl Slots {
+impl SlotRouter {
     /// With the first table. All slots of this member are open.
-    pub fn new(me: MemberId, table: Arc<Table>) -> Self {
+    pub fn new(me: MemberId, table: Arc<RoutingTable>) -> Self {
         Self { me, table, held: BTreeMap::new(), waiting: 0, given: BTreeMap::new() }
     }
 
     /// The table that this arbiter uses.
-    pub fn table(&self) -> &Arc<Table> {
+    pub fn table(&self) -> &Arc<RoutingTable> {
         &self.table
     }
 
@@ -105,56 +107,62 @@ impl Slots {
     }
 
     /// The epoch of a slot, if this member owns it.
-    pub fn ours(&self, slot: Slot) -> Option<Epoch> {
+    pub fn owned_epoch(&self, slot: Slot) -> Option<Epoch> {
         let owner = self.table.owner(slot);
         (owner.member == Some(self.me)).then_some(owner.epoch)
     }
 
     /// Decides about an event for an entity. Events that an entity causes for itself, such as rows and timers, are
     /// not passed in here.
-    pub fn admit(&mut self, key: &Key, event: Event) -> Admission {
+    pub fn admit(&mut self, key: &EntityKey, event: EntityEvent) -> RouteDecision {
         let slot = key.slot();
         let owner = self.table.owner(slot);
-        match (owner.member, self.held.get(&slot).map(|held| held.why)) {
-            (Some(member), _) if member != self.me => Admission::There(member, owner.epoch, event),
-            (Some(_), None) => Admission::Here(owner.epoch, event),
-            (Some(_), Some(Why::Gathers)) if attaches(&event) => Admission::Here(owner.epoch, event),
-            _ if self.waiting >= HELD_EVENTS_MAX => Admission::Refused(event),
+        match (owner.member, self.held.get(&slot).map(|held| held.reason)) {
+            (Some(member), _) if member != self.me => RouteDecision::Remote(member, owner.epoch, event),
+            (Some(_), None) => RouteDecision::Local(owner.epoch, event),
+            (Some(_), Some(HoldReason::Gathering)) if is_attachment_event(&event) => {
+                RouteDecision::Local(owner.epoch, event)
+            }
+            _ if self.waiting >= HELD_EVENTS_MAX => RouteDecision::Rejected(event),
             _ => {
                 self.waiting += 1;
-                let held = self.held.entry(slot).or_insert_with(|| Held::new(Why::IsNobodys));
+                let held = self.held.entry(slot).or_insert_with(|| HeldSlot::new(HoldReason::Unowned));
                 held.events.push((key.clone(), event));
-                Admission::Held
+                RouteDecision::HeldSlot
             }
         }
     }
 
     /// The first event for an entity that is loaded in this slot, if it needs one. If the slot gathers, the entity
-    /// also gets [`Event::Gathered`] when [`Slots::gathered`] opens the slot.
-    pub fn taken_over(&self, slot: Slot) -> Option<TakenOver> {
-        let (gathers, is_given) = (self.gathers(slot), self.given.contains_key(&slot));
-        (gathers || is_given).then(|| TakenOver { gathers, is_given, ..TakenOver::default() })
+    /// also gets [`EntityEvent::ReattachComplete`] when [`SlotRouter::finish_gathering`] opens the slot.
+    pub fn taken_over(&self, slot: Slot) -> Option<TakeoverState> {
+        let (awaits_reattach, is_graceful) = (self.is_gathering(slot), self.given.contains_key(&slot));
+        (awaits_reattach || is_graceful).then(|| TakeoverState {
+            awaits_reattach,
+            is_graceful,
+            ..TakeoverState::default()
+        })
     }
 
     /// True if this member owns the slot, and the slot gathers.
-    pub fn gathers(&self, slot: Slot) -> bool {
-        self.held.get(&slot).is_some_and(|held| held.why == Why::Gathers)
+    pub fn is_gathering(&self, slot: Slot) -> bool {
+        self.held.get(&slot).is_some_and(|held| held.reason == HoldReason::Gathering)
     }
 
     /// True if this member owns the slot, and the slot is about to move.
-    pub fn quiesces(&self, slot: Slot) -> bool {
-        self.held.get(&slot).is_some_and(|held| held.why == Why::Quiesces)
+    pub fn is_quiescing(&self, slot: Slot) -> bool {
+        self.held.get(&slot).is_some_and(|held| held.reason == HoldReason::Quiescing)
     }
 
     /// True if an event from another member was sent for the current epoch of a slot that this member owns. If not,
     /// it must be returned. Its sender then sends it again by a newer table.
-    pub fn is_current(&self, key: &Key, epoch: Epoch) -> bool {
-        self.ours(key.slot()) == Some(epoch)
+    pub fn is_current(&self, key: &EntityKey, epoch: Epoch) -> bool {
+        self.owned_epoch(key.slot()) == Some(epoch)
     }
 
     /// The epoch of a slot that this member owns, and for which no event waits.
-    pub fn open(&self, slot: Slot) -> Option<Epoch> {
-        self.ours(slot).filter(|_| !self.held.contains_key(&slot))
+    pub fn open_epoch(&self, slot: Slot) -> Option<Epoch> {
+        self.owned_epoch(slot).filter(|_| !self.held.contains_key(&slot))
     }
 
     /// True if this epoch of a slot is over. The message then comes from a former owner.
@@ -163,27 +171,27 @@ impl Slots {
     }
 
     /// Installs a newer table. Slots that this member gains by it are gathering.
-    pub fn install(&mut self, table: Arc<Table>) -> Moved {
-        let mut moved = Moved::default();
+    pub fn install(&mut self, table: Arc<RoutingTable>) -> SlotChanges {
+        let mut slot_changes = SlotChanges::default();
         if table.version() <= self.table.version() {
-            return moved;
+            return slot_changes;
         }
         for slot in Slot::all() {
             let (before, after) = (self.table.owner(slot), table.owner(slot));
             if before == after {
                 continue;
             }
-            moved.slots.insert(slot);
+            slot_changes.slots.insert(slot);
             if before.member == Some(self.me) {
-                moved.lost.insert(slot);
+                slot_changes.lost.insert(slot);
             }
             if let Some(held) = self.held.remove(&slot) {
                 self.waiting -= held.events.len();
-                moved.release(held.events, after.member == Some(self.me));
+                slot_changes.release(held.events, after.member == Some(self.me));
             }
             self.given.remove(&slot);
             if after.member == Some(self.me) {
-                self.held.insert(slot, Held::new(Why::Gathers));
+                self.held.insert(slot, HeldSlot::new(HoldReason::Gathering));
                 // Only its owner can give away the slot of a living member.
                 let giver = before.member.filter(|member| table.member(*member).is_some());
                 if giver.is_some() && after.epoch.0 == before.epoch.0 + 1 {
@@ -193,7 +201,7 @@ impl Slots {
         }
         for (id, member) in self.table.members() {
             if table.member(*id).is_none() {
-                moved.gone.insert(*id);
+                slot_changes.removed_members.insert(*id);
                 if member.is_draining {
                     // The member drained, and left only after all others had its last messages. So it is not lost.
                     self.given.values_mut().for_each(|giver| *giver = giver.filter(|giver| giver != id));
@@ -201,14 +209,17 @@ impl Slots {
             }
         }
         self.table = table;
-        moved
+        slot_changes
     }
 
     /// All members have handed over their sessions of these slots. Returns the events that waited, in order.
-    pub fn gathered(&mut self, slots: impl IntoIterator<Item = Slot>) -> Vec<(Key, Event)> {
+    pub fn finish_gathering(
+        &mut self,
+        slots: impl IntoIterator<Item = Slot>,
+    ) -> Vec<(EntityKey, EntityEvent)> {
         let mut released = Vec::new();
         for slot in slots {
-            if self.gathers(slot)
+            if self.is_gathering(slot)
                 && let Some(held) = self.held.remove(&slot)
             {
                 self.waiting -= held.events.len();
@@ -223,8 +234,8 @@ impl Slots {
     pub fn quiesce(&mut self, slots: impl IntoIterator<Item = Slot>) -> Vec<Slot> {
         let mut begun = Vec::new();
         for slot in slots {
-            if self.ours(slot).is_some() && !self.held.contains_key(&slot) {
-                self.held.insert(slot, Held::new(Why::Quiesces));
+            if self.owned_epoch(slot).is_some() && !self.held.contains_key(&slot) {
+                self.held.insert(slot, HeldSlot::new(HoldReason::Quiescing));
                 begun.push(slot);
             }
         }
@@ -233,7 +244,7 @@ impl Slots {
 
     /// A member was removed, and waiting events of its sessions are dropped. Returns the slots that it had given to
     /// this member and that no longer count as given, because the member was lost.
-    pub fn gone(&mut self, member: MemberId) -> BTreeSet<Slot> {
+    pub fn on_member_removed(&mut self, member: MemberId) -> BTreeSet<Slot> {
         for held in self.held.values_mut() {
             let before = held.events.len();
             held.events.retain(|(_, event)| event.session().is_none_or(|session| session.member != member));
@@ -249,7 +260,7 @@ impl Slots {
 }
 
 /// True if a session reports to the slot's next owner, or ends.
-fn attaches(event: &Event) -> bool {
-    use FromSession::{Attach, Detached, Gone};
-    matches!(event, Event::Session(_, Attach(_) | Gone | Detached { .. }))
+fn is_attachment_event(event: &EntityEvent) -> bool {
+    use FromSession::{Aborted, Attach, Detached};
+    matches!(event, EntityEvent::Session(_, Attach(_) | Aborted | Detached { .. }))
 }

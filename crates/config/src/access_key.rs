@@ -2,7 +2,7 @@
 
 use std::env;
 
-use stentor_http::AccessKey;
+use stentor_http::S3AccessKey;
 use zeroize::Zeroizing;
 
 /// The names of the key's parts in a file. Those of the variables are the same in upper case.
@@ -11,13 +11,14 @@ const SECRET: &str = "aws_secret_access_key";
 const TOKEN: &str = "aws_session_token";
 
 /// The name of a profile, and its settings. The lines before the first name are a profile with an empty one.
-type Profile<'t> = (&'t str, Vec<(&'t str, &'t str)>);
+type AwsProfile<'t> = (&'t str, Vec<(&'t str, &'t str)>);
 
 /// The access key in a file. It is that of the profile `default`. If that has no key, the first profile counts.
-pub(super) fn key_in_file(text: &[u8]) -> Result<AccessKey, &'static str> {
+pub(super) fn key_in_file(text: &[u8]) -> Result<S3AccessKey, &'static str> {
     let text = std::str::from_utf8(text).map_err(|_| "is not UTF-8: save the file in that encoding")?;
     let profiles = profiles(text);
-    let with_key = || profiles.iter().filter(|(_, settings)| settings.iter().any(|(name, _)| is_part(name)));
+    let with_key =
+        || profiles.iter().filter(|(_, settings)| settings.iter().any(|(name, _)| is_key_field(name)));
     let profile = with_key().find(|(name, _)| *name == "default").or_else(|| with_key().next());
     let settings = profile.map(|(_, settings)| &**settings).unwrap_or_default();
     let value = |wanted| settings.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|it| it.1);
@@ -26,11 +27,11 @@ pub(super) fn key_in_file(text: &[u8]) -> Result<AccessKey, &'static str> {
     access_key(id, secret, value(TOKEN)).ok_or("has an access key with blanks or letters beyond ASCII")
 }
 
-fn is_part(name: &str) -> bool {
+fn is_key_field(name: &str) -> bool {
     [ID, SECRET].iter().any(|part| name.eq_ignore_ascii_case(part))
 }
 
-fn profiles(text: &str) -> Vec<Profile<'_>> {
+fn profiles(text: &str) -> Vec<AwsProfile<'_>> {
     let mut profiles = vec![("", Vec::new())];
     for line in text.lines().map(without_comment) {
         if let Some(name) = line.strip_prefix('[') {
@@ -53,7 +54,7 @@ fn without_comment(line: &str) -> &str {
     before.find(|before| is_comment(before)).unwrap_or(line).trim()
 }
 
-pub(super) fn key_in_environment() -> Result<AccessKey, String> {
+pub(super) fn key_in_environment() -> Result<S3AccessKey, String> {
     let variables = [ID, SECRET, TOKEN].map(str::to_ascii_uppercase);
     let [id, secret, token] = variables.each_ref().map(|name| env::var(name).ok().map(Zeroizing::new));
     let [id_name, secret_name, _] = &variables;
@@ -65,7 +66,7 @@ pub(super) fn key_in_environment() -> Result<AccessKey, String> {
 }
 
 /// The key with these parts, each of which may have blanks and quotes around it.
-fn access_key(id: &str, secret: &str, token: Option<&str>) -> Option<AccessKey> {
+fn access_key(id: &str, secret: &str, token: Option<&str>) -> Option<S3AccessKey> {
     let word = |text: &str| {
         let text = unquoted(text);
         let is_word = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
@@ -75,7 +76,7 @@ fn access_key(id: &str, secret: &str, token: Option<&str>) -> Option<AccessKey> 
         Some(token) => Some(Zeroizing::new(word(token)?)),
         None => None,
     };
-    Some(AccessKey { id: word(id)?, secret: Zeroizing::new(word(secret)?), token })
+    Some(S3AccessKey { id: word(id)?, secret: Zeroizing::new(word(secret)?), token })
 }
 
 fn unquoted(text: &str) -> &str {

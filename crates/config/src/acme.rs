@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use super::Config;
 use super::host::HostConfig;
 use super::listen::{ADDRESSES, any_address};
-use super::rule::{ContactUri, File, Flag, Integer, Optional, Several};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
-use super::tree::{Node, Table};
+use super::rule::{BoolRule, ContactUriRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::tree::{ConfigNode, ConfigTable};
 
 /// See the module. Without a `directory`, the server opens no port for it, and calls nobody.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,21 +40,27 @@ impl Default for AcmeConfig {
     }
 }
 
-impl Component for AcmeConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("directory", &At(|acme: &mut Self| &mut acme.directory, Optional(DirectoryUrl))),
-        restart("terms_agreed", &At(|acme: &mut Self| &mut acme.terms_agreed, Flag)),
+impl ConfigSection for AcmeConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart(
+            "directory",
+            &FieldBinding(|acme: &mut Self| &mut acme.directory, OptionalRule(AcmeDirectoryRule)),
+        ),
+        restart("terms_agreed", &FieldBinding(|acme: &mut Self| &mut acme.terms_agreed, BoolRule)),
         restart(
             "contact",
-            &At(|acme: &mut Self| &mut acme.contact, Several { item: ContactUri, min: 0, max: 8 }),
+            &FieldBinding(
+                |acme: &mut Self| &mut acme.contact,
+                ListRule { item: ContactUriRule, min: 0, max: 8 },
+            ),
         ),
-        restart("listen", &At(|acme: &mut Self| &mut acme.listen, ADDRESSES)),
-        restart("authority", &At(|acme: &mut Self| &mut acme.authority, Optional(File))),
+        restart("listen", &FieldBinding(|acme: &mut Self| &mut acme.listen, ADDRESSES)),
+        restart("authority", &FieldBinding(|acme: &mut Self| &mut acme.authority, OptionalRule(PathRule))),
         restart(
             "orders_per_hour_max",
-            &At(
+            &FieldBinding(
                 |acme: &mut Self| &mut acme.orders_per_hour_max,
-                Integer { min: 1, max: 3_600_000, unit: "orders" },
+                IntegerRule { min: 1, max: 3_600_000, unit: "orders" },
             ),
         ),
     ];
@@ -68,49 +74,59 @@ impl AcmeConfig {
 }
 
 /// RFC 8555 6.1: ACME needs HTTPS.
-struct DirectoryUrl;
+struct AcmeDirectoryRule;
 
-impl Rule<String> for DirectoryUrl {
+impl ValueRule<String> for AcmeDirectoryRule {
     fn allowed(&self) -> String {
         "a URL that begins with https://, of at most 500 bytes".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_url = text.strip_prefix("https://").is_some_and(|rest| !rest.is_empty())
             && text.len() <= 500
             && text.bytes().all(|byte| byte.is_ascii_graphic());
         if !is_url {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         is_url.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 /// Reports settings that ordering needs, and that are missing.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     if root.node(&["acme", "directory"]).is_none() {
         let profiles = config.profiles.iter().map(|profile| &profile.settings);
         if config.hosts.iter().chain(profiles).any(|host: &HostConfig| host.acme) {
             let what = "is not set, but a host or a profile has acme = true";
-            reader.at(root, &["acme", "directory"], what, "the URL of a certificate authority's directory");
+            reader.report_at(
+                root,
+                &["acme", "directory"],
+                what,
+                "the URL of a certificate authority's directory",
+            );
         }
         return;
     }
     if !config.acme.terms_agreed {
         let allowed = "true, once you have read the authority's terms of service";
-        reader.at(root, &["acme", "terms_agreed"], "is not true", allowed);
+        reader.report_at(root, &["acme", "terms_agreed"], "is not true", allowed);
     }
     if config.acme.listen.is_empty() && config.cluster.is_none() {
-        reader.at(root, &["acme", "listen"], "is empty", "an address that the authority reaches as port 80");
+        reader.report_at(
+            root,
+            &["acme", "listen"],
+            "is empty",
+            "an address that the authority reaches as port 80",
+        );
     }
     if root.node(&["tls", "secret_file"]).is_none() {
         let what = "is not set, so the keys of ordered certificates cannot be stored";
-        reader.at(
+        reader.report_at(
             root,
             &["tls", "secret_file"],
             what,

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use stentor_net::Proxy;
+use stentor_net::TrustedProxy;
 
-use super::rule::{Flag, Integer, ListenAddress, Optional, Several};
-use super::setting::{At, Component, Setting, live, restart};
-use super::web::{PROXIES, PublicUrl};
+use super::rule::{BoolRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live, restart};
+use super::web::{PROXIES, PublicUrlRule};
 
 /// The port for administration. It is off if there is no address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct AdminConfig {
     /// The address by which browsers reach the port, if a proxy or a load balancer is in front of it.
     pub public_url: Option<String>,
     /// The reverse proxies whose `X-Forwarded-For` counts. Without any, those of `[web]` do.
-    pub proxies: Vec<Proxy>,
+    pub proxies: Vec<TrustedProxy>,
     /// The requests that one token, or one domain, may send to one member.
     pub requests_per_second_max: u64,
 }
@@ -41,22 +41,31 @@ impl Default for AdminConfig {
     }
 }
 
-impl Component for AdminConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for AdminConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         restart(
             "listen",
-            &At(|config: &mut Self| &mut config.listen, Several { item: ListenAddress, min: 0, max: 16 }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.listen,
+                ListRule { item: ListenAddressRule, min: 0, max: 16 },
+            ),
         ),
-        restart("api", &At(|config: &mut Self| &mut config.api, Flag)),
-        restart("console", &At(|config: &mut Self| &mut config.console, Flag)),
-        live("second_factor_required", &At(|config: &mut Self| &mut config.second_factor_required, Flag)),
-        restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
-        restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
+        restart("api", &FieldBinding(|config: &mut Self| &mut config.api, BoolRule)),
+        restart("console", &FieldBinding(|config: &mut Self| &mut config.console, BoolRule)),
+        live(
+            "second_factor_required",
+            &FieldBinding(|config: &mut Self| &mut config.second_factor_required, BoolRule),
+        ),
+        restart(
+            "public_url",
+            &FieldBinding(|config: &mut Self| &mut config.public_url, OptionalRule(PublicUrlRule)),
+        ),
+        restart("proxies", &FieldBinding(|config: &mut Self| &mut config.proxies, PROXIES)),
         live(
             "requests_per_second_max",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.requests_per_second_max,
-                Integer { min: 1, max: 1_000_000, unit: "requests" },
+                IntegerRule { min: 1, max: 1_000_000, unit: "requests" },
             ),
         ),
     ];

@@ -1,11 +1,11 @@
 //! `[auth]`: how clients prove who they are (RFC 6120 6).
 
-use super::rule::{Integer, OneOf, Several};
-use super::setting::{At, Component, Setting, live};
+use super::rule::{ChoiceRule, IntegerRule, ListRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 
 /// A SASL mechanism; SCRAM stands for its `-PLUS` variant too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mechanism {
+pub enum MechanismSetting {
     /// RFC 5802 with SHA-512.
     ScramSha512,
     /// RFC 7677.
@@ -18,19 +18,19 @@ pub enum Mechanism {
     External,
 }
 
-pub(super) const MECHANISMS: &[(&str, Mechanism)] = &[
-    ("SCRAM-SHA-512", Mechanism::ScramSha512),
-    ("SCRAM-SHA-256", Mechanism::ScramSha256),
-    ("SCRAM-SHA-1", Mechanism::ScramSha1),
-    ("PLAIN", Mechanism::Plain),
-    ("EXTERNAL", Mechanism::External),
+pub(super) const MECHANISMS: &[(&str, MechanismSetting)] = &[
+    ("SCRAM-SHA-512", MechanismSetting::ScramSha512),
+    ("SCRAM-SHA-256", MechanismSetting::ScramSha256),
+    ("SCRAM-SHA-1", MechanismSetting::ScramSha1),
+    ("PLAIN", MechanismSetting::Plain),
+    ("EXTERNAL", MechanismSetting::External),
 ];
 
 /// Authentication of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthConfig {
     /// The mechanisms offered, the preferred ones first.
-    pub mechanisms: Vec<Mechanism>,
+    pub mechanisms: Vec<MechanismSetting>,
     /// PBKDF2 rounds of newly set passwords.
     pub scram_iterations: u64,
     /// The characters that every new password needs. 0 names no length.
@@ -46,10 +46,10 @@ impl Default for AuthConfig {
             // accepts. EXTERNAL comes first, since it is only offered to clients whose certificate names an account
             // (XEP-0178 2).
             mechanisms: vec![
-                Mechanism::External,
-                Mechanism::ScramSha512,
-                Mechanism::ScramSha256,
-                Mechanism::ScramSha1,
+                MechanismSetting::External,
+                MechanismSetting::ScramSha512,
+                MechanismSetting::ScramSha256,
+                MechanismSetting::ScramSha1,
             ],
             scram_iterations: 10_000,
             password_length_min: 0,
@@ -58,34 +58,37 @@ impl Default for AuthConfig {
     }
 }
 
-impl Component for AuthConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for AuthConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         live(
             "mechanisms",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.mechanisms,
-                Several { item: OneOf(MECHANISMS), min: 1, max: MECHANISMS.len() },
+                ListRule { item: ChoiceRule(MECHANISMS), min: 1, max: MECHANISMS.len() },
             ),
         ),
         // RFC 7677 4 requires at least 4096. With more than a million, a slow client needs seconds.
         live(
             "scram_iterations",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.scram_iterations,
-                Integer { min: 10_000, max: 1_000_000, unit: "rounds" },
+                IntegerRule { min: 10_000, max: 1_000_000, unit: "rounds" },
             ),
         ),
         live(
             "password_length_min",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.password_length_min,
-                Integer { min: 0, max: 128, unit: "characters" },
+                IntegerRule { min: 0, max: 128, unit: "characters" },
             ),
         ),
         // RFC 6120 6.4.5 recommends two to five.
         live(
             "attempts_max",
-            &At(|config: &mut Self| &mut config.attempts_max, Integer { min: 1, max: 10, unit: "attempts" }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.attempts_max,
+                IntegerRule { min: 1, max: 10, unit: "attempts" },
+            ),
         ),
     ];
 }

@@ -1,9 +1,9 @@
 //! `[[block_list]]`: lists of spammers that others keep.
 
-use super::named::{Name, Named};
-use super::rule::{DomainName, Integer};
-use super::setting::{At, Component, Reader, Rule, Setting, live};
-use super::tree::Node;
+use super::named::{NamedSection, SectionNameRule};
+use super::rule::{DomainRule, IntegerRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
+use super::tree::ConfigNode;
 
 /// A node of a publish-subscribe service whose items are the addresses to refuse.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,19 +29,19 @@ impl Default for BlockListConfig {
     }
 }
 
-const REFRESH: Integer = Integer { min: 10, max: 7 * 86_400, unit: "seconds" };
+const REFRESH: IntegerRule = IntegerRule { min: 10, max: 7 * 86_400, unit: "seconds" };
 
-impl Component for BlockListConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("name", &At(|it: &mut Self| &mut it.name, Name)),
-        live("service", &At(|it: &mut Self| &mut it.service, DomainName)),
-        live("node", &At(|it: &mut Self| &mut it.node, NodeName)),
-        live("refresh_seconds", &At(|it: &mut Self| &mut it.refresh_seconds, REFRESH)),
+impl ConfigSection for BlockListConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
+        live("service", &FieldBinding(|it: &mut Self| &mut it.service, DomainRule)),
+        live("node", &FieldBinding(|it: &mut Self| &mut it.node, NodeNameRule)),
+        live("refresh_seconds", &FieldBinding(|it: &mut Self| &mut it.refresh_seconds, REFRESH)),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "service"];
 }
 
-impl Named for BlockListConfig {
+impl NamedSection for BlockListConfig {
     const HEADER: &str = "block_list";
 
     fn name(&self) -> &str {
@@ -49,23 +49,23 @@ impl Named for BlockListConfig {
     }
 }
 
-struct NodeName;
+struct NodeNameRule;
 
-impl Rule<String> for NodeName {
+impl ValueRule<String> for NodeNameRule {
     fn allowed(&self) -> String {
         "a text of 1 to 1023 bytes".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_valid = (1..=1_023).contains(&text.len()) && !text.contains(char::is_control);
         if !is_valid {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         is_valid.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }

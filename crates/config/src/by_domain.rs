@@ -2,24 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use super::setting::{Reader, Rule};
-use super::tree::{Node, Value};
+use super::setting::{ConfigReader, ValueRule};
+use super::tree::{ConfigNode, ConfigValue};
 
 /// The rule for such a table. `allowed` describes it for error messages, with an example. `item` is the rule for each
 /// value.
-pub(super) struct ByDomain<R> {
+pub(super) struct DomainMapRule<R> {
     pub(super) item: R,
     pub(super) allowed: &'static str,
 }
 
-impl<T: Clone, R: Rule<T>> Rule<BTreeMap<String, T>> for ByDomain<R> {
+impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule<R> {
     fn allowed(&self) -> String {
         self.allowed.to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<BTreeMap<String, T>> {
-        let Value::Table(table) = &node.value else {
-            reader.wrong_type(node, self.allowed());
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<BTreeMap<String, T>> {
+        let ConfigValue::ConfigTable(table) = &node.value else {
+            reader.report_wrong_type(node, self.allowed());
             return None;
         };
         let mut values = BTreeMap::new();
@@ -27,7 +27,7 @@ impl<T: Clone, R: Rule<T>> Rule<BTreeMap<String, T>> for ByDomain<R> {
             reader.within(&entry.key, |reader| {
                 let Ok(domain) = stentor_xmpp::prepare_domainpart(&entry.key) else {
                     let what = format!("{:?} is no domain", entry.key);
-                    return reader.mistake(&entry.key_place, what, self.allowed());
+                    return reader.report(&entry.key_location, what, self.allowed());
                 };
                 if let Some(value) = self.item.read(&entry.node, reader) {
                     values.insert(domain.into_owned(), value);
@@ -37,9 +37,11 @@ impl<T: Clone, R: Rule<T>> Rule<BTreeMap<String, T>> for ByDomain<R> {
         (values.len() == table.entries.len()).then_some(values)
     }
 
-    fn show(&self, values: &BTreeMap<String, T>) -> String {
-        let values: Vec<_> =
-            values.iter().map(|(domain, value)| format!("{domain} = {}", self.item.show(value))).collect();
+    fn format_value(&self, values: &BTreeMap<String, T>) -> String {
+        let values: Vec<_> = values
+            .iter()
+            .map(|(domain, value)| format!("{domain} = {}", self.item.format_value(value)))
+            .collect();
         format!("{{{}}}", values.join(", "))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use super::rule::{Integer, ListenAddress, Optional, OtherHost, Several, host_and_port};
-use super::setting::{At, Component, Setting, restart};
+use super::rule::{HostPortRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, split_host_port};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 
 /// The proxy. It is off if there is no address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,18 +29,21 @@ impl Default for BytestreamsConfig {
     }
 }
 
-const LISTEN: Several<ListenAddress> = Several { item: ListenAddress, min: 0, max: 16 };
-const SPEED: Integer = Integer { min: 1 << 10, max: 1 << 34, unit: "bytes" };
-const TRANSFERS: Integer = Integer { min: 1, max: 1_000, unit: "transfers" };
+const LISTEN: ListRule<ListenAddressRule> = ListRule { item: ListenAddressRule, min: 0, max: 16 };
+const SPEED: IntegerRule = IntegerRule { min: 1 << 10, max: 1 << 34, unit: "bytes" };
+const TRANSFERS: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "transfers" };
 
-impl Component for BytestreamsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("listen", &At(|it: &mut Self| &mut it.listen, LISTEN)),
-        restart("public_address", &At(|it: &mut Self| &mut it.public_address, Optional(OtherHost))),
-        restart("bytes_per_second_max", &At(|it: &mut Self| &mut it.bytes_per_second_max, SPEED)),
+impl ConfigSection for BytestreamsConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("listen", &FieldBinding(|it: &mut Self| &mut it.listen, LISTEN)),
+        restart(
+            "public_address",
+            &FieldBinding(|it: &mut Self| &mut it.public_address, OptionalRule(HostPortRule)),
+        ),
+        restart("bytes_per_second_max", &FieldBinding(|it: &mut Self| &mut it.bytes_per_second_max, SPEED)),
         restart(
             "transfers_per_account_max",
-            &At(|it: &mut Self| &mut it.transfers_per_account_max, TRANSFERS),
+            &FieldBinding(|it: &mut Self| &mut it.transfers_per_account_max, TRANSFERS),
         ),
     ];
 }
@@ -48,7 +51,7 @@ impl Component for BytestreamsConfig {
 impl BytestreamsConfig {
     /// The host and the port that `public_address` names. An IPv6 address has no brackets.
     pub fn public(&self) -> (Option<&str>, Option<u16>) {
-        let (host, port) = self.public_address.as_deref().and_then(host_and_port).unzip();
+        let (host, port) = self.public_address.as_deref().and_then(split_host_port).unzip();
         (host.map(|host| host.trim_matches(['[', ']'])), port.flatten().map(Into::into))
     }
 }

@@ -3,9 +3,9 @@
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use super::rule::{File, Optional, Several, host_and_port};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
-use super::tree::Node;
+use super::rule::{ListRule, OptionalRule, PathRule, split_host_port};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::tree::ConfigNode;
 
 /// Servers for calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,39 +29,42 @@ pub struct CallServerConfig {
     pub transport: &'static str,
 }
 
-const SERVERS: Several<CallUri> = Several { item: CallUri, min: 0, max: 16 };
+const SERVERS: ListRule<CallUriRule> = ListRule { item: CallUriRule, min: 0, max: 16 };
 
-impl Component for CallsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("servers", &At(|config: &mut Self| &mut config.servers, SERVERS)),
-        restart("secret_file", &At(|config: &mut Self| &mut config.secret_file, Optional(File))),
+impl ConfigSection for CallsConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("servers", &FieldBinding(|config: &mut Self| &mut config.servers, SERVERS)),
+        restart(
+            "secret_file",
+            &FieldBinding(|config: &mut Self| &mut config.secret_file, OptionalRule(PathRule)),
+        ),
     ];
 }
 
 /// The URI of a server (RFC 7064, RFC 7065).
-struct CallUri;
+struct CallUriRule;
 
-impl Rule<CallServerConfig> for CallUri {
+impl ValueRule<CallServerConfig> for CallUriRule {
     fn allowed(&self) -> String {
         "URIs such as \"stun:turn.example.org\" or \"turn:turn.example.org:3478?transport=udp\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<CallServerConfig> {
-        let text = reader.text(node, || self.allowed())?;
-        let server = call_server(text);
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<CallServerConfig> {
+        let text = reader.expect_text(node, || self.allowed())?;
+        let server = parse_call_server(text);
         if server.is_none() {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         server
     }
 
-    fn show(&self, value: &CallServerConfig) -> String {
+    fn format_value(&self, value: &CallServerConfig) -> String {
         let CallServerConfig { kind, host, port, transport } = value;
         format!("{kind}:{host}:{port}?transport={transport}")
     }
 }
 
-fn call_server(text: &str) -> Option<CallServerConfig> {
+fn parse_call_server(text: &str) -> Option<CallServerConfig> {
     let (kind, rest) = text.split_once(':')?;
     // The scheme, its usual port and transport.
     let (kind, port, transport) = match kind {
@@ -71,13 +74,13 @@ fn call_server(text: &str) -> Option<CallServerConfig> {
         "turns" => ("turns", 5349, "tcp"),
         _ => return None,
     };
-    let (place, transport) = match rest.split_once("?transport=") {
+    let (location, transport) = match rest.split_once("?transport=") {
         None => (rest, transport),
-        Some((place, "udp")) => (place, "udp"),
-        Some((place, "tcp")) => (place, "tcp"),
+        Some((location, "udp")) => (location, "udp"),
+        Some((location, "tcp")) => (location, "tcp"),
         Some(_) => return None,
     };
-    let (host, other_port) = host_and_port(place)?;
+    let (host, other_port) = split_host_port(location)?;
     let port = other_port.map_or(port, NonZeroU16::get);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte);
@@ -92,7 +95,7 @@ mod tests {
     #[test]
     fn invalid_call_server_uri_is_refused() {
         let check = |text: &str, expected: Option<&str>| {
-            let server = call_server(text).map(|server| CallUri.show(&server));
+            let server = parse_call_server(text).map(|server| CallUriRule.format_value(&server));
             assert_eq!(server.as_deref(), expected, "{text}");
         };
         check("stun:turn.example.org", Some("stun:turn.example.org:3478?transport=udp"));

@@ -15,11 +15,11 @@ use x509_parser::revocation_list::CertificateRevocationList;
 use zeroize::Zeroizing;
 
 use super::chain;
-use super::dates::{seconds, wrong_dates};
+use super::dates::{seconds, validity_problem};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::host::HostConfig;
-use super::mistake::{Mistake, Place, Severity};
 use super::tls::TlsConfig;
-use super::tree::Node;
+use super::tree::ConfigNode;
 use crate::limits::PEM_BYTES_MAX;
 
 /// The format of certificates and keys, for messages.
@@ -42,47 +42,50 @@ pub(super) fn check(
     host: &HostConfig,
     tls: &TlsConfig,
     name: &str,
-    table: Option<&Node>,
+    table: Option<&ConfigNode>,
     now: SystemTime,
-) -> Vec<Mistake> {
-    let mut check = Check::new(name, table);
-    let is_named = check.is_written("certificate") || check.is_written("key");
+) -> Vec<ConfigDiagnostic> {
+    let mut file_checker = FileChecker::new(name, table);
+    let is_named = file_checker.is_explicit("certificate") || file_checker.is_explicit("key");
     let certificates = if is_named || tls.reads_files(host) {
-        check.certified(&host.certificate, &host.key)
+        file_checker.check_certified_key(&host.certificate, &host.key)
     } else {
         Vec::new()
     };
     if let Some(leaf) = certificates.first() {
-        check.dates(&host.certificate, leaf, now);
+        file_checker.check_dates(&host.certificate, leaf, now);
         // A profile has no domain.
         if !host.domain.is_empty() {
-            check.domain(&host.certificate, leaf, &host.domain);
+            file_checker.check_domain(&host.certificate, leaf, &host.domain);
         }
-        check.issuers(&host.certificate, &certificates);
+        file_checker.check_issuers(&host.certificate, &certificates);
     }
     if let Some(path) = &host.client_authorities {
-        check.chain("client_authorities", path);
+        file_checker.read_chain("client_authorities", path);
     }
     for (index, path) in host.client_crls.iter().enumerate() {
-        check.item = Some(index);
-        check.crls(path, now);
+        file_checker.item = Some(index);
+        file_checker.check_crls(path, now);
     }
-    check.item = None;
+    file_checker.item = None;
     if host.client_authorities.is_none() && !host.client_crls.is_empty() {
         let what = "has no effect without client_authorities".to_owned();
-        check.note(Severity::Warning, "client_crls", what, "");
+        file_checker.report(DiagnosticSeverity::Warning, "client_crls", what, "");
     }
-    check.mistakes
+    file_checker.diagnostics
 }
 
 /// The problems with the certificate of a stored domain, in words.
 pub fn certificate_problems(host: &HostConfig, now: SystemTime) -> Vec<String> {
-    check(host, &TlsConfig::default(), "profile", None, now).into_iter().map(|mistake| mistake.what).collect()
+    check(host, &TlsConfig::default(), "profile", None, now)
+        .into_iter()
+        .map(|diagnostic| diagnostic.message)
+        .collect()
 }
 
 /// The kind of content that a file has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Content {
+pub(super) enum FileSensitivity {
     /// Everybody may know it.
     Public,
     /// A secret.
@@ -92,51 +95,53 @@ pub(super) enum Content {
 }
 
 /// Collects the mistakes in the files of one table.
-pub(super) struct Check<'a> {
+pub(super) struct FileChecker<'a> {
     name: &'a str,
-    table: Option<&'a Node>,
+    table: Option<&'a ConfigNode>,
     /// The entry of a list that is being checked.
     item: Option<usize>,
-    pub(super) mistakes: Vec<Mistake>,
+    pub(super) diagnostics: Vec<ConfigDiagnostic>,
 }
 
-impl<'a> Check<'a> {
+impl<'a> FileChecker<'a> {
     /// A check of `table`, whose settings begin with `name`.
-    pub(super) fn new(name: &'a str, table: Option<&'a Node>) -> Self {
-        Self { name, table, item: None, mistakes: Vec::new() }
+    pub(super) fn new(name: &'a str, table: Option<&'a ConfigNode>) -> Self {
+        Self { name, table, item: None, diagnostics: Vec::new() }
     }
 
     /// The place where the file is named.
-    fn place(&self, key: &str) -> Place {
+    fn location(&self, key: &str) -> SourceLocation {
         let setting = self.table.and_then(|table| table.get(key));
         let item = self.item.and_then(|index| setting?.item(index));
-        item.or(setting).or(self.table).map_or(Place::Whole, |node| node.place.clone())
+        item.or(setting).or(self.table).map_or(SourceLocation::Whole, |node| node.location.clone())
     }
 
     /// True if somebody has written this setting. Otherwise it has its default value.
-    fn is_written(&self, key: &str) -> bool {
+    fn is_explicit(&self, key: &str) -> bool {
         self.table.is_some_and(|table| table.get(key).is_some())
     }
 
-    pub(super) fn note(&mut self, severity: Severity, key: &str, what: String, allowed: &str) {
+    pub(super) fn report(&mut self, severity: DiagnosticSeverity, key: &str, message: String, allowed: &str) {
         let setting = format!("{}.{key}", self.name);
-        let (place, allowed) = (self.place(key), allowed.to_owned());
-        self.mistakes.push(Mistake { severity, place, setting, what, allowed });
+        let (location, allowed) = (self.location(key), allowed.to_owned());
+        self.diagnostics.push(ConfigDiagnostic { severity, location, setting, message, allowed });
     }
 
-    pub(super) fn chain(&mut self, key: &str, path: &Path) -> Option<Vec<CertificateDer<'static>>> {
-        let text = self.read(key, path, Content::Public, PEM)?;
-        stentor_files::certificates(&text).map_err(|error| self.wrong(key, path, &error.to_string())).ok()
+    pub(super) fn read_chain(&mut self, key: &str, path: &Path) -> Option<Vec<CertificateDer<'static>>> {
+        let text = self.read(key, path, FileSensitivity::Public, PEM)?;
+        stentor_files::certificates(&text)
+            .map_err(|error| self.report_invalid(key, path, &error.to_string()))
+            .ok()
     }
 
     /// Checks files with authorities for the certificates of others. Without any, it checks those of the system.
-    pub(super) fn authorities(&mut self, key: &str, paths: &[PathBuf]) {
+    pub(super) fn check_ca_files(&mut self, key: &str, paths: &[PathBuf]) {
         for (index, path) in paths.iter().enumerate() {
             self.item = Some(index);
-            let authorities = self.chain(key, path).into_iter().flatten();
+            let authorities = self.read_chain(key, path).into_iter().flatten();
             let added = authorities.map(|authority| RootCertStore::empty().add(authority));
             if let Some(error) = added.filter_map(Result::err).next() {
-                self.wrong(key, path, &error.to_string());
+                self.report_invalid(key, path, &error.to_string());
             }
         }
         self.item = None;
@@ -144,34 +149,42 @@ impl<'a> Check<'a> {
             // A server that has worked must start, even if the system has lost its list.
             let what = "is empty, and this system trusts no certificate authorities. So no other server can prove its \
                         identity: install the package ca-certificates, or name authorities here";
-            self.note(Severity::Warning, key, what.to_owned(), "");
+            self.report(DiagnosticSeverity::Warning, key, what.to_owned(), "");
         }
     }
 
     /// Checks the chain in `certificate` and the key in `key`, and whether they match. A file that is not named is
     /// skipped, since that was reported already. Returns the chain as clients get it.
-    pub(super) fn certified(&mut self, certificate: &Path, key: &Path) -> Vec<CertificateDer<'static>> {
+    pub(super) fn check_certified_key(
+        &mut self,
+        certificate: &Path,
+        key: &Path,
+    ) -> Vec<CertificateDer<'static>> {
         let is_named = |path: &Path| !path.as_os_str().is_empty();
-        let mut chain = is_named(certificate).then(|| self.chain("certificate", certificate)).flatten();
-        let private = is_named(key).then(|| self.key(key)).flatten();
+        let mut chain = is_named(certificate).then(|| self.read_chain("certificate", certificate)).flatten();
+        let private = is_named(key).then(|| self.read_key(key)).flatten();
         if let (Some(chain), Some(private)) = (&mut chain, private) {
-            *chain = chain::in_order(std::mem::take(chain), &private);
-            self.pair(certificate, key, chain.clone(), private);
+            *chain = chain::sort_chain(std::mem::take(chain), &private);
+            self.check_key_pair(certificate, key, chain.clone(), private);
         }
         chain.unwrap_or_default()
     }
 
     /// An expired list does not prevent a start. Only clients that log in by certificate are refused.
-    fn crls(&mut self, path: &Path, now: SystemTime) {
+    fn check_crls(&mut self, path: &Path, now: SystemTime) {
         let key = "client_crls";
-        let Some(text) = self.read(key, path, Content::Public, PEM) else { return };
+        let Some(text) = self.read(key, path, FileSensitivity::Public, PEM) else { return };
         let crls = match stentor_files::revocation_lists(&text) {
             Ok(crls) => crls,
-            Err(error) => return self.wrong(key, path, &error.to_string()),
+            Err(error) => return self.report_invalid(key, path, &error.to_string()),
         };
         for crl in crls {
             let Ok((_, crl)) = CertificateRevocationList::from_der(&crl) else {
-                return self.wrong(key, path, "has something in it that is no revocation list (RFC 5280 5)");
+                return self.report_invalid(
+                    key,
+                    path,
+                    "has something in it that is no revocation list (RFC 5280 5)",
+                );
             };
             let file = path.display();
             match crl.next_update() {
@@ -179,23 +192,27 @@ impl<'a> Check<'a> {
                     let what = format!(
                         "{file} is out of date since {next}: certificates of its authority are refused"
                     );
-                    self.note(Severity::Warning, key, what, "");
+                    self.report(DiagnosticSeverity::Warning, key, what, "");
                 }
                 Some(_) => {}
                 // RFC 5280 5.1.2.5 requires this field. Without it, no certificate can be checked against the list.
-                None => self.wrong(key, path, "has a revocation list without a date for its next update"),
+                None => {
+                    self.report_invalid(key, path, "has a revocation list without a date for its next update")
+                }
             }
         }
     }
 
-    fn key(&mut self, path: &Path) -> Option<PrivateKeyDer<'static>> {
+    fn read_key(&mut self, path: &Path) -> Option<PrivateKeyDer<'static>> {
         // The group may read it, as Debian's ssl-cert does.
-        let text = self.read("key", path, Content::Private, PEM)?;
-        stentor_files::private_key(&text).map_err(|error| self.wrong("key", path, &error.to_string())).ok()
+        let text = self.read("key", path, FileSensitivity::Private, PEM)?;
+        stentor_files::private_key(&text)
+            .map_err(|error| self.report_invalid("key", path, &error.to_string()))
+            .ok()
     }
 
-    fn wrong(&mut self, key: &str, path: &Path, what: &str) {
-        self.note(Severity::Error, key, format!("{} {what}", path.display()), PEM);
+    fn report_invalid(&mut self, key: &str, path: &Path, what: &str) {
+        self.report(DiagnosticSeverity::Error, key, format!("{} {what}", path.display()), PEM);
     }
 
     /// Reads a file. `allowed` describes the expected file, for messages.
@@ -203,21 +220,22 @@ impl<'a> Check<'a> {
         &mut self,
         key: &str,
         path: &Path,
-        content: Content,
+        sensitivity: FileSensitivity,
         allowed: &str,
     ) -> Option<Zeroizing<Vec<u8>>> {
         let FileText { bytes, mode } = match stentor_files::read(path, PEM_BYTES_MAX) {
             Ok(read) => read,
             Err(error) => {
                 let named = path.display();
-                let what = if content == Content::Public || path.exists() || !self.is_written(key) {
-                    format!("{named} cannot be read: {error}")
-                } else {
-                    // Somebody may have written the secret itself here. No message may quote it.
-                    format!("names a file that cannot be read: {error}")
-                };
-                self.note(
-                    Severity::Error,
+                let what =
+                    if sensitivity == FileSensitivity::Public || path.exists() || !self.is_explicit(key) {
+                        format!("{named} cannot be read: {error}")
+                    } else {
+                        // Somebody may have written the secret itself here. No message may quote it.
+                        format!("names a file that cannot be read: {error}")
+                    };
+                self.report(
+                    DiagnosticSeverity::Error,
                     key,
                     what,
                     &format!("{allowed}; the server must be able to read the file"),
@@ -225,45 +243,50 @@ impl<'a> Check<'a> {
                 return None;
             }
         };
-        if content == Content::Private && mode & 0o007 != 0 {
+        if sensitivity == FileSensitivity::Private && mode & 0o007 != 0 {
             let what = format!("everybody can read {} (mode {mode:04o})", path.display());
-            self.note(Severity::Error, key, what, "mode 0600 or 0640");
+            self.report(DiagnosticSeverity::Error, key, what, "mode 0600 or 0640");
         }
         Some(bytes)
     }
 
     /// A server whose certificate has expired still runs. Refusing to start would cause an outage.
-    pub(super) fn dates(&mut self, path: &Path, leaf: &CertificateDer<'_>, now: SystemTime) {
+    pub(super) fn check_dates(&mut self, path: &Path, leaf: &CertificateDer<'_>, now: SystemTime) {
         let Ok((_, certificate)) = X509Certificate::from_der(leaf) else {
-            return self.wrong("certificate", path, "is no X.509 certificate");
+            return self.report_invalid("certificate", path, "is no X.509 certificate");
         };
-        if let Some(what) = wrong_dates(path, &certificate, now) {
-            self.note(Severity::Warning, "certificate", what, "");
+        if let Some(what) = validity_problem(path, &certificate, now) {
+            self.report(DiagnosticSeverity::Warning, "certificate", what, "");
         }
     }
 
-    pub(super) fn domain(&mut self, path: &Path, leaf: &CertificateDer<'_>, domain: &str) {
-        if domain.is_empty() || covers(leaf, domain) {
+    pub(super) fn check_domain(&mut self, path: &Path, leaf: &CertificateDer<'_>, domain: &str) {
+        if domain.is_empty() || covers_domain(leaf, domain) {
             return;
         }
         let names = certificate_names(leaf);
         let what = format!("{} is not for {domain}, but for: {}", path.display(), names.join(", "));
-        self.note(Severity::Error, "certificate", what, "a certificate with the domain among its names");
+        self.report(
+            DiagnosticSeverity::Error,
+            "certificate",
+            what,
+            "a certificate with the domain among its names",
+        );
     }
 
     /// Without the intermediate certificates, clients that do not have them cannot verify the server.
-    fn issuers(&mut self, path: &Path, certificates: &[CertificateDer<'_>]) {
+    fn check_issuers(&mut self, path: &Path, certificates: &[CertificateDer<'_>]) {
         if let Some(issuer) = chain::missing_issuer(certificates) {
             let what = format!(
                 "{} lacks the certificate of its issuer, {issuer}, so many clients will refuse it: append that \
                  certificate, or name the file with the whole chain",
                 path.display()
             );
-            self.note(Severity::Warning, "certificate", what, "");
+            self.report(DiagnosticSeverity::Warning, "certificate", what, "");
         }
     }
 
-    fn pair(
+    fn check_key_pair(
         &mut self,
         certificate: &Path,
         key_file: &Path,
@@ -275,11 +298,16 @@ impl<'a> Check<'a> {
         if let Err(error) = provider.key_provider.load_private_key(key.clone_key()) {
             let bits = chain.first().and_then(rsa_bits).filter(|bits| !RSA_BITS.contains(bits));
             let why = bits.map_or_else(|| error.to_string(), |bits| format!("RSA of {bits} bits"));
-            return self.note(Severity::Error, "key", format!("{key_file} cannot be used: {why}"), KEYS);
+            return self.report(
+                DiagnosticSeverity::Error,
+                "key",
+                format!("{key_file} cannot be used: {why}"),
+                KEYS,
+            );
         }
         if let Err(error) = CertifiedKey::from_der(chain, key, &provider) {
             let what = format!("{certificate} and {key_file} do not belong together: {error}");
-            self.note(Severity::Error, "key", what, "the private key of the certificate");
+            self.report(DiagnosticSeverity::Error, "key", what, "the private key of the certificate");
         }
     }
 }
@@ -294,7 +322,7 @@ fn rsa_bits(leaf: &CertificateDer<'_>) -> Option<usize> {
 }
 
 /// True if the certificate is valid for `domain`, by a DNS name, an SRV name or an XMPP address (RFC 6120 13.7.1.2).
-pub fn covers(leaf: &CertificateDer<'_>, domain: &str) -> bool {
+pub fn covers_domain(leaf: &CertificateDer<'_>, domain: &str) -> bool {
     let Ok(ascii) = idna::domain_to_ascii(domain) else { return false };
     let by_name = ParsedCertificate::try_from(leaf).ok().zip(ServerName::try_from(ascii.clone()).ok());
     if by_name.is_some_and(|(leaf, name)| rustls::client::verify_server_name(&leaf, &name).is_ok()) {
@@ -341,9 +369,18 @@ mod tests {
         let pem = include_bytes!("rsa_1024.pem");
         let chain = stentor_files::certificates(pem);
         let key = stentor_files::private_key(pem).expect("a key");
-        let mut check = Check::new("host.0", None);
-        check.pair(Path::new("a.crt"), Path::new("a.key"), chain.expect("a certificate"), key);
-        let told: Vec<_> = check.mistakes.iter().map(|mistake| (&*mistake.what, &*mistake.allowed)).collect();
+        let mut file_checker = FileChecker::new("host.0", None);
+        file_checker.check_key_pair(
+            Path::new("a.crt"),
+            Path::new("a.key"),
+            chain.expect("a certificate"),
+            key,
+        );
+        let told: Vec<_> = file_checker
+            .diagnostics
+            .iter()
+            .map(|diagnostic| (&*diagnostic.message, &*diagnostic.allowed))
+            .collect();
         assert_eq!(told, [("a.key cannot be used: RSA of 1024 bits", KEYS)]);
     }
 
@@ -374,17 +411,17 @@ gossip_keys = 'no.keys'
 
     #[test]
     fn mistakes_in_files_name_the_setting() {
-        let check = |environment: &[(String, String)], expected: &[(&str, Place)]| {
+        let check = |environment: &[(String, String)], expected: &[(&str, SourceLocation)]| {
             let folder = tempfile::tempdir().expect("a folder");
             let file = folder.path().join("stentor.toml");
             std::fs::write(&file, TEXT).expect("written");
             let error = Config::load(&file, environment, SystemTime::now()).expect_err("there are no files");
-            let ConfigError::Mistakes(mistakes) = error else { panic!("{error}") };
+            let ConfigError::Invalid(diagnostics) = error else { panic!("{error}") };
             let found: Vec<_> =
-                mistakes.list().iter().map(|one| (one.setting.as_str(), one.place.clone())).collect();
+                diagnostics.list().iter().map(|one| (one.setting.as_str(), one.location.clone())).collect();
             assert_eq!(found, expected);
         };
-        let at = |line, column| Place::File { line, column };
+        let at = |line, column| SourceLocation::File { line, column };
         let in_file = [
             ("host.0.certificate", at(3, 15)),
             ("host.0.key", at(4, 9)),
@@ -401,7 +438,7 @@ gossip_keys = 'no.keys'
         check(&[], &in_file);
         let variable = "STENTOR__HOST__0__CERTIFICATE";
         let (_, rest) = in_file.split_first().expect("several");
-        let last = ("host.0.certificate", Place::Environment(variable.to_owned()));
+        let last = ("host.0.certificate", SourceLocation::Environment(variable.to_owned()));
         check(&[(variable.to_owned(), "x".to_owned())], &[rest, &[last]].concat());
     }
 }

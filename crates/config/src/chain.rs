@@ -8,7 +8,7 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
 /// Sorts a chain. It may be in any order, if a file was edited by hand, or files were merged by name. The certificate
 /// of `key` comes first, then each issuer. Unrelated certificates stay at the end.
-pub fn in_order(
+pub fn sort_chain(
     chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'static>,
 ) -> Vec<CertificateDer<'static>> {
@@ -58,7 +58,7 @@ pub(super) fn missing_issuer(chain: &[CertificateDer<'_>]) -> Option<String> {
     // A small container may have no roots. Then only a single certificate certainly lacks its issuer.
     let is_known = match roots.is_empty() {
         true => chain.len() > 1,
-        false => roots.roots.iter().any(|root| is_named(root.subject.as_ref(), last.issuer().as_raw())),
+        false => roots.roots.iter().any(|root| has_subject(root.subject.as_ref(), last.issuer().as_raw())),
     };
     (!is_known).then(|| last.issuer().to_string())
 }
@@ -67,7 +67,7 @@ pub(super) fn missing_issuer(chain: &[CertificateDer<'_>]) -> Option<String> {
 const CA_ISSUERS: &str = "1.3.6.1.5.5.7.48.2";
 
 /// True if a root has this name. Trust anchors store it without the header of its sequence.
-fn is_named(root: &[u8], name: &[u8]) -> bool {
+fn has_subject(root: &[u8], name: &[u8]) -> bool {
     name.ends_with(root) && name.len() - root.len() <= 4
 }
 

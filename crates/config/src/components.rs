@@ -4,18 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use stentor_entities::{Access, Rights, Watched};
+use stentor_entities::{ComponentPrivileges, IqAccess, PresenceAccess};
 use stentor_xmpp::IqType;
 
-use super::by_domain::ByDomain;
-use super::delegated::{self, Namespace};
+use super::by_domain::DomainMapRule;
+use super::delegated::{self, DelegatedNamespaceRule};
 use super::listen::ADDRESSES;
-use super::rule::{DomainName, File, Flag, Integer, OneOf, Several};
-use super::setting::{At, Component, Reader, Rule, Section, Setting, restart};
-use super::tree::{Node, Table};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, PathRule};
+use super::setting::{
+    ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, restart,
+};
+use super::tree::{ConfigNode, ConfigTable};
 use super::{Config, HostConfig};
 use crate::limits::{COMPONENT_CONNECTIONS_MAX, COMPONENT_NAMES_MAX as NAMES_MAX, HOSTS_MAX};
-use crate::upload::uploads_at;
+use crate::upload::upload_domain;
 
 /// Which components may connect, and where.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +37,7 @@ pub struct ComponentsConfig {
     /// The components that have all XEP-0356 rights that bridges need.
     pub privileged: Vec<String>,
     /// The single rights of other components.
-    pub rights: BTreeMap<String, Rights>,
+    pub rights: BTreeMap<String, ComponentPrivileges>,
     /// The namespaces whose requests each component answers.
     pub delegated: BTreeMap<String, Vec<String>>,
 }
@@ -47,7 +49,7 @@ impl ComponentsConfig {
     }
 
     /// All domains of the connection that has this domain.
-    pub fn connected_with(&self, domain: &str) -> impl Iterator<Item = &String> {
+    pub fn domains_of_connection(&self, domain: &str) -> impl Iterator<Item = &String> {
         let is_it = move |(first, others): &(&String, &Vec<String>)| {
             *first == domain || others.iter().any(|other| other == domain)
         };
@@ -58,7 +60,7 @@ impl ComponentsConfig {
 
     /// The number of connections that the component with this domain may have.
     pub fn connections_max_of(&self, domain: &str) -> usize {
-        let most = self.connected_with(domain).find_map(|domain| self.connections_max.get(domain));
+        let most = self.domains_of_connection(domain).find_map(|domain| self.connections_max.get(domain));
         most.map_or(1, |most| *most as usize)
     }
 }
@@ -74,44 +76,47 @@ impl Config {
     }
 }
 
-const SECRETS: ByDomain<File> = ByDomain {
-    item: File,
+const SECRETS: DomainMapRule<PathRule> = DomainMapRule {
+    item: PathRule,
     allowed: "a table of domains and files, such as \"irc.example.org\" = \"irc.secret\"",
 };
-const NAMES: ByDomain<Several<DomainName>> = ByDomain {
-    item: Several { item: DomainName, min: 1, max: NAMES_MAX },
+const NAMES: DomainMapRule<ListRule<DomainRule>> = DomainMapRule {
+    item: ListRule { item: DomainRule, min: 1, max: NAMES_MAX },
     allowed: "a table of components and lists of domains, such as \"irc.example.org\" = [\"people.example.org\"]",
 };
-const CONNECTIONS: ByDomain<Integer> = ByDomain {
-    item: Integer { min: 1, max: COMPONENT_CONNECTIONS_MAX, unit: "connections" },
+const CONNECTIONS: DomainMapRule<IntegerRule> = DomainMapRule {
+    item: IntegerRule { min: 1, max: COMPONENT_CONNECTIONS_MAX, unit: "connections" },
     allowed: "a table of components and numbers from 1 to 8, such as \"irc.example.org\" = 3",
 };
-const RIGHTS: ByDomain<EachRight> = ByDomain {
-    item: EachRight,
+const RIGHTS: DomainMapRule<ComponentRightsRule> = DomainMapRule {
+    item: ComponentRightsRule,
     allowed: "a table of components and their rights, such as \"search.example.org\" = { roster = \"get\" }",
 };
-const DELEGATED: ByDomain<Several<Namespace>> = ByDomain {
-    item: Several { item: Namespace, min: 1, max: delegated::NAMESPACES_MAX },
+const DELEGATED: DomainMapRule<ListRule<DelegatedNamespaceRule>> = DomainMapRule {
+    item: ListRule { item: DelegatedNamespaceRule, min: 1, max: delegated::NAMESPACES_MAX },
     allowed: "a table of components and lists of namespaces, such as \"archive.example.org\" = [\"urn:xmpp:mam:2\"]",
 };
-const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
+const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 
-impl Component for ComponentsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("listen", &At(|config: &mut Self| &mut config.listen, ADDRESSES)),
-        restart("listen_tls", &At(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
-        restart("secrets", &At(|config: &mut Self| &mut config.secrets, SECRETS)),
-        restart("names", &At(|config: &mut Self| &mut config.names, NAMES)),
-        restart("connections_max", &At(|config: &mut Self| &mut config.connections_max, CONNECTIONS)),
-        restart("federated", &At(|config: &mut Self| &mut config.federated, DOMAINS)),
-        restart("privileged", &At(|config: &mut Self| &mut config.privileged, DOMAINS)),
-        restart("rights", &At(|config: &mut Self| &mut config.rights, RIGHTS)),
-        restart("delegated", &At(|config: &mut Self| &mut config.delegated, DELEGATED)),
+impl ConfigSection for ComponentsConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("listen", &FieldBinding(|config: &mut Self| &mut config.listen, ADDRESSES)),
+        restart("listen_tls", &FieldBinding(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
+        restart("secrets", &FieldBinding(|config: &mut Self| &mut config.secrets, SECRETS)),
+        restart("names", &FieldBinding(|config: &mut Self| &mut config.names, NAMES)),
+        restart(
+            "connections_max",
+            &FieldBinding(|config: &mut Self| &mut config.connections_max, CONNECTIONS),
+        ),
+        restart("federated", &FieldBinding(|config: &mut Self| &mut config.federated, DOMAINS)),
+        restart("privileged", &FieldBinding(|config: &mut Self| &mut config.privileged, DOMAINS)),
+        restart("rights", &FieldBinding(|config: &mut Self| &mut config.rights, RIGHTS)),
+        restart("delegated", &FieldBinding(|config: &mut Self| &mut config.delegated, DELEGATED)),
     ];
 }
 
 /// Checks that each domain has only one use: as a host, for a host's rooms, nodes or uploads, or for one component.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let components = &config.components;
     if let Some(node) = root.node(&["components", "secrets"]) {
         let mut seen = BTreeSet::new();
@@ -119,16 +124,20 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
             if !seen.insert(domain) {
                 let what = format!("has {domain}, which is another component's, or there twice");
                 let allowed = "domains of which each is one component's".to_owned();
-                reader.within("components.names", |reader| reader.mistake(&node.place, what, allowed));
+                reader.within("components.names", |reader| reader.report(&node.location, what, allowed));
             }
             let is_taken = |host: &HostConfig| {
-                let services = [host.rooms_at(), host.pubsub_at(), uploads_at(config, host)];
+                let services = [
+                    host.effective_rooms_domain(),
+                    host.effective_pubsub_domain(),
+                    upload_domain(config, host),
+                ];
                 host.domain == *domain || services.iter().flatten().any(|service| service == domain)
             };
             if config.hosts.iter().any(is_taken) {
                 let what = format!("has {domain}, which the server itself serves");
                 let allowed = "domains of their own, such as \"irc.example.org\"".to_owned();
-                reader.within("components.secrets", |reader| reader.mistake(&node.place, what, allowed));
+                reader.within("components.secrets", |reader| reader.report(&node.location, what, allowed));
             }
         }
     }
@@ -154,51 +163,59 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
             let what = format!("has {domain}, which is no component");
             let allowed = "domains that are in components.secrets".to_owned();
             let setting = format!("components.{name}");
-            reader.within(&setting, |reader| reader.mistake(&node.place, what, allowed));
+            reader.within(&setting, |reader| reader.report(&node.location, what, allowed));
         }
     }
     delegated::check(config, root, reader);
 }
 
-const ACCESS: OneOf<Access> =
-    OneOf(&[("none", Access::None), ("get", Access::Get), ("set", Access::Set), ("both", Access::Both)]);
-const MESSAGE: OneOf<bool> = OneOf(&[("none", false), ("outgoing", true)]);
-const PRESENCE: OneOf<Watched> =
-    OneOf(&[("none", Watched::Nobody), ("managed_entity", Watched::Users), ("roster", Watched::Contacts)]);
+const ACCESS: ChoiceRule<IqAccess> = ChoiceRule(&[
+    ("none", IqAccess::None),
+    ("get", IqAccess::Get),
+    ("set", IqAccess::Set),
+    ("both", IqAccess::Both),
+]);
+const MESSAGE: ChoiceRule<bool> = ChoiceRule(&[("none", false), ("outgoing", true)]);
+const PRESENCE: ChoiceRule<PresenceAccess> = ChoiceRule(&[
+    ("none", PresenceAccess::Nobody),
+    ("managed_entity", PresenceAccess::Users),
+    ("roster", PresenceAccess::Contacts),
+]);
 
-impl Component for Rights {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("roster", &At(|rights: &mut Self| &mut rights.roster, ACCESS)),
-        restart("push", &At(|rights: &mut Self| &mut rights.has_pushes, Flag)),
-        restart("message", &At(|rights: &mut Self| &mut rights.message, MESSAGE)),
-        restart("iq", &At(|rights: &mut Self| &mut rights.iq, ACCESS)),
-        restart("presence", &At(|rights: &mut Self| &mut rights.presence, PRESENCE)),
+impl ConfigSection for ComponentPrivileges {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("roster", &FieldBinding(|rights: &mut Self| &mut rights.roster, ACCESS)),
+        restart("push", &FieldBinding(|rights: &mut Self| &mut rights.has_pushes, BoolRule)),
+        restart("message", &FieldBinding(|rights: &mut Self| &mut rights.message, MESSAGE)),
+        restart("iq", &FieldBinding(|rights: &mut Self| &mut rights.iq, ACCESS)),
+        restart("presence", &FieldBinding(|rights: &mut Self| &mut rights.presence, PRESENCE)),
     ];
 }
 
 /// The rule for the rights of one component: a table with some of the rights, under their names in XEP-0356.
-struct EachRight;
+struct ComponentRightsRule;
 
-impl Rule<Rights> for EachRight {
+impl ValueRule<ComponentPrivileges> for ComponentRightsRule {
     fn allowed(&self) -> String {
         RIGHTS.allowed.to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Rights> {
-        let rights: Rights = Section.read(node, reader)?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<ComponentPrivileges> {
+        let privileges: ComponentPrivileges = SectionRule.read(node, reader)?;
         // 7.4: this right needs the right to read rosters.
-        if rights.presence == Watched::Contacts && !rights.roster.allows(IqType::Get) {
+        if privileges.presence == PresenceAccess::Contacts && !privileges.roster.allows(IqType::Get) {
             let what = "has presence = \"roster\" without the right to read rosters".to_owned();
-            reader.mistake(&node.place, what, "roster = \"get\" or \"both\" beside it".to_owned());
+            reader.report(&node.location, what, "roster = \"get\" or \"both\" beside it".to_owned());
             return None;
         }
-        Some(rights)
+        Some(privileges)
     }
 
-    fn show(&self, rights: &Rights) -> String {
-        let (roster, iq) = (ACCESS.show(&rights.roster), ACCESS.show(&rights.iq));
-        let (message, presence) = (MESSAGE.show(&rights.message), PRESENCE.show(&rights.presence));
-        let push = rights.has_pushes;
+    fn format_value(&self, privileges: &ComponentPrivileges) -> String {
+        let (roster, iq) = (ACCESS.format_value(&privileges.roster), ACCESS.format_value(&privileges.iq));
+        let (message, presence) =
+            (MESSAGE.format_value(&privileges.message), PRESENCE.format_value(&privileges.presence));
+        let push = privileges.has_pushes;
         format!("{{roster = {roster}, push = {push}, message = {message}, iq = {iq}, presence = {presence}}}")
     }
 }
@@ -252,7 +269,7 @@ mod tests {
         let text = "[components]\nsecrets = { 'irc.example.org' = 's', 'bot.example.org' = 's' }\n\
                     names = { 'irc.example.org' = ['people.example.org'] }\n[[host]]\ndomain = 'example.org'\n";
         let config = Config::parse(Path::new("/s.toml"), text, &[]).expect("valid").config;
-        let of = |domain: &str| config.components.connected_with(domain).cloned().collect::<Vec<_>>();
+        let of = |domain: &str| config.components.domains_of_connection(domain).cloned().collect::<Vec<_>>();
         for domain in ["irc.example.org", "people.example.org"] {
             assert_eq!(of(domain), ["irc.example.org", "people.example.org"]);
         }

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use super::rule::{File, Integer};
-use super::setting::{At, Component, Setting, restart};
+use super::rule::{IntegerRule, PathRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 
 /// The control socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,14 +20,14 @@ impl Default for ControlConfig {
     }
 }
 
-impl Component for ControlConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("socket", &At(|config: &mut Self| &mut config.socket, File)),
+impl ConfigSection for ControlConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("socket", &FieldBinding(|config: &mut Self| &mut config.socket, PathRule)),
         restart(
             "drain_seconds",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.drain_seconds,
-                Integer { min: 0, max: 3_600, unit: "seconds" },
+                IntegerRule { min: 0, max: 3_600, unit: "seconds" },
             ),
         ),
     ];

@@ -5,10 +5,10 @@ use std::path::Path;
 use rustix::fs::{Access, access};
 
 use super::Config;
-use super::mistake::{Mistake, Place, Severity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 
 /// A mistake if this user can neither write to the folder nor create it.
-pub(super) fn check(config: &Config) -> Option<Mistake> {
+pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
     // If the folder does not exist, missing folders above it are created too.
     let existing = config.data.ancestors().find(|path| path.as_os_str().is_empty() || path.exists())?;
     let existing = if existing.as_os_str().is_empty() { Path::new(".") } else { existing };
@@ -17,11 +17,11 @@ pub(super) fn check(config: &Config) -> Option<Mistake> {
         Ok(()) if !existing.is_dir() => "is no folder".to_owned(),
         Ok(()) => return None,
     };
-    Some(Mistake {
-        severity: Severity::Error,
-        place: Place::Whole,
+    Some(ConfigDiagnostic {
+        severity: DiagnosticSeverity::Error,
+        location: SourceLocation::Whole,
         setting: "data".to_owned(),
-        what: format!("{} cannot be written to: {why}", existing.display()),
+        message: format!("{} cannot be written to: {why}", existing.display()),
         allowed: "a folder that the server's user may write to".to_owned(),
     })
 }
@@ -35,7 +35,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let check = |data: &Path| {
             let config = Config { data: data.to_owned(), ..Config::default() };
-            check(&config).map(|mistake| mistake.what)
+            check(&config).map(|diagnostic| diagnostic.message)
         };
         assert_eq!(check(folder.path()), None);
         assert_eq!(check(&folder.path().join("a/b")), None);

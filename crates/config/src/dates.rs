@@ -10,7 +10,11 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 const WARNING_SECONDS_MAX: i64 = 14 * 86_400;
 
 /// The problem with a certificate's dates: it is not valid yet, has expired, or will soon.
-pub(super) fn wrong_dates(path: &Path, certificate: &X509Certificate<'_>, now: SystemTime) -> Option<String> {
+pub(super) fn validity_problem(
+    path: &Path,
+    certificate: &X509Certificate<'_>,
+    now: SystemTime,
+) -> Option<String> {
     let validity = certificate.validity();
     let (begins, ends) = (validity.not_before, validity.not_after);
     let file = path.display();
@@ -19,12 +23,12 @@ pub(super) fn wrong_dates(path: &Path, certificate: &X509Certificate<'_>, now: S
     } else if seconds(now) > ends.timestamp() {
         Some(format!("{file} expired on {ends}: clients and other servers refuse it"))
     } else {
-        is_near_end(certificate, now).then(|| format!("{file} expires on {ends}"))
+        is_renewal_overdue(certificate, now).then(|| format!("{file} expires on {ends}"))
     }
 }
 
 /// Renewals begin in the last third of a certificate's life. In the last sixth, they have failed for some time.
-fn is_near_end(certificate: &X509Certificate<'_>, now: SystemTime) -> bool {
+fn is_renewal_overdue(certificate: &X509Certificate<'_>, now: SystemTime) -> bool {
     let validity = certificate.validity();
     let (begins, ends) = (validity.not_before.timestamp(), validity.not_after.timestamp());
     ends.saturating_sub(seconds(now)) < WARNING_SECONDS_MAX.min(ends.saturating_sub(begins) / 6)
@@ -32,7 +36,7 @@ fn is_near_end(certificate: &X509Certificate<'_>, now: SystemTime) -> bool {
 
 /// True if a certificate has expired, or will so soon that an operator must be warned.
 pub fn is_expiring(certificate: &CertificateDer<'_>, now: SystemTime) -> bool {
-    X509Certificate::from_der(certificate).is_ok_and(|(_, certificate)| is_near_end(&certificate, now))
+    X509Certificate::from_der(certificate).is_ok_and(|(_, certificate)| is_renewal_overdue(&certificate, now))
 }
 
 /// The seconds until a certificate from the file at `path` expires, and the problem with its dates, if there is one.
@@ -43,7 +47,7 @@ pub fn expiry(
 ) -> Option<(i64, Option<String>)> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     let left = certificate.validity().not_after.timestamp().saturating_sub(seconds(now));
-    Some((left, wrong_dates(path, &certificate, now)))
+    Some((left, validity_problem(path, &certificate, now)))
 }
 
 /// The time in the unit of certificates.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use stentor_xmpp::ns;
 
 use super::Config;
-use super::setting::{Reader, Rule};
-use super::tree::{Node, Table};
+use super::setting::{ConfigReader, ValueRule};
+use super::tree::{ConfigNode, ConfigTable};
 
 /// The number of namespaces that one component may have.
 pub(super) const NAMESPACES_MAX: usize = 64;
@@ -14,11 +14,11 @@ const BYTES_MAX: usize = 255;
 
 /// The requests about the nodes of accounts (XEP-0355 7.2.4 and 7.2.5). Only a component that has all of these nodes
 /// can answer them. So it also needs the namespace of publish-subscribe.
-const ABOUT_NODES: [&str; 2] =
+const NODE_NAMESPACES: [&str; 2] =
     ["urn:xmpp:delegation:2:bare:disco#info:*", "urn:xmpp:delegation:2:bare:disco#items:*"];
 
 /// Namespaces that the server must handle itself, each with the reason.
-const OWN: &[(&str, &str)] = &[
+const RESERVED_NAMESPACES: &[(&str, &str)] = &[
     (ns::BIND, "the server keeps the messages of each bound client"),
     (ns::SESSION, "the server keeps the messages of each bound client"),
     (ns::STREAM_MANAGEMENT, "the server counts the messages that clients have"),
@@ -32,50 +32,50 @@ const OWN: &[(&str, &str)] = &[
 ];
 
 /// A namespace that can be delegated.
-pub(super) struct Namespace;
+pub(super) struct DelegatedNamespaceRule;
 
-impl Rule<String> for Namespace {
+impl ValueRule<String> for DelegatedNamespaceRule {
     fn allowed(&self) -> String {
         "the namespace of requests, such as \"urn:xmpp:mam:2\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_name =
             (1..=BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        let what = match why_not(text) {
+        let what = match rejection_reason(text) {
             _ if !is_name => format!("is {text:?}"),
             Some(why) => format!("is {text:?}, which stays with the server: {why}"),
             None => return Some(text.to_owned()),
         };
-        reader.mistake(&node.place, what, self.allowed());
+        reader.report(&node.location, what, self.allowed());
         None
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 /// The reason why a namespace cannot be delegated, if there is one.
-fn why_not(namespace: &str) -> Option<&'static str> {
+fn rejection_reason(namespace: &str) -> Option<&'static str> {
     let is_below = |name: &str| namespace.strip_prefix(name).is_some_and(|rest| rest.starts_with(':'));
     match namespace {
-        _ if ABOUT_NODES.contains(&namespace) => None,
+        _ if NODE_NAMESPACES.contains(&namespace) => None,
         // XEP-0355 8
         _ if is_below("urn:xmpp:delegation") => Some("delegation itself uses it"),
         _ if is_below("urn:stentor") => Some("the parts of the server use it among themselves"),
-        _ => OWN.iter().find(|(own, _)| *own == namespace).map(|(_, why)| *why),
+        _ => RESERVED_NAMESPACES.iter().find(|(own, _)| *own == namespace).map(|(_, why)| *why),
     }
 }
 
 /// Checks that only one component answers the requests of a namespace to a host.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let Some(node) = root.node(&["components", "delegated"]) else { return };
     let mut seen = BTreeSet::new();
     for (component, namespaces) in &config.components.delegated {
         for namespace in namespaces {
-            let needs_nodes = ABOUT_NODES.contains(&namespace.as_str());
+            let needs_nodes = NODE_NAMESPACES.contains(&namespace.as_str());
             let (what, allowed) = if !seen.insert((config.host_of_component(component), namespace)) {
                 (format!("has {namespace} for two components of a host"), "each namespace for one component")
             } else if needs_nodes && !namespaces.iter().any(|other| other == ns::PUBSUB) {
@@ -84,7 +84,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
                 continue;
             };
             let allowed = allowed.to_owned();
-            reader.within("components.delegated", |reader| reader.mistake(&node.place, what, allowed));
+            reader.within("components.delegated", |reader| reader.report(&node.location, what, allowed));
         }
     }
 }

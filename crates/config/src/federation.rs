@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::by_domain::ByDomain;
+use super::by_domain::DomainMapRule;
 use super::listen::{ADDRESSES, any_address};
-use super::rule::{DomainName, File, Flag, Integer, OneOf, OtherHost, Several};
-use super::setting::{At, Component, Setting, live, restart};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, HostPortRule, IntegerRule, ListRule, PathRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live, restart};
 use crate::limits::DOMAIN_RULES_MAX;
 
 /// How other domains prove who they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Proof {
+pub enum DomainProofPolicy {
     /// By a valid certificate.
     #[default]
     Certificate,
@@ -30,7 +30,7 @@ pub struct FederationConfig {
     /// Where they connect with TLS from the first byte (XEP-0368).
     pub listen_tls: Vec<SocketAddr>,
     /// The proof that is required from domains without a rule of their own.
-    pub proof: Proof,
+    pub proof: DomainProofPolicy,
     /// Domains that need a valid certificate.
     pub certificate: Vec<String>,
     /// Domains that may use dialback instead.
@@ -60,7 +60,7 @@ impl Default for FederationConfig {
             enabled: true,
             listen: any_address(5269),
             listen_tls: any_address(5270),
-            proof: Proof::Certificate,
+            proof: DomainProofPolicy::Certificate,
             certificate: Vec::new(),
             either: Vec::new(),
             blocked: Vec::new(),
@@ -75,49 +75,55 @@ impl Default for FederationConfig {
     }
 }
 
-const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: DOMAIN_RULES_MAX };
+const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: DOMAIN_RULES_MAX };
 
-const SERVERS: ByDomain<OtherHost> = ByDomain {
-    item: OtherHost,
+const SERVERS: DomainMapRule<HostPortRule> = DomainMapRule {
+    item: HostPortRule,
     allowed: "a table of domains and their servers, such as \"example.org\" = \"xmpp.example.org:5269\"",
 };
 
-impl Component for FederationConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("enabled", &At(|config: &mut Self| &mut config.enabled, Flag)),
-        restart("listen", &At(|config: &mut Self| &mut config.listen, ADDRESSES)),
-        restart("listen_tls", &At(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
+impl ConfigSection for FederationConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("enabled", &FieldBinding(|config: &mut Self| &mut config.enabled, BoolRule)),
+        restart("listen", &FieldBinding(|config: &mut Self| &mut config.listen, ADDRESSES)),
+        restart("listen_tls", &FieldBinding(|config: &mut Self| &mut config.listen_tls, ADDRESSES)),
         live(
             "proof",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.proof,
-                OneOf(&[("certificate", Proof::Certificate), ("either", Proof::Either)]),
+                ChoiceRule(&[
+                    ("certificate", DomainProofPolicy::Certificate),
+                    ("either", DomainProofPolicy::Either),
+                ]),
             ),
         ),
-        live("certificate", &At(|config: &mut Self| &mut config.certificate, DOMAINS)),
-        live("either", &At(|config: &mut Self| &mut config.either, DOMAINS)),
-        live("blocked", &At(|config: &mut Self| &mut config.blocked, DOMAINS)),
+        live("certificate", &FieldBinding(|config: &mut Self| &mut config.certificate, DOMAINS)),
+        live("either", &FieldBinding(|config: &mut Self| &mut config.either, DOMAINS)),
+        live("blocked", &FieldBinding(|config: &mut Self| &mut config.blocked, DOMAINS)),
         live(
             "authorities",
-            &At(|config: &mut Self| &mut config.authorities, Several { item: File, min: 0, max: 16 }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.authorities,
+                ListRule { item: PathRule, min: 0, max: 16 },
+            ),
         ),
         live(
             "wait_seconds_max",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.wait_seconds_max,
-                Integer { min: 10, max: 30 * 86_400, unit: "seconds" },
+                IntegerRule { min: 10, max: 30 * 86_400, unit: "seconds" },
             ),
         ),
-        live("strangers", &At(|config: &mut Self| &mut config.strangers, Flag)),
+        live("strangers", &FieldBinding(|config: &mut Self| &mut config.strangers, BoolRule)),
         live(
             "bytes_per_second_max",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.bytes_per_second_max,
-                Integer { min: 1_000, max: 1_000_000_000, unit: "bytes a second" },
+                IntegerRule { min: 1_000, max: 1_000_000_000, unit: "bytes a second" },
             ),
         ),
-        live("private_addresses", &At(|config: &mut Self| &mut config.private_addresses, Flag)),
-        live("bidirectional", &At(|config: &mut Self| &mut config.bidirectional, Flag)),
-        live("servers", &At(|config: &mut Self| &mut config.servers, SERVERS)),
+        live("private_addresses", &FieldBinding(|config: &mut Self| &mut config.private_addresses, BoolRule)),
+        live("bidirectional", &FieldBinding(|config: &mut Self| &mut config.bidirectional, BoolRule)),
+        live("servers", &FieldBinding(|config: &mut Self| &mut config.servers, SERVERS)),
     ];
 }

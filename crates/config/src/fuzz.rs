@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{Config, ConfigError, Place};
+use crate::{Config, ConfigError, SourceLocation};
 
 /// Every configuration file and environment gets an answer, and each mistake has a place that exists. The first line
 /// of `bytes` is `VARIABLE=value`, the rest is the file.
@@ -11,14 +11,15 @@ pub fn config(bytes: &[u8]) {
     let (variable, text) = text.split_once('\n').unwrap_or(("", text));
     let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
     let environment = [(format!("STENTOR__{name}"), value.to_owned())];
-    let Err(ConfigError::Mistakes(mistakes)) = Config::parse(Path::new("s.toml"), text, &environment) else {
+    let Err(ConfigError::Invalid(diagnostics)) = Config::parse(Path::new("s.toml"), text, &environment)
+    else {
         return;
     };
-    assert!(mistakes.is_fatal());
-    for mistake in mistakes.list() {
-        if let Place::File { line, column } = mistake.place {
+    assert!(diagnostics.is_fatal());
+    for diagnostic in diagnostics.list() {
+        if let SourceLocation::File { line, column } = diagnostic.location {
             let written = text.split('\n').nth(line - 1);
-            assert!(written.is_some_and(|written| column <= written.chars().count() + 1), "{mistake:?}");
+            assert!(written.is_some_and(|written| column <= written.chars().count() + 1), "{diagnostic:?}");
         }
     }
 }

@@ -5,18 +5,22 @@ use std::path::PathBuf;
 use stentor_entities::RoomCreators;
 use stentor_logins::LoginSettings;
 
-use super::auth::{AuthConfig, MECHANISMS, Mechanism};
-use super::rule::{ContactUri, DomainName, File, Flag, Integer, OneOf, Optional, OtherHost, Several};
-use super::setting::{
-    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, Shown, join, live, restart,
+use super::auth::{AuthConfig, MECHANISMS, MechanismSetting};
+use super::rule::{
+    BoolRule, ChoiceRule, ContactUriRule, DomainRule, HostPortRule, IntegerRule, ListRule, OptionalRule,
+    PathRule,
 };
-use super::tree::{Node, Value};
+use super::setting::{
+    ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SectionRule, SettingChange,
+    SettingInfo, SettingSpec, SettingValue, ValueRule, join, live, restart,
+};
+use super::tree::{ConfigNode, ConfigValue};
 use super::upload::UploadConfig;
 use crate::limits::{CRLS_MAX, HOSTS_MAX};
 
 /// The people who may create an account over XMPP (XEP-0077).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Registration {
+pub enum RegistrationPolicy {
     /// Nobody; accounts are made with `stentor user create`.
     Off,
     /// People with an invitation (XEP-0445).
@@ -52,7 +56,7 @@ pub struct HostConfig {
     /// Days for which archived messages are kept. Zero means forever.
     pub archive_days: u64,
     /// The people who may create an account.
-    pub registration: Registration,
+    pub registration: RegistrationPolicy,
     /// True if people whom a user invites can create an account (XEP-0401).
     pub users_invite: bool,
     /// True if clients may log in without an account (XEP-0175).
@@ -62,7 +66,7 @@ pub struct HostConfig {
     /// Days for which the name of a removed account stays reserved.
     pub removed_name_days: u64,
     /// The login mechanisms, the preferred ones first. If it is empty, those of `[auth]` are offered.
-    pub mechanisms: Vec<Mechanism>,
+    pub mechanisms: Vec<MechanismSetting>,
     /// The provider that checks logins, if there is one.
     pub login: LoginSettings,
     /// Where clients are redirected: `host`, or `host:port` (RFC 6120 4.9.3.19).
@@ -98,7 +102,7 @@ impl Default for HostConfig {
             keep: true,
             archive: true,
             archive_days: 0,
-            registration: Registration::default(),
+            registration: RegistrationPolicy::default(),
             users_invite: false,
             anonymous: false,
             refuse_lookalikes: false,
@@ -118,105 +122,126 @@ impl Default for HostConfig {
     }
 }
 
-impl Component for HostConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("domain", &At(|host: &mut Self| &mut host.domain, DomainName)),
-        live("certificate", &At(|host: &mut Self| &mut host.certificate, File)),
-        live("key", &At(|host: &mut Self| &mut host.key, File)),
-        live("acme", &At(|host: &mut Self| &mut host.acme, Flag)),
-        live("client_authorities", &At(|host: &mut Self| &mut host.client_authorities, Optional(File))),
+impl ConfigSection for HostConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("domain", &FieldBinding(|host: &mut Self| &mut host.domain, DomainRule)),
+        live("certificate", &FieldBinding(|host: &mut Self| &mut host.certificate, PathRule)),
+        live("key", &FieldBinding(|host: &mut Self| &mut host.key, PathRule)),
+        live("acme", &FieldBinding(|host: &mut Self| &mut host.acme, BoolRule)),
+        live(
+            "client_authorities",
+            &FieldBinding(|host: &mut Self| &mut host.client_authorities, OptionalRule(PathRule)),
+        ),
         live(
             "client_crls",
-            &At(|host: &mut Self| &mut host.client_crls, Several { item: File, min: 0, max: CRLS_MAX }),
+            &FieldBinding(
+                |host: &mut Self| &mut host.client_crls,
+                ListRule { item: PathRule, min: 0, max: CRLS_MAX },
+            ),
         ),
-        live("client_common_names", &At(|host: &mut Self| &mut host.client_common_names, Flag)),
+        live("client_common_names", &FieldBinding(|host: &mut Self| &mut host.client_common_names, BoolRule)),
         // Messages that were not stored cannot be stored later.
-        restart("keep", &At(|host: &mut Self| &mut host.keep, Flag)),
-        restart("archive", &At(|host: &mut Self| &mut host.archive, Flag)),
+        restart("keep", &FieldBinding(|host: &mut Self| &mut host.keep, BoolRule)),
+        restart("archive", &FieldBinding(|host: &mut Self| &mut host.archive, BoolRule)),
         live(
             "archive_days",
-            &At(|host: &mut Self| &mut host.archive_days, Integer { min: 0, max: 36_500, unit: "days" }),
+            &FieldBinding(
+                |host: &mut Self| &mut host.archive_days,
+                IntegerRule { min: 0, max: 36_500, unit: "days" },
+            ),
         ),
         live(
             "registration",
-            &At(
+            &FieldBinding(
                 |host: &mut Self| &mut host.registration,
-                OneOf(&[
-                    ("off", Registration::Off),
-                    ("invited", Registration::Invited),
-                    ("open", Registration::Open),
+                ChoiceRule(&[
+                    ("off", RegistrationPolicy::Off),
+                    ("invited", RegistrationPolicy::Invited),
+                    ("open", RegistrationPolicy::Open),
                 ]),
             ),
         ),
-        live("users_invite", &At(|host: &mut Self| &mut host.users_invite, Flag)),
-        live("anonymous", &At(|host: &mut Self| &mut host.anonymous, Flag)),
-        live("refuse_lookalikes", &At(|host: &mut Self| &mut host.refuse_lookalikes, Flag)),
+        live("users_invite", &FieldBinding(|host: &mut Self| &mut host.users_invite, BoolRule)),
+        live("anonymous", &FieldBinding(|host: &mut Self| &mut host.anonymous, BoolRule)),
+        live("refuse_lookalikes", &FieldBinding(|host: &mut Self| &mut host.refuse_lookalikes, BoolRule)),
         live(
             "removed_name_days",
-            &At(|host: &mut Self| &mut host.removed_name_days, Integer { min: 0, max: 36_500, unit: "days" }),
+            &FieldBinding(
+                |host: &mut Self| &mut host.removed_name_days,
+                IntegerRule { min: 0, max: 36_500, unit: "days" },
+            ),
         ),
-        live("see_other_host", &At(|host: &mut Self| &mut host.see_other_host, Optional(OtherHost))),
-        restart("rooms", &At(|host: &mut Self| &mut host.rooms, Flag)),
-        restart("rooms_domain", &At(|host: &mut Self| &mut host.rooms_domain, Optional(DomainName))),
+        live(
+            "see_other_host",
+            &FieldBinding(|host: &mut Self| &mut host.see_other_host, OptionalRule(HostPortRule)),
+        ),
+        restart("rooms", &FieldBinding(|host: &mut Self| &mut host.rooms, BoolRule)),
+        restart(
+            "rooms_domain",
+            &FieldBinding(|host: &mut Self| &mut host.rooms_domain, OptionalRule(DomainRule)),
+        ),
         live(
             "room_creators",
-            &At(
+            &FieldBinding(
                 |host: &mut Self| &mut host.room_creators,
-                OneOf(&[
+                ChoiceRule(&[
                     ("operator", RoomCreators::Operator),
                     ("accounts", RoomCreators::Accounts),
                     ("anybody", RoomCreators::Anybody),
                 ]),
             ),
         ),
-        live("lock_new_rooms", &At(|host: &mut Self| &mut host.lock_new_rooms, Flag)),
-        restart("pubsub", &At(|host: &mut Self| &mut host.pubsub, Flag)),
-        restart("pubsub_domain", &At(|host: &mut Self| &mut host.pubsub_domain, Optional(DomainName))),
+        live("lock_new_rooms", &FieldBinding(|host: &mut Self| &mut host.lock_new_rooms, BoolRule)),
+        restart("pubsub", &FieldBinding(|host: &mut Self| &mut host.pubsub, BoolRule)),
+        restart(
+            "pubsub_domain",
+            &FieldBinding(|host: &mut Self| &mut host.pubsub_domain, OptionalRule(DomainRule)),
+        ),
         live(
             "mechanisms",
-            &At(
+            &FieldBinding(
                 |host: &mut Self| &mut host.mechanisms,
-                Several { item: OneOf(MECHANISMS), min: 0, max: MECHANISMS.len() },
+                ListRule { item: ChoiceRule(MECHANISMS), min: 0, max: MECHANISMS.len() },
             ),
         ),
-        live("login", &At(|host: &mut Self| &mut host.login, Section)),
-        live("contact", &At(|host: &mut Self| &mut host.contact, Section)),
-        live("upload", &At(|host: &mut Self| &mut host.upload, Section)),
+        live("login", &FieldBinding(|host: &mut Self| &mut host.login, SectionRule)),
+        live("contact", &FieldBinding(|host: &mut Self| &mut host.contact, SectionRule)),
+        live("upload", &FieldBinding(|host: &mut Self| &mut host.upload, SectionRule)),
     ];
     const REQUIRED: &'static [&'static str] = &["domain"];
 }
 
 impl HostConfig {
     /// The login mechanisms that it offers: its own, or those of all hosts.
-    pub fn mechanisms_or<'a>(&'a self, auth: &'a AuthConfig) -> &'a [Mechanism] {
+    pub fn effective_mechanisms<'a>(&'a self, auth: &'a AuthConfig) -> &'a [MechanismSetting] {
         if self.mechanisms.is_empty() { &auth.mechanisms } else { &self.mechanisms }
     }
 
     /// The domain of its rooms, if it has any.
-    pub fn rooms_at(&self) -> Option<String> {
+    pub fn effective_rooms_domain(&self) -> Option<String> {
         let domain = || self.rooms_domain.clone().unwrap_or_else(|| format!("rooms.{}", self.domain));
         self.rooms.then(domain)
     }
 
     /// The domain of its publish-subscribe service, if it has one.
-    pub fn pubsub_at(&self) -> Option<String> {
+    pub fn effective_pubsub_domain(&self) -> Option<String> {
         let domain = || self.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{}", self.domain));
         self.pubsub.then(domain)
     }
 
     /// Reports an archive without stored messages, if `written` asks for one.
-    pub(super) fn check_archive(&self, written: &Node, reader: &mut Reader) {
+    pub(super) fn check_archive(&self, written: &ConfigNode, reader: &mut ConfigReader) {
         if let Some(archive) = written.get("archive").filter(|_| self.archive && !self.keep) {
             let what = "is true, but messages are not stored, since keep is false".to_owned();
             reader.within("archive", |reader| {
-                reader.mistake(&archive.place, what, "false, or true with keep = true".to_owned())
+                reader.report(&archive.location, what, "false, or true with keep = true".to_owned())
             });
         }
     }
 
     /// Sets the default file names for the domain, unless `written` has these settings. One with a mistake stays as
     /// it is.
-    fn name_files(&mut self, written: &Node) {
+    fn set_default_file_names(&mut self, written: &ConfigNode) {
         if self.domain.is_empty() {
             return;
         }
@@ -249,53 +274,53 @@ pub struct ContactConfig {
     pub support: Vec<String>,
 }
 
-const URIS: Several<ContactUri> = Several { item: ContactUri, min: 0, max: 16 };
+const URIS: ListRule<ContactUriRule> = ListRule { item: ContactUriRule, min: 0, max: 16 };
 
-impl Component for ContactConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("abuse", &At(|contact: &mut Self| &mut contact.abuse, URIS)),
-        live("admin", &At(|contact: &mut Self| &mut contact.admin, URIS)),
-        live("feedback", &At(|contact: &mut Self| &mut contact.feedback, URIS)),
-        live("sales", &At(|contact: &mut Self| &mut contact.sales, URIS)),
-        live("security", &At(|contact: &mut Self| &mut contact.security, URIS)),
-        live("status", &At(|contact: &mut Self| &mut contact.status, URIS)),
-        live("support", &At(|contact: &mut Self| &mut contact.support, URIS)),
+impl ConfigSection for ContactConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("abuse", &FieldBinding(|contact: &mut Self| &mut contact.abuse, URIS)),
+        live("admin", &FieldBinding(|contact: &mut Self| &mut contact.admin, URIS)),
+        live("feedback", &FieldBinding(|contact: &mut Self| &mut contact.feedback, URIS)),
+        live("sales", &FieldBinding(|contact: &mut Self| &mut contact.sales, URIS)),
+        live("security", &FieldBinding(|contact: &mut Self| &mut contact.security, URIS)),
+        live("status", &FieldBinding(|contact: &mut Self| &mut contact.status, URIS)),
+        live("support", &FieldBinding(|contact: &mut Self| &mut contact.support, URIS)),
     ];
 }
 
 /// The list of hosts. Each domain occurs once, and identifies its host.
-pub(super) struct Hosts;
+pub(super) struct HostListRule;
 
-impl Rule<Vec<HostConfig>> for Hosts {
+impl ValueRule<Vec<HostConfig>> for HostListRule {
     fn allowed(&self) -> String {
         format!("1 to {HOSTS_MAX} tables, each headed [[host]]")
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<HostConfig>> {
-        let Value::List(items) = &node.value else {
-            reader.wrong_type(node, self.allowed());
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Vec<HostConfig>> {
+        let ConfigValue::List(items) = &node.value else {
+            reader.report_wrong_type(node, self.allowed());
             return None;
         };
         if !(1..=HOSTS_MAX).contains(&items.len()) {
-            reader.mistake(&node.place, format!("has {} entries", items.len()), self.allowed());
+            reader.report(&node.location, format!("has {} entries", items.len()), self.allowed());
             return None;
         }
         let mut hosts: Vec<HostConfig> = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             let host: Option<HostConfig> =
-                reader.within(&index.to_string(), |reader| Section.read(item, reader));
+                reader.within(&index.to_string(), |reader| SectionRule.read(item, reader));
             let Some(mut host) = host else { continue };
             if !reader.is_partial {
-                host.name_files(item);
+                host.set_default_file_names(item);
             }
             reader.within(&index.to_string(), |reader| host.check_archive(item, reader));
-            reader.within(&index.to_string(), |reader| host.follow_provider(item, reader));
+            reader.within(&index.to_string(), |reader| host.apply_provider_constraints(item, reader));
             if hosts.iter().any(|other| other.domain == host.domain) && !host.domain.is_empty() {
-                let place = item.get("domain").map_or(&item.place, |domain| &domain.place);
+                let location = item.get("domain").map_or(&item.location, |domain| &domain.location);
                 let what = format!("{} is there twice", host.domain);
                 reader.within(&index.to_string(), |reader| {
                     reader.within("domain", |reader| {
-                        reader.mistake(place, what, "each domain once".to_owned())
+                        reader.report(location, what, "each domain once".to_owned())
                     });
                 });
             }
@@ -304,7 +329,7 @@ impl Rule<Vec<HostConfig>> for Hosts {
         (hosts.len() == items.len()).then_some(hosts)
     }
 
-    fn show(&self, value: &Vec<HostConfig>) -> String {
+    fn format_value(&self, value: &Vec<HostConfig>) -> String {
         let domains: Vec<_> = value.iter().map(|host| host.domain.as_str()).collect();
         format!("[{}]", domains.join(", "))
     }
@@ -312,15 +337,15 @@ impl Rule<Vec<HostConfig>> for Hosts {
     fn compare(
         &self,
         path: &str,
-        _: Reload,
+        _: ReloadMode,
         old: &mut Vec<HostConfig>,
         new: &mut Vec<HostConfig>,
-        diff: &mut Diff,
+        diff: &mut ConfigDiff,
     ) {
         for host in old.iter_mut() {
             let name = join(path, &host.domain);
             match new.iter_mut().find(|other| other.domain == host.domain) {
-                Some(other) => Section.compare(&name, Reload::Restart, host, other, diff),
+                Some(other) => SectionRule.compare(&name, ReloadMode::Restart, host, other, diff),
                 None => diff.applied.push(change(name, "served", "not served")),
             }
         }
@@ -331,18 +356,18 @@ impl Rule<Vec<HostConfig>> for Hosts {
         }
     }
 
-    fn apply(&self, _: Reload, running: &mut Vec<HostConfig>, new: &mut Vec<HostConfig>) {
+    fn apply(&self, _: ReloadMode, running: &mut Vec<HostConfig>, new: &mut Vec<HostConfig>) {
         for host in new.iter_mut() {
             if let Some(kept) = running.iter_mut().find(|other| other.domain == host.domain) {
-                Section.apply(Reload::Restart, kept, host);
+                SectionRule.apply(ReloadMode::Restart, kept, host);
                 host.clone_from(kept);
             }
         }
         running.clone_from(new);
     }
 
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
-        Rule::<HostConfig>::list(&Section, path, reload, list);
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>) {
+        ValueRule::<HostConfig>::list(&SectionRule, path, reload, list);
     }
 
     fn values(
@@ -350,16 +375,16 @@ impl Rule<Vec<HostConfig>> for Hosts {
         path: &str,
         hosts: &mut Vec<HostConfig>,
         _: &mut Vec<HostConfig>,
-        list: &mut Vec<Shown>,
+        list: &mut Vec<SettingValue>,
     ) {
         for host in hosts {
-            Section.values(&join(path, &host.domain), host, &mut HostConfig::default(), list);
+            SectionRule.values(&join(path, &host.domain), host, &mut HostConfig::default(), list);
         }
     }
 }
 
-pub(super) fn change(setting: String, old: &str, new: &str) -> Change {
-    Change { setting, old: old.to_owned(), new: new.to_owned() }
+pub(super) fn change(setting: String, old: &str, new: &str) -> SettingChange {
+    SettingChange { setting, old: old.to_owned(), new: new.to_owned() }
 }
 
 #[cfg(test)]
@@ -383,12 +408,12 @@ mod tests {
             let text = format!("[[host]]\ndomain = 'example.org'\n{settings}");
             let found = Config::parse(Path::new("/etc/s.toml"), &text, &[])
                 .err()
-                .map(|mistakes| mistakes.to_string());
+                .map(|diagnostics| diagnostics.to_string());
             assert_eq!(found.unwrap_or_default(), expected, "{settings}");
         };
-        let mistake = "/etc/s.toml:4:11: host.0.archive: is true, but messages are not stored, since keep is false; \
+        let diagnostic = "/etc/s.toml:4:11: host.0.archive: is true, but messages are not stored, since keep is false; \
                        allowed: false, or true with keep = true";
-        check("keep = false\narchive = true\n", mistake);
+        check("keep = false\narchive = true\n", diagnostic);
         check("keep = false\narchive = false\n", "");
         check("keep = false\n", "");
     }

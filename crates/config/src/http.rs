@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use super::mistake::{Mistake, Severity};
-use super::rule::{ListenAddress, Several};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
-use super::tree::Node;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
+use super::rule::{ListRule, ListenAddressRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::tree::ConfigNode;
 
 /// HTTP for operators. It is off if there is no address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,34 +14,43 @@ pub struct HttpConfig {
     pub listen: Vec<SocketAddr>,
 }
 
-impl Component for HttpConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[restart(
+impl ConfigSection for HttpConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[restart(
         "listen",
-        &At(|config: &mut Self| &mut config.listen, Several { item: OperatorAddress, min: 0, max: 16 }),
+        &FieldBinding(
+            |config: &mut Self| &mut config.listen,
+            ListRule { item: OperatorAddressRule, min: 0, max: 16 },
+        ),
     )];
 }
 
 /// An address to listen on, which only operators should be able to reach.
-struct OperatorAddress;
+struct OperatorAddressRule;
 
-impl Rule<SocketAddr> for OperatorAddress {
+impl ValueRule<SocketAddr> for OperatorAddressRule {
     fn allowed(&self) -> String {
         "addresses with a port, such as \"127.0.0.1:5280\" or \"[::1]:5280\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<SocketAddr> {
-        let address = ListenAddress.read(node, reader)?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<SocketAddr> {
+        let address = ListenAddressRule.read(node, reader)?;
         if !address.ip().is_loopback() {
-            let setting = reader.setting();
-            let what = format!("other machines can reach {address}, without encryption or a password");
-            let place = node.place.clone();
+            let setting = reader.current_setting();
+            let message = format!("other machines can reach {address}, without encryption or a password");
+            let location = node.location.clone();
             let allowed = String::new();
-            reader.mistakes.push(Mistake { severity: Severity::Warning, place, setting, what, allowed });
+            reader.diagnostics.push(ConfigDiagnostic {
+                severity: DiagnosticSeverity::Warning,
+                location,
+                setting,
+                message,
+                allowed,
+            });
         }
         Some(address)
     }
 
-    fn show(&self, value: &SocketAddr) -> String {
+    fn format_value(&self, value: &SocketAddr) -> String {
         value.to_string()
     }
 }
@@ -52,7 +61,7 @@ mod tests {
     use std::path::Path;
 
     /// The mistakes and warnings of a section.
-    fn told(section: &str) -> Vec<String> {
+    fn diagnostic_lines(section: &str) -> Vec<String> {
         let host = "[[host]]\ndomain = 'example.org'\ncertificate = 'a.crt'\nkey = 'a.key'";
         match Config::parse(Path::new("s.toml"), &format!("{section}\n{host}\n"), &[]) {
             Ok(loaded) => loaded.warnings.lines(),
@@ -62,7 +71,8 @@ mod tests {
 
     #[test]
     fn insecure_listen_address_gives_a_warning() {
-        let check = |section: &str, expected: &[&str]| assert_eq!(told(section), expected, "{section}");
+        let check =
+            |section: &str, expected: &[&str]| assert_eq!(diagnostic_lines(section), expected, "{section}");
         check("", &[]);
         check("[http]", &[]);
         check("http.listen = ['127.0.0.1:5280', '[::1]:5280']", &[]);

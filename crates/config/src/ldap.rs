@@ -1,69 +1,98 @@
 //! `[host.login.ldap]`: the directory that checks the logins of a domain.
 
 use stentor_logins::LdapSettings;
-use stentor_logins::ldap::{Preset, Schema, ServerUrl, StartTls, is_attribute, is_dn, is_filter};
+use stentor_logins::ldap::{LdapPreset, LdapSchema, LdapUrl, StartTlsPolicy, is_attribute, is_dn, is_filter};
 
-use super::rule::{File, Flag, Integer, OneOf, Optional, Several};
-use super::setting::{At, Component, Reader, Rule, Setting, live};
-use super::tree::{Node, Table, Value};
+use super::rule::{BoolRule, ChoiceRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use crate::limits::{LDAP_SERVERS_MAX, LDAP_TEXT_BYTES_MAX};
 
-const PRESETS: OneOf<Preset> = OneOf(&[
-    ("active-directory", Preset::ActiveDirectory),
-    ("groupOfNames", Preset::GroupOfNames),
-    ("posixGroup", Preset::PosixGroup),
+const PRESETS: ChoiceRule<LdapPreset> = ChoiceRule(&[
+    ("active-directory", LdapPreset::ActiveDirectory),
+    ("groupOfNames", LdapPreset::GroupOfNames),
+    ("posixGroup", LdapPreset::PosixGroup),
 ]);
-const STARTTLS: OneOf<StartTls> =
-    OneOf(&[("auto", StartTls::Auto), ("always", StartTls::Always), ("never", StartTls::Never)]);
+const STARTTLS: ChoiceRule<StartTlsPolicy> = ChoiceRule(&[
+    ("auto", StartTlsPolicy::Auto),
+    ("always", StartTlsPolicy::Always),
+    ("never", StartTlsPolicy::Never),
+]);
 
-const DN: Text = Text { is_valid: is_dn, allowed: "a DN, such as \"ou=people,dc=example,dc=org\"" };
-const DN_OR_NONE: Text = Text { is_valid: |it| it.is_empty() || is_dn(it), allowed: "a DN, or \"\"" };
-const FILTER: Text = Text {
+const DN: ValidatedTextRule =
+    ValidatedTextRule { is_valid: is_dn, allowed: "a DN, such as \"ou=people,dc=example,dc=org\"" };
+const DN_OR_NONE: ValidatedTextRule =
+    ValidatedTextRule { is_valid: |it| it.is_empty() || is_dn(it), allowed: "a DN, or \"\"" };
+const FILTER: ValidatedTextRule = ValidatedTextRule {
     is_valid: is_filter,
     allowed: "a filter in parentheses (RFC 4515), such as \"(objectClass=person)\"",
 };
-const FILTER_OR_NONE: Text = Text {
+const FILTER_OR_NONE: ValidatedTextRule = ValidatedTextRule {
     is_valid: |it| it.is_empty() || is_filter(it),
     allowed: "a filter in parentheses (RFC 4515), or \"\"",
 };
-const ATTRIBUTE: Text = Text { is_valid: is_attribute, allowed: "the name of an attribute" };
-const ATTRIBUTE_OR_NONE: Text =
-    Text { is_valid: |it| it.is_empty() || is_attribute(it), allowed: "the name of an attribute, or \"\"" };
-const ACCOUNT: Text =
-    Text { is_valid: |it| !it.is_empty(), allowed: "a DN, or for Active Directory also \"NAME@DOMAIN\"" };
-const SUFFIX: Text = Text { is_valid: |_| true, allowed: "a text, such as \"@example.org\"" };
+const ATTRIBUTE: ValidatedTextRule =
+    ValidatedTextRule { is_valid: is_attribute, allowed: "the name of an attribute" };
+const ATTRIBUTE_OR_NONE: ValidatedTextRule = ValidatedTextRule {
+    is_valid: |it| it.is_empty() || is_attribute(it),
+    allowed: "the name of an attribute, or \"\"",
+};
+const ACCOUNT: ValidatedTextRule = ValidatedTextRule {
+    is_valid: |it| !it.is_empty(),
+    allowed: "a DN, or for Active Directory also \"NAME@DOMAIN\"",
+};
+const SUFFIX: ValidatedTextRule =
+    ValidatedTextRule { is_valid: |_| true, allowed: "a text, such as \"@example.org\"" };
 
-impl Component for LdapSettings {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for LdapSettings {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         live(
             "servers",
-            &At(|it: &mut Self| &mut it.servers, Several { item: Url, min: 0, max: LDAP_SERVERS_MAX }),
+            &FieldBinding(
+                |it: &mut Self| &mut it.servers,
+                ListRule { item: LdapUrlRule, min: 0, max: LDAP_SERVERS_MAX },
+            ),
         ),
-        live("starttls", &At(|it: &mut Self| &mut it.starttls, STARTTLS)),
-        live("bind_dn", &At(|it: &mut Self| &mut it.bind_dn, Optional(ACCOUNT))),
-        live("bind_password_file", &At(|it: &mut Self| &mut it.bind_password_file, Optional(File))),
-        live("preset", &At(|it: &mut Self| &mut it.schema.preset, PRESETS)),
-        live("base", &At(|it: &mut Self| &mut it.schema.base, DN)),
-        live("user_filter", &At(|it: &mut Self| &mut it.schema.user_filter, FILTER)),
-        live("disabled_filter", &At(|it: &mut Self| &mut it.schema.disabled_filter, FILTER_OR_NONE)),
-        live("name_attribute", &At(|it: &mut Self| &mut it.schema.name_attribute, ATTRIBUTE)),
-        live("name_suffix", &At(|it: &mut Self| &mut it.schema.name_suffix, SUFFIX)),
-        live("id_attribute", &At(|it: &mut Self| &mut it.schema.id_attribute, ATTRIBUTE_OR_NONE)),
-        live("display_name_attribute", &At(|it: &mut Self| &mut it.schema.display_name_attribute, ATTRIBUTE)),
-        live("group_base", &At(|it: &mut Self| &mut it.schema.group_base, DN_OR_NONE)),
-        live("group_filter", &At(|it: &mut Self| &mut it.schema.group_filter, FILTER)),
-        live("group_name_attribute", &At(|it: &mut Self| &mut it.schema.group_name_attribute, ATTRIBUTE)),
-        live("member_attribute", &At(|it: &mut Self| &mut it.schema.member_attribute, ATTRIBUTE)),
-        live("group_rooms", &At(|it: &mut Self| &mut it.group_rooms, Flag)),
+        live("starttls", &FieldBinding(|it: &mut Self| &mut it.starttls, STARTTLS)),
+        live("bind_dn", &FieldBinding(|it: &mut Self| &mut it.bind_dn, OptionalRule(ACCOUNT))),
+        live(
+            "bind_password_file",
+            &FieldBinding(|it: &mut Self| &mut it.bind_password_file, OptionalRule(PathRule)),
+        ),
+        live("preset", &FieldBinding(|it: &mut Self| &mut it.schema.preset, PRESETS)),
+        live("base", &FieldBinding(|it: &mut Self| &mut it.schema.base, DN)),
+        live("user_filter", &FieldBinding(|it: &mut Self| &mut it.schema.user_filter, FILTER)),
+        live(
+            "disabled_filter",
+            &FieldBinding(|it: &mut Self| &mut it.schema.disabled_filter, FILTER_OR_NONE),
+        ),
+        live("name_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.name_attribute, ATTRIBUTE)),
+        live("name_suffix", &FieldBinding(|it: &mut Self| &mut it.schema.name_suffix, SUFFIX)),
+        live("id_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.id_attribute, ATTRIBUTE_OR_NONE)),
+        live(
+            "display_name_attribute",
+            &FieldBinding(|it: &mut Self| &mut it.schema.display_name_attribute, ATTRIBUTE),
+        ),
+        live("group_base", &FieldBinding(|it: &mut Self| &mut it.schema.group_base, DN_OR_NONE)),
+        live("group_filter", &FieldBinding(|it: &mut Self| &mut it.schema.group_filter, FILTER)),
+        live(
+            "group_name_attribute",
+            &FieldBinding(|it: &mut Self| &mut it.schema.group_name_attribute, ATTRIBUTE),
+        ),
+        live("member_attribute", &FieldBinding(|it: &mut Self| &mut it.schema.member_attribute, ATTRIBUTE)),
+        live("group_rooms", &FieldBinding(|it: &mut Self| &mut it.group_rooms, BoolRule)),
         live(
             "disable_percent_max",
-            &At(|it: &mut Self| &mut it.disable_percent_max, Integer { min: 0, max: 100, unit: "percent" }),
+            &FieldBinding(
+                |it: &mut Self| &mut it.disable_percent_max,
+                IntegerRule { min: 0, max: 100, unit: "percent" },
+            ),
         ),
     ];
 
     /// The preset gives the filters and attributes that are not written.
-    fn complete(&mut self, table: &Table) {
-        let (preset, schema) = (Schema::of(self.schema.preset), &mut self.schema);
+    fn apply_dependent_defaults(&mut self, table: &ConfigTable) {
+        let (preset, schema) = (LdapSchema::from_preset(self.schema.preset), &mut self.schema);
         for (key, field, value) in [
             ("user_filter", &mut schema.user_filter, preset.user_filter),
             ("disabled_filter", &mut schema.disabled_filter, preset.disabled_filter),
@@ -80,16 +109,16 @@ impl Component for LdapSettings {
 }
 
 /// Reports settings that are missing or do not fit together. `login` is the table that has chosen this provider.
-pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) {
+pub(super) fn check(settings: &LdapSettings, login: &ConfigNode, reader: &mut ConfigReader) {
     let table = login.get("ldap");
     let written = |key: &str| table.and_then(|table| table.get(key));
     let mut report = |key: &str, what: &str, allowed: &str| {
-        let place = &written(key).or(table).unwrap_or(login).place;
+        let location = &written(key).or(table).unwrap_or(login).location;
         reader.within(&format!("ldap.{key}"), |reader| {
-            reader.mistake(place, what.to_owned(), allowed.to_owned())
+            reader.report(location, what.to_owned(), allowed.to_owned())
         });
     };
-    let is_empty = |node: &Node| matches!(&node.value, Value::List(items) if items.is_empty());
+    let is_empty = |node: &ConfigNode| matches!(&node.value, ConfigValue::List(items) if items.is_empty());
     if written("servers").is_none_or(is_empty) {
         report("servers", "names no server", "a list, such as [\"ldaps://ldap.example.org\"]");
     }
@@ -107,7 +136,7 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
         (None, Some(_)) => report("bind_dn", "is not set, but bind_password_file is", ACCOUNT.allowed),
         _ => {}
     }
-    if settings.group_rooms && written("group_base").and_then(Node::text).is_none_or(str::is_empty) {
+    if settings.group_rooms && written("group_base").and_then(ConfigNode::text).is_none_or(str::is_empty) {
         report(
             "group_rooms",
             "is true, but without group_base there are no groups",
@@ -117,51 +146,51 @@ pub(super) fn check(settings: &LdapSettings, login: &Node, reader: &mut Reader) 
 }
 
 /// A text that a function accepts.
-struct Text {
+struct ValidatedTextRule {
     is_valid: fn(&str) -> bool,
     allowed: &'static str,
 }
 
-impl Rule<String> for Text {
+impl ValueRule<String> for ValidatedTextRule {
     fn allowed(&self) -> String {
         self.allowed.to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let what = match text.len() {
             bytes if bytes > LDAP_TEXT_BYTES_MAX => format!("has more than {LDAP_TEXT_BYTES_MAX} bytes"),
             _ if (self.is_valid)(text) => return Some(text.to_owned()),
             _ => format!("is {text:?}"),
         };
-        reader.mistake(&node.place, what, self.allowed());
+        reader.report(&node.location, what, self.allowed());
         None
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
-struct Url;
+struct LdapUrlRule;
 
-impl Rule<ServerUrl> for Url {
+impl ValueRule<LdapUrl> for LdapUrlRule {
     fn allowed(&self) -> String {
         "\"ldaps://HOST\" or \"ldap://HOST\", with \":PORT\" if it is not the usual one".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<ServerUrl> {
-        let text = reader.text(node, || self.allowed())?;
-        let url = ServerUrl::parse(text);
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<LdapUrl> {
+        let text = reader.expect_text(node, || self.allowed())?;
+        let url = LdapUrl::parse(text);
         if url.is_none() {
             // The text before an @ may be a password, so the error does not quote it.
             let what = if text.contains('@') { "has a user name".to_owned() } else { format!("is {text:?}") };
-            reader.mistake(&node.place, what, self.allowed());
+            reader.report(&node.location, what, self.allowed());
         }
         url
     }
 
-    fn show(&self, value: &ServerUrl) -> String {
+    fn format_value(&self, value: &LdapUrl) -> String {
         value.to_string()
     }
 }
@@ -173,7 +202,7 @@ mod tests {
     use super::*;
     use crate::Config;
 
-    const LEAST: &str = "servers = ['ldaps://dc.example.org']\nbase = 'dc=example,dc=org'\n";
+    const MINIMAL_CONFIG: &str = "servers = ['ldaps://dc.example.org']\nbase = 'dc=example,dc=org'\n";
 
     fn parse(text: &str) -> Result<LdapSettings, String> {
         let text = format!(
@@ -187,22 +216,25 @@ mod tests {
     fn written_attributes_come_before_the_preset() {
         let more =
             "name_attribute = 'mail'\npreset = 'active-directory'\nbind_dn = 'a@b'\nbind_password_file = 'p'";
-        let settings = parse(&format!("{LEAST}{more}")).unwrap();
+        let settings = parse(&format!("{MINIMAL_CONFIG}{more}")).unwrap();
         let (base, name_attribute) = ("dc=example,dc=org".to_owned(), "mail".to_owned());
-        assert_eq!(settings.schema, Schema { base, name_attribute, ..Schema::of(Preset::ActiveDirectory) });
+        assert_eq!(
+            settings.schema,
+            LdapSchema { base, name_attribute, ..LdapSchema::from_preset(LdapPreset::ActiveDirectory) }
+        );
         assert_eq!(settings.bind_password_file.unwrap(), Path::new("/etc/p"));
     }
 
     #[test]
     fn each_mistake_is_named_once() {
-        let with = |more: &str| format!("{LEAST}{more}");
+        let with = |more: &str| format!("{MINIMAL_CONFIG}{more}");
         for (text, expected) in [
-            (LEAST.replace("servers", "#"), "5:1: host.0.login.ldap.servers: names no server"),
-            (LEAST.replace("'ldaps://dc.example.org'", ""), "servers: names no server"),
-            (LEAST.replace("ldaps://", ""), "servers: is \"dc.example.org\""),
-            (LEAST.replace("//", "//a:secret@"), "servers: has a user name;"),
-            (LEAST.replace("base", "#"), "base: is not set"),
-            (LEAST.replace("dc=example,dc=", "example."), "base: is \"example.org\""),
+            (MINIMAL_CONFIG.replace("servers", "#"), "5:1: host.0.login.ldap.servers: names no server"),
+            (MINIMAL_CONFIG.replace("'ldaps://dc.example.org'", ""), "servers: names no server"),
+            (MINIMAL_CONFIG.replace("ldaps://", ""), "servers: is \"dc.example.org\""),
+            (MINIMAL_CONFIG.replace("//", "//a:secret@"), "servers: has a user name;"),
+            (MINIMAL_CONFIG.replace("base", "#"), "base: is not set"),
+            (MINIMAL_CONFIG.replace("dc=example,dc=", "example."), "base: is \"example.org\""),
             (with("bind_dn = 'cn=a'"), "bind_password_file: is not set"),
             (with("bind_password_file = 'p'"), "bind_dn: is not set"),
             (with("user_filter = 'uid=a'"), "user_filter: is \"uid=a\""),

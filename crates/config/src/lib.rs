@@ -20,6 +20,7 @@ mod control;
 mod data;
 mod dates;
 mod delegated;
+mod diagnostic;
 mod encoding;
 mod federation;
 pub mod fuzz;
@@ -32,12 +33,11 @@ mod listen;
 mod listeners;
 mod log;
 mod login;
-mod mend;
 mod misnamed;
-mod mistake;
 mod named;
 mod profile;
 mod push_app;
+mod repair;
 mod rule;
 mod runtime;
 mod s3;
@@ -61,36 +61,36 @@ use std::time::SystemTime;
 
 pub use acme::AcmeConfig;
 pub use admin::AdminConfig;
-pub use auth::{AuthConfig, Mechanism};
+pub use auth::{AuthConfig, MechanismSetting};
 pub use block_list::BlockListConfig;
 pub use bytestreams::BytestreamsConfig;
 pub use calls::{CallServerConfig, CallsConfig};
-pub use certificate::{certificate_names, certificate_problems, covers};
-pub use chain::in_order;
+pub use certificate::{certificate_names, certificate_problems, covers_domain};
+pub use chain::sort_chain;
 pub use cluster::{
-    ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, difference, is_label, is_of_authority,
-    read_gossip_keys, settings_digest,
+    ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, describe_difference, is_label,
+    is_signed_by_ca, read_gossip_keys, settings_digest,
 };
 pub use components::ComponentsConfig;
 pub use control::ControlConfig;
 pub use dates::{expiry, is_expiring};
-pub use federation::{FederationConfig, Proof};
-pub use host::{ContactConfig, HostConfig, Registration};
+pub use diagnostic::{ConfigDiagnostic, ConfigDiagnostics, DiagnosticSeverity, SourceLocation};
+pub use federation::{DomainProofPolicy, FederationConfig};
+pub use host::{ContactConfig, HostConfig, RegistrationPolicy};
 pub use http::HttpConfig;
 pub use limits_section::LimitsConfig;
 pub use listen::{ListenConfig, PublicPort};
-pub use listeners::Listener;
+pub use listeners::ListenerInfo;
 pub use log::{LogConfig, LogFormat};
 pub use misnamed::MISNAMED_PREFIX;
-pub use mistake::{Mistake, Mistakes, Place, Severity};
 pub use profile::{DEFAULT_PROFILE, ProfileConfig};
 pub use push_app::PushAppConfig;
 pub use runtime::RuntimeConfig;
 pub use s3::S3Config;
 pub use script::ScriptConfig;
-pub use setting::{Change, Diff, Listed, Reload, Shown};
-pub use stentor_logins::{LoginSettings, ProviderKind};
-pub use stentor_store::Engine;
+pub use setting::{ConfigDiff, ReloadMode, SettingChange, SettingInfo, SettingValue};
+pub use stentor_logins::{LoginProviderKind, LoginSettings};
+pub use stentor_store::StorageEngine;
 pub use store::{ENGINES, MONGODB_STANZA_BYTES_MAX, StoreConfig, StoreEngine, StoreTls};
 pub use stream_management::StreamManagementConfig;
 pub use tls::{TlsConfig, TlsVersion};
@@ -101,9 +101,11 @@ pub use web::WebConfig;
 pub use webhook::{WebhookConfig, WebhookUrl, read_webhook_secrets};
 
 use crate::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
-use rule::File;
-use setting::{At, Component, Reader, Rule, Section, Setting, live, restart};
-use tree::Table;
+use rule::PathRule;
+use setting::{
+    ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live, restart,
+};
+use tree::ConfigTable;
 
 /// The whole configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -195,45 +197,54 @@ impl Default for Config {
     }
 }
 
-impl Component for Config {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("data", &At(|config: &mut Self| &mut config.data, File)),
-        live("listen", &At(|config: &mut Self| &mut config.listen, Section)),
-        live("tls", &At(|config: &mut Self| &mut config.tls, Section)),
-        live("acme", &At(|config: &mut Self| &mut config.acme, Section)),
-        live("auth", &At(|config: &mut Self| &mut config.auth, Section)),
-        live("store", &At(|config: &mut Self| &mut config.store, Section)),
-        live("cluster", &At(|config: &mut Self| &mut config.cluster, cluster::Membership)),
-        live("runtime", &At(|config: &mut Self| &mut config.runtime, Section)),
-        live("limits", &At(|config: &mut Self| &mut config.limits, Section)),
-        live("stream_management", &At(|config: &mut Self| &mut config.stream_management, Section)),
-        live("log", &At(|config: &mut Self| &mut config.log, Section)),
-        live("control", &At(|config: &mut Self| &mut config.control, Section)),
-        live("http", &At(|config: &mut Self| &mut config.http, Section)),
-        live("admin", &At(|config: &mut Self| &mut config.admin, Section)),
-        live("web", &At(|config: &mut Self| &mut config.web, Section)),
-        live("s3", &At(|config: &mut Self| &mut config.s3, Section)),
-        live("federation", &At(|config: &mut Self| &mut config.federation, Section)),
-        live("components", &At(|config: &mut Self| &mut config.components, Section)),
-        live("webhook", &At(|config: &mut Self| &mut config.webhooks, named::Each)),
-        live("script", &At(|config: &mut Self| &mut config.scripts, named::Each)),
-        live("block_list", &At(|config: &mut Self| &mut config.block_lists, named::Each)),
-        live("push_app", &At(|config: &mut Self| &mut config.push_apps, named::Each)),
-        live("bytestreams", &At(|config: &mut Self| &mut config.bytestreams, Section)),
-        live("calls", &At(|config: &mut Self| &mut config.calls, Section)),
-        live("host", &At(|config: &mut Self| &mut config.hosts, host::Hosts)),
-        live("profile", &At(|config: &mut Self| &mut config.profiles, profile::Profiles)),
+impl ConfigSection for Config {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("data", &FieldBinding(|config: &mut Self| &mut config.data, PathRule)),
+        live("listen", &FieldBinding(|config: &mut Self| &mut config.listen, SectionRule)),
+        live("tls", &FieldBinding(|config: &mut Self| &mut config.tls, SectionRule)),
+        live("acme", &FieldBinding(|config: &mut Self| &mut config.acme, SectionRule)),
+        live("auth", &FieldBinding(|config: &mut Self| &mut config.auth, SectionRule)),
+        live("store", &FieldBinding(|config: &mut Self| &mut config.store, SectionRule)),
+        live("cluster", &FieldBinding(|config: &mut Self| &mut config.cluster, cluster::ClusterSectionRule)),
+        live("runtime", &FieldBinding(|config: &mut Self| &mut config.runtime, SectionRule)),
+        live("limits", &FieldBinding(|config: &mut Self| &mut config.limits, SectionRule)),
+        live(
+            "stream_management",
+            &FieldBinding(|config: &mut Self| &mut config.stream_management, SectionRule),
+        ),
+        live("log", &FieldBinding(|config: &mut Self| &mut config.log, SectionRule)),
+        live("control", &FieldBinding(|config: &mut Self| &mut config.control, SectionRule)),
+        live("http", &FieldBinding(|config: &mut Self| &mut config.http, SectionRule)),
+        live("admin", &FieldBinding(|config: &mut Self| &mut config.admin, SectionRule)),
+        live("web", &FieldBinding(|config: &mut Self| &mut config.web, SectionRule)),
+        live("s3", &FieldBinding(|config: &mut Self| &mut config.s3, SectionRule)),
+        live("federation", &FieldBinding(|config: &mut Self| &mut config.federation, SectionRule)),
+        live("components", &FieldBinding(|config: &mut Self| &mut config.components, SectionRule)),
+        live("webhook", &FieldBinding(|config: &mut Self| &mut config.webhooks, named::NamedSectionListRule)),
+        live("script", &FieldBinding(|config: &mut Self| &mut config.scripts, named::NamedSectionListRule)),
+        live(
+            "block_list",
+            &FieldBinding(|config: &mut Self| &mut config.block_lists, named::NamedSectionListRule),
+        ),
+        live(
+            "push_app",
+            &FieldBinding(|config: &mut Self| &mut config.push_apps, named::NamedSectionListRule),
+        ),
+        live("bytestreams", &FieldBinding(|config: &mut Self| &mut config.bytestreams, SectionRule)),
+        live("calls", &FieldBinding(|config: &mut Self| &mut config.calls, SectionRule)),
+        live("host", &FieldBinding(|config: &mut Self| &mut config.hosts, host::HostListRule)),
+        live("profile", &FieldBinding(|config: &mut Self| &mut config.profiles, profile::ProfileListRule)),
     ];
     const REQUIRED: &'static [&'static str] = &["host"];
 }
 
 /// A configuration that the server can run on.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The configuration, its paths resolved.
     pub config: Config,
     /// Mistakes that do not prevent a start.
-    pub warnings: Mistakes,
+    pub warnings: ConfigDiagnostics,
 }
 
 /// Why there is no configuration.
@@ -249,7 +260,7 @@ pub enum ConfigError {
     },
     /// The file or the environment has mistakes. Warnings are included.
     #[error("{0}")]
-    Mistakes(Mistakes),
+    Invalid(ConfigDiagnostics),
 }
 
 impl Config {
@@ -259,29 +270,29 @@ impl Config {
         path: &Path,
         environment: &[(String, String)],
         now: SystemTime,
-    ) -> Result<Loaded, ConfigError> {
+    ) -> Result<LoadedConfig, ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (mut config, mut mistakes, root) = read(path, &text, environment);
-        mistakes.extend(script::load(&mut config, &root));
+        let (mut config, mut diagnostics, root) = read(path, &text, environment);
+        diagnostics.extend(script::load(&mut config, &root));
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
-            mistakes.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
+            diagnostics.extend(certificate::check(host, &config.tls, &format!("host.{index}"), node, now));
         }
         for (index, profile) in config.profiles.iter().enumerate().filter(|(_, it)| it.has_one_certificate())
         {
             let node = root.get("profile").and_then(|profiles| profiles.item(index));
             let name = format!("profile.{index}");
-            mistakes.extend(certificate::check(&profile.settings, &config.tls, &name, node, now));
+            diagnostics.extend(certificate::check(&profile.settings, &config.tls, &name, node, now));
         }
-        mistakes.extend(cluster::check_files(&config, &root, now));
-        mistakes.extend(webhook::check_files(&config, &root));
-        mistakes.extend(push_app::check_files(&config, &root));
-        mistakes.extend(config.web.check_logo(root.get("web")));
-        mistakes.extend(secrets::check(&config, &root));
-        mistakes.extend(login::check_files(&config, &root));
-        mistakes.extend(s3::check_key(&config.s3, root.get("s3")));
-        finish(path, config, mistakes)
+        diagnostics.extend(cluster::check_files(&config, &root, now));
+        diagnostics.extend(webhook::check_files(&config, &root));
+        diagnostics.extend(push_app::check_files(&config, &root));
+        diagnostics.extend(config.web.check_logo(root.get("web")));
+        diagnostics.extend(secrets::check(&config, &root));
+        diagnostics.extend(login::check_files(&config, &root));
+        diagnostics.extend(s3::check_key(&config.s3, root.get("s3")));
+        finish(path, config, diagnostics)
     }
 
     /// Like [`Config::load`], and also checks the data folder and asks for the bucket. A server that starts or runs
@@ -293,22 +304,24 @@ impl Config {
         path: &Path,
         environment: &[(String, String)],
         now: SystemTime,
-    ) -> Result<Loaded, ConfigError> {
-        let Loaded { config, warnings } = Self::load(path, environment, now)?;
-        let mut mistakes = warnings.list().to_vec();
-        for mistake in mistakes.iter_mut().filter(|mistake| mistake.severity == Severity::Unused) {
-            mistake.severity = Severity::Error;
+    ) -> Result<LoadedConfig, ConfigError> {
+        let LoadedConfig { config, warnings } = Self::load(path, environment, now)?;
+        let mut diagnostics = warnings.list().to_vec();
+        for diagnostic in
+            diagnostics.iter_mut().filter(|diagnostic| diagnostic.severity == DiagnosticSeverity::Unused)
+        {
+            diagnostic.severity = DiagnosticSeverity::Error;
         }
-        mistakes.extend(data::check(&config));
-        mistakes.extend(s3::ask(&config.s3));
-        finish(path, config, mistakes)
+        diagnostics.extend(data::check(&config));
+        diagnostics.extend(s3::probe_bucket(&config.s3));
+        finish(path, config, diagnostics)
     }
 
     /// Like [`Config::load`], without checking the certificates.
     ///
     /// # Errors
     /// The same.
-    pub fn read(path: &Path, environment: &[(String, String)]) -> Result<Loaded, ConfigError> {
+    pub fn read(path: &Path, environment: &[(String, String)]) -> Result<LoadedConfig, ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
         Self::parse(path, &text, environment)
@@ -319,29 +332,36 @@ impl Config {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn socket(path: &Path, environment: &[(String, String)]) -> Result<(PathBuf, Mistakes), ConfigError> {
+    pub fn control_socket_path(
+        path: &Path,
+        environment: &[(String, String)],
+    ) -> Result<(PathBuf, ConfigDiagnostics), ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (config, mistakes, _) = read(path, &text, environment);
-        Ok((config.control.socket, Mistakes::new(path, mistakes)))
+        let (config, diagnostics, _) = read(path, &text, environment);
+        Ok((config.control.socket, ConfigDiagnostics::new(path, diagnostics)))
     }
 
     /// [`Config::load`], with `text` as the content of the file at `path`. It reads no file.
-    pub fn parse(path: &Path, text: &str, environment: &[(String, String)]) -> Result<Loaded, ConfigError> {
-        let (config, mistakes, _) = read(path, text, environment);
-        finish(path, config, mistakes)
+    pub fn parse(
+        path: &Path,
+        text: &str,
+        environment: &[(String, String)],
+    ) -> Result<LoadedConfig, ConfigError> {
+        let (config, diagnostics, _) = read(path, text, environment);
+        finish(path, config, diagnostics)
     }
 
     /// Returns what a reload does with the differences between the configuration in force and a new one.
-    pub fn diff(running: &Self, new: &Self) -> Diff {
+    pub fn diff(running: &Self, new: &Self) -> ConfigDiff {
         let compare = |old: &Self, new: &Self| {
-            let mut diff = Diff::default();
-            Section.compare("", Reload::Live, &mut old.clone(), &mut new.clone(), &mut diff);
+            let mut diff = ConfigDiff::default();
+            SectionRule.compare("", ReloadMode::Live, &mut old.clone(), &mut new.clone(), &mut diff);
             diff
         };
         let reloaded = running.reloaded(new);
         let left = compare(&reloaded, new);
-        Diff {
+        ConfigDiff {
             applied: compare(running, &reloaded).applied,
             needs_restart: [left.needs_restart, left.applied].concat(),
         }
@@ -350,7 +370,7 @@ impl Config {
     /// The configuration after a reload: this one, with the settings of `new` that can change at run time.
     pub fn reloaded(&self, new: &Self) -> Self {
         let mut config = self.clone();
-        Section.apply(Reload::Live, &mut config, &mut new.clone());
+        SectionRule.apply(ReloadMode::Live, &mut config, &mut new.clone());
         if !self.has_uploads() {
             // The server has started without a place for files.
             config.host_settings().for_each(|host| host.upload.file_bytes_max = 0);
@@ -359,18 +379,20 @@ impl Config {
     }
 
     /// All settings, in the order of the tables.
-    pub fn settings() -> Vec<Listed> {
+    pub fn settings() -> Vec<SettingInfo> {
         let mut list = Vec::new();
-        Rule::<Self>::list(&Section, "", Reload::Live, &mut list);
+        ValueRule::<Self>::list(&SectionRule, "", ReloadMode::Live, &mut list);
         list
     }
 
     /// All settings with their values. Secrets are in files, of which it has only the names. The query of a URL is left
     /// out, since it may hold a key.
-    pub fn values(&self) -> Vec<Shown> {
+    pub fn values(&self) -> Vec<SettingValue> {
         let mut list = Vec::new();
-        Section.values("", &mut self.clone(), &mut Self::default(), &mut list);
-        for Shown { value, .. } in list.iter_mut().filter(|shown| shown.value.contains("://")) {
+        SectionRule.values("", &mut self.clone(), &mut Self::default(), &mut list);
+        for SettingValue { value, .. } in
+            list.iter_mut().filter(|setting_value| setting_value.value.contains("://"))
+        {
             if let Some((before, _)) = value.split_once('?') {
                 *value = format!("{before}?…");
             }
@@ -379,9 +401,9 @@ impl Config {
     }
 
     /// All settings of a host: its own section, or its profile.
-    pub fn settings_of(&self, host: &stentor_entities::Host) -> Option<HostConfig> {
+    pub fn host_config(&self, host: &stentor_entities::VirtualHost) -> Option<HostConfig> {
         match host.profile_name() {
-            Some(name) => Some(self.profile(name)?.host(&host.domain)),
+            Some(name) => Some(self.profile(name)?.host_config(&host.domain)),
             None => self.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),
         }
     }
@@ -442,14 +464,19 @@ fn read_file(path: &Path) -> std::io::Result<String> {
 }
 
 /// The configuration, its mistakes, and the tree from which it was read.
-fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, Vec<Mistake>, Table) {
-    let mut reader = Reader::default();
-    let mut root = tree::parse(text, &mut reader.mistakes);
-    let broken: Vec<Place> = reader.mistakes.iter().map(|mistake| mistake.place.clone()).collect();
+fn read(
+    path: &Path,
+    text: &str,
+    environment: &[(String, String)],
+) -> (Config, Vec<ConfigDiagnostic>, ConfigTable) {
+    let mut reader = ConfigReader::default();
+    let mut root = tree::parse(text, &mut reader.diagnostics);
+    let broken: Vec<SourceLocation> =
+        reader.diagnostics.iter().map(|diagnostic| diagnostic.location.clone()).collect();
     reader.is_partial = !broken.is_empty();
-    tree::overlay(&mut root, environment, &mut reader.mistakes);
-    misnamed::check(environment, &mut reader.mistakes);
-    let mut config: Config = reader.component(&root, &Place::Whole);
+    tree::apply_environment(&mut root, environment, &mut reader.diagnostics);
+    misnamed::check(environment, &mut reader.diagnostics);
+    let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
     config.add_default_profile();
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
@@ -468,35 +495,39 @@ fn read(path: &Path, text: &str, environment: &[(String, String)]) -> (Config, V
         // Other mistakes on a broken line only come from its repair.
         let syntax = broken.len();
         let mut index = 0;
-        reader.mistakes.retain(|mistake| {
+        reader.diagnostics.retain(|diagnostic| {
             index += 1;
-            index <= syntax || !broken.iter().any(|place| place.is_on_line_of(&mistake.place))
+            index <= syntax || !broken.iter().any(|location| location.is_on_same_line(&diagnostic.location))
         });
     }
-    encoding::check(&root, &mut reader.mistakes);
-    (config, reader.mistakes, root)
+    encoding::check(&root, &mut reader.diagnostics);
+    (config, reader.diagnostics, root)
 }
 
 /// Checks the length of the socket's path. A mistake is reported where the socket is named, or else where its folder
 /// is.
-fn check_socket(config: &Config, root: &Table, reader: &mut Reader) {
+fn check_socket(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let bytes = config.control.socket.as_os_str().len();
     if bytes > SOCKET_PATH_BYTES_MAX {
         let named = root.node(&["control", "socket"]).or_else(|| root.node(&["data"]));
-        let place = named.map_or(Place::Whole, |node| node.place.clone());
+        let location = named.map_or(SourceLocation::Whole, |node| node.location.clone());
         let what = format!("is {}, of {bytes} bytes", config.control.socket.display());
         let allowed = format!(
             "at most {SOCKET_PATH_BYTES_MAX} bytes with all folders, such as \"/run/stentor/control.sock\""
         );
-        reader.within("control.socket", |reader| reader.mistake(&place, what, allowed));
+        reader.within("control.socket", |reader| reader.report(&location, what, allowed));
     }
 }
 
-fn finish(path: &Path, config: Config, mistakes: Vec<Mistake>) -> Result<Loaded, ConfigError> {
-    let mistakes = Mistakes::new(path, mistakes);
-    if mistakes.is_fatal() {
-        Err(ConfigError::Mistakes(mistakes))
+fn finish(
+    path: &Path,
+    config: Config,
+    diagnostics: Vec<ConfigDiagnostic>,
+) -> Result<LoadedConfig, ConfigError> {
+    let diagnostics = ConfigDiagnostics::new(path, diagnostics);
+    if diagnostics.is_fatal() {
+        Err(ConfigError::Invalid(diagnostics))
     } else {
-        Ok(Loaded { config, warnings: mistakes })
+        Ok(LoadedConfig { config, warnings: diagnostics })
     }
 }

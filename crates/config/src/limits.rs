@@ -16,7 +16,7 @@ pub const HOSTS_MAX: usize = 1_000;
 pub const PROFILES_MAX: usize = 100;
 
 /// Webhooks in the file, and the same for scripts and block lists. An event is stored once for each webhook that wants it.
-pub const NAMED_MAX: usize = 32;
+pub const NAMED_SECTIONS_MAX: usize = 32;
 
 /// The size of a script's file.
 pub const SCRIPT_BYTES_MAX: usize = 512 * 1024;
@@ -32,10 +32,10 @@ pub const DOMAIN_RULES_MAX: usize = 10_000;
 
 /// Bytes in the path of a unix socket, without the final zero (`sun_path` of unix(7)). The ending of its temporary
 /// name needs room too.
-pub const SOCKET_PATH_BYTES_MAX: usize = 107 - SOCKET_NEW.len();
+pub const SOCKET_PATH_BYTES_MAX: usize = 107 - SOCKET_TEMP_SUFFIX.len();
 
 /// The ending of a control socket's name until its mode is set.
-pub const SOCKET_NEW: &str = ".new";
+pub const SOCKET_TEMP_SUFFIX: &str = ".new";
 
 /// The servers of one directory. A login may have to try each.
 pub(crate) const LDAP_SERVERS_MAX: usize = 8;

@@ -5,8 +5,8 @@ use stentor_net::{AddressLimits, SessionLimits};
 use stentor_xmpp::BareJid;
 
 use super::limits::UNLIMITED_MAX;
-use super::rule::{Account, Integer, Several};
-use super::setting::{At, Component, Setting, live};
+use super::rule::{AccountRule, IntegerRule, ListRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 
 /// Limits. Changed limits of a stream apply to streams that begin later.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,10 +80,10 @@ impl Default for LimitsConfig {
             streams_max: 0,
             unauthenticated_per_address_max: address.unauthenticated_max as u64,
             fruitless_per_minute_max: address.fruitless_per_minute_max.into(),
-            handshake_seconds_max: session.handshake.as_secs(),
-            login_seconds_max: session.login.as_secs(),
-            idle_seconds: session.idle.as_secs(),
-            answer_seconds_max: session.answer.as_secs(),
+            handshake_seconds_max: session.handshake_timeout.as_secs(),
+            login_seconds_max: session.login_timeout.as_secs(),
+            idle_seconds: session.idle_timeout.as_secs(),
+            answer_seconds_max: session.response_timeout.as_secs(),
             resources_max: user.resources_max as u64,
             roster_contacts_max: user.roster_items_max as u64,
             offline_messages_max: user.offline_messages_max as u64,
@@ -95,74 +95,116 @@ impl Default for LimitsConfig {
     }
 }
 
-const fn between(min: u64, max: u64, unit: &'static str) -> Integer {
-    Integer { min, max, unit }
+const fn between(min: u64, max: u64, unit: &'static str) -> IntegerRule {
+    IntegerRule { min, max, unit }
 }
 
-impl Component for LimitsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for LimitsConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         // RFC 6120 13.12: no less than 10000 bytes.
         live(
             "stanza_bytes_max",
-            &At(|c: &mut Self| &mut c.stanza_bytes_max, between(10_000, 16 << 20, "bytes")),
+            &FieldBinding(|c: &mut Self| &mut c.stanza_bytes_max, between(10_000, 16 << 20, "bytes")),
         ),
         live(
             "unauthenticated_bytes_max",
-            &At(|c: &mut Self| &mut c.unauthenticated_bytes_max, between(4 << 10, 64 << 10, "bytes")),
+            &FieldBinding(
+                |c: &mut Self| &mut c.unauthenticated_bytes_max,
+                between(4 << 10, 64 << 10, "bytes"),
+            ),
         ),
         live(
             "unauthenticated_elements_max",
-            &At(|c: &mut Self| &mut c.unauthenticated_elements_max, between(8, 256, "elements")),
+            &FieldBinding(|c: &mut Self| &mut c.unauthenticated_elements_max, between(8, 256, "elements")),
         ),
-        live("depth_max", &At(|c: &mut Self| &mut c.depth_max, between(16, 128, "elements"))),
-        live("attributes_max", &At(|c: &mut Self| &mut c.attributes_max, between(16, 256, "attributes"))),
-        live("namespaces_max", &At(|c: &mut Self| &mut c.namespaces_max, between(4, 64, "declarations"))),
+        live("depth_max", &FieldBinding(|c: &mut Self| &mut c.depth_max, between(16, 128, "elements"))),
+        live(
+            "attributes_max",
+            &FieldBinding(|c: &mut Self| &mut c.attributes_max, between(16, 256, "attributes")),
+        ),
+        live(
+            "namespaces_max",
+            &FieldBinding(|c: &mut Self| &mut c.namespaces_max, between(4, 64, "declarations")),
+        ),
         live(
             "bytes_per_second",
-            &At(|c: &mut Self| &mut c.bytes_per_second, between(1_000, 1 << 30, "bytes")),
+            &FieldBinding(|c: &mut Self| &mut c.bytes_per_second, between(1_000, 1 << 30, "bytes")),
         ),
-        live("burst_bytes", &At(|c: &mut Self| &mut c.burst_bytes, between(10_000, 1 << 30, "bytes"))),
+        live(
+            "burst_bytes",
+            &FieldBinding(|c: &mut Self| &mut c.burst_bytes, between(10_000, 1 << 30, "bytes")),
+        ),
         live(
             "unlimited",
-            &At(|c: &mut Self| &mut c.unlimited, Several { item: Account, min: 0, max: UNLIMITED_MAX }),
+            &FieldBinding(
+                |c: &mut Self| &mut c.unlimited,
+                ListRule { item: AccountRule, min: 0, max: UNLIMITED_MAX },
+            ),
         ),
-        live("streams_max", &At(|c: &mut Self| &mut c.streams_max, between(0, 10_000_000, "streams"))),
+        live(
+            "streams_max",
+            &FieldBinding(|c: &mut Self| &mut c.streams_max, between(0, 10_000_000, "streams")),
+        ),
         live(
             "unauthenticated_per_address_max",
-            &At(|c: &mut Self| &mut c.unauthenticated_per_address_max, between(1, 100_000, "connections")),
+            &FieldBinding(
+                |c: &mut Self| &mut c.unauthenticated_per_address_max,
+                between(1, 100_000, "connections"),
+            ),
         ),
         live(
             "fruitless_per_minute_max",
-            &At(|c: &mut Self| &mut c.fruitless_per_minute_max, between(10, 1_000_000, "connections")),
+            &FieldBinding(
+                |c: &mut Self| &mut c.fruitless_per_minute_max,
+                between(10, 1_000_000, "connections"),
+            ),
         ),
         live(
             "handshake_seconds_max",
-            &At(|c: &mut Self| &mut c.handshake_seconds_max, between(1, 120, "seconds")),
+            &FieldBinding(|c: &mut Self| &mut c.handshake_seconds_max, between(1, 120, "seconds")),
         ),
-        live("login_seconds_max", &At(|c: &mut Self| &mut c.login_seconds_max, between(5, 600, "seconds"))),
-        live("idle_seconds", &At(|c: &mut Self| &mut c.idle_seconds, between(5, 86_400, "seconds"))),
-        live("answer_seconds_max", &At(|c: &mut Self| &mut c.answer_seconds_max, between(1, 600, "seconds"))),
-        live("resources_max", &At(|c: &mut Self| &mut c.resources_max, between(1, 1_000, "resources"))),
+        live(
+            "login_seconds_max",
+            &FieldBinding(|c: &mut Self| &mut c.login_seconds_max, between(5, 600, "seconds")),
+        ),
+        live(
+            "idle_seconds",
+            &FieldBinding(|c: &mut Self| &mut c.idle_seconds, between(5, 86_400, "seconds")),
+        ),
+        live(
+            "answer_seconds_max",
+            &FieldBinding(|c: &mut Self| &mut c.answer_seconds_max, between(1, 600, "seconds")),
+        ),
+        live(
+            "resources_max",
+            &FieldBinding(|c: &mut Self| &mut c.resources_max, between(1, 1_000, "resources")),
+        ),
         live(
             "roster_contacts_max",
-            &At(|c: &mut Self| &mut c.roster_contacts_max, between(1, 100_000, "contacts")),
+            &FieldBinding(|c: &mut Self| &mut c.roster_contacts_max, between(1, 100_000, "contacts")),
         ),
         live(
             "offline_messages_max",
-            &At(|c: &mut Self| &mut c.offline_messages_max, between(0, 1_000_000, "messages")),
+            &FieldBinding(|c: &mut Self| &mut c.offline_messages_max, between(0, 1_000_000, "messages")),
         ),
-        live("offline_bytes_max", &At(|c: &mut Self| &mut c.offline_bytes_max, between(0, 1 << 30, "bytes"))),
+        live(
+            "offline_bytes_max",
+            &FieldBinding(|c: &mut Self| &mut c.offline_bytes_max, between(0, 1 << 30, "bytes")),
+        ),
         live(
             "nodes_per_account_max",
-            &At(|c: &mut Self| &mut c.nodes_per_account_max, between(0, 100_000, "nodes")),
+            &FieldBinding(|c: &mut Self| &mut c.nodes_per_account_max, between(0, 100_000, "nodes")),
         ),
         live(
             "items_per_minute_max",
-            &At(|c: &mut Self| &mut c.items_per_minute_max, between(1, 10_000_000, "items")),
+            &FieldBinding(|c: &mut Self| &mut c.items_per_minute_max, between(1, 10_000_000, "items")),
         ),
         live(
             "registrations_per_hour_max",
-            &At(|c: &mut Self| &mut c.registrations_per_hour_max, between(1, 10_000, "registrations")),
+            &FieldBinding(
+                |c: &mut Self| &mut c.registrations_per_hour_max,
+                between(1, 10_000, "registrations"),
+            ),
         ),
     ];
 }

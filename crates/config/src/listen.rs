@@ -2,13 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use stentor_net::Proxy;
+use stentor_net::TrustedProxy;
 
 use super::Config;
-use super::mistake::{Mistake, Severity};
-use super::rule::{ListenAddress, OneOf, Several};
-use super::setting::{At, Component, Reader, Setting, restart};
-use super::tree::Table;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
+use super::rule::{ChoiceRule, ListRule, ListenAddressRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, restart};
+use super::tree::ConfigTable;
 use super::web::PROXIES;
 
 /// The addresses to listen on. IPv6 sockets accept no IPv4 connections here, so both families are listed.
@@ -21,11 +21,11 @@ pub struct ListenConfig {
     /// Clients without TLS, through a load balancer that has ended it. Nobody else can connect.
     pub c2s_proxied: Vec<SocketAddr>,
     /// The load balancers. Their connections must begin with a header of the PROXY protocol.
-    pub load_balancers: Vec<Proxy>,
+    pub load_balancers: Vec<TrustedProxy>,
     /// The ports for which that holds.
     pub load_balanced: Vec<PublicPort>,
     /// The settings of other sections whose default is on loopback, because clients can connect only there.
-    pub confined: Vec<&'static str>,
+    pub loopback_only: Vec<&'static str>,
 }
 
 /// A kind of port that a load balancer can be in front of.
@@ -50,7 +50,7 @@ const PUBLIC_PORTS: &[(&str, PublicPort)] = &[
 
 impl ListenConfig {
     /// The load balancers in front of this kind of port.
-    pub fn balancers_of(&self, port: PublicPort) -> &[Proxy] {
+    pub fn load_balancers_for(&self, port: PublicPort) -> &[TrustedProxy] {
         if self.load_balanced.contains(&port) { &self.load_balancers } else { &[] }
     }
 }
@@ -63,7 +63,7 @@ impl Default for ListenConfig {
             c2s_proxied: Vec::new(),
             load_balancers: Vec::new(),
             load_balanced: PUBLIC_PORTS.iter().map(|(_, port)| *port).collect(),
-            confined: Vec::new(),
+            loopback_only: Vec::new(),
         }
     }
 }
@@ -73,19 +73,20 @@ pub(super) fn any_address(port: u16) -> Vec<SocketAddr> {
     any.map(|ip| SocketAddr::new(ip, port)).to_vec()
 }
 
-pub(super) const ADDRESSES: Several<ListenAddress> = Several { item: ListenAddress, min: 0, max: 16 };
+pub(super) const ADDRESSES: ListRule<ListenAddressRule> =
+    ListRule { item: ListenAddressRule, min: 0, max: 16 };
 
-impl Component for ListenConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("c2s", &At(|config: &mut Self| &mut config.c2s, ADDRESSES)),
-        restart("c2s_tls", &At(|config: &mut Self| &mut config.c2s_tls, ADDRESSES)),
-        restart("c2s_proxied", &At(|config: &mut Self| &mut config.c2s_proxied, ADDRESSES)),
-        restart("load_balancers", &At(|config: &mut Self| &mut config.load_balancers, PROXIES)),
+impl ConfigSection for ListenConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("c2s", &FieldBinding(|config: &mut Self| &mut config.c2s, ADDRESSES)),
+        restart("c2s_tls", &FieldBinding(|config: &mut Self| &mut config.c2s_tls, ADDRESSES)),
+        restart("c2s_proxied", &FieldBinding(|config: &mut Self| &mut config.c2s_proxied, ADDRESSES)),
+        restart("load_balancers", &FieldBinding(|config: &mut Self| &mut config.load_balancers, PROXIES)),
         restart(
             "load_balanced",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.load_balanced,
-                Several { item: OneOf(PUBLIC_PORTS), min: 1, max: PUBLIC_PORTS.len() },
+                ListRule { item: ChoiceRule(PUBLIC_PORTS), min: 1, max: PUBLIC_PORTS.len() },
             ),
         ),
     ];
@@ -93,16 +94,16 @@ impl Component for ListenConfig {
 
 /// Refuses a port without TLS that nobody could use. Warns if there is no address for clients. A server without one
 /// runs, but that is hardly intended.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     if let Some(proxied) =
         root.node(&["listen", "c2s_proxied"]).filter(|_| !config.listen.c2s_proxied.is_empty())
     {
-        if config.listen.balancers_of(PublicPort::Clients).is_empty() {
-            reader.mistakes.push(Mistake {
-                severity: Severity::Error,
-                place: proxied.place.clone(),
+        if config.listen.load_balancers_for(PublicPort::Clients).is_empty() {
+            reader.diagnostics.push(ConfigDiagnostic {
+                severity: DiagnosticSeverity::Error,
+                location: proxied.location.clone(),
                 setting: "listen.c2s_proxied".to_owned(),
-                what: "accepts only load balancers, but clients have none".to_owned(),
+                message: "accepts only load balancers, but clients have none".to_owned(),
                 allowed: "addresses in load_balancers, with \"clients\" in load_balanced".to_owned(),
             });
         }
@@ -110,11 +111,11 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     }
     let Some(last) = root.node(&["listen", "c2s_tls"]) else { return };
     if config.listen.c2s.is_empty() && config.listen.c2s_tls.is_empty() && config.web.listen.is_empty() {
-        reader.mistakes.push(Mistake {
-            severity: Severity::Warning,
-            place: last.place.clone(),
+        reader.diagnostics.push(ConfigDiagnostic {
+            severity: DiagnosticSeverity::Warning,
+            location: last.location.clone(),
             setting: "listen".to_owned(),
-            what: "has no address: no client can connect".to_owned(),
+            message: "has no address: no client can connect".to_owned(),
             allowed: "an address in c2s or c2s_tls".to_owned(),
         });
     }

@@ -4,14 +4,14 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::Config;
-use super::mistake::{Mistake, Place, Severity};
-use super::rule::conflict;
-use super::setting::Reader;
-use super::tree::Table;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
+use super::rule::addresses_conflict;
+use super::setting::ConfigReader;
+use super::tree::ConfigTable;
 
 /// The addresses of one setting.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
-pub struct Listener {
+pub struct ListenerInfo {
     /// The setting's full name.
     pub setting: &'static str,
     /// The kind of peer that connects to this listener.
@@ -20,7 +20,7 @@ pub struct Listener {
     pub addresses: Vec<SocketAddr>,
 }
 
-impl Listener {
+impl ListenerInfo {
     /// True if other machines can connect.
     pub fn is_public(&self) -> bool {
         !self.addresses.iter().all(|address| address.ip().is_loopback())
@@ -29,7 +29,7 @@ impl Listener {
 
 impl Config {
     /// The TCP ports that the server opens.
-    pub fn listeners(&self) -> Vec<Listener> {
+    pub fn listeners(&self) -> Vec<ListenerInfo> {
         let link = self.cluster.as_ref().map(|cluster| cluster.link);
         let federated = |addresses| if self.federation.enabled { addresses } else { &[][..] };
         let all: [(_, _, &[SocketAddr]); 13] = [
@@ -48,12 +48,12 @@ impl Config {
             ("cluster.link", "members", link.as_slice()),
         ];
         let open = all.into_iter().filter(|(.., addresses)| !addresses.is_empty());
-        open.map(|(setting, peers, addresses)| Listener { setting, peers, addresses: addresses.to_vec() })
+        open.map(|(setting, peers, addresses)| ListenerInfo { setting, peers, addresses: addresses.to_vec() })
             .collect()
     }
 
     /// The settings whose default opens a port.
-    fn open_by_default(&mut self) -> [(&'static str, &mut Vec<SocketAddr>); 5] {
+    fn default_listeners(&mut self) -> [(&'static str, &mut Vec<SocketAddr>); 5] {
         [
             ("listen.c2s", &mut self.listen.c2s),
             ("listen.c2s_tls", &mut self.listen.c2s_tls),
@@ -65,21 +65,21 @@ impl Config {
 }
 
 /// Adapts the default ports to those that `root` names.
-pub(super) fn adapt_defaults(config: &mut Config, root: &Table, reader: &mut Reader) {
-    confine(config, root);
-    give_way(config, root, reader);
+pub(super) fn adapt_defaults(config: &mut Config, root: &ConfigTable, reader: &mut ConfigReader) {
+    restrict_to_loopback(config, root);
+    disable_conflicting_defaults(config, root, reader);
 }
 
 /// Warns if links lead to a port that accepts only proxies.
-pub(super) fn check_proxied(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check_proxied(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let port = config.web.default_port();
     let is_doubtful = !config.web.proxies.is_empty() && config.web.public_url.is_none() && port != 443;
     if let Some(proxies) = root.node(&["web", "proxies"]).filter(|_| is_doubtful) {
-        reader.mistakes.push(Mistake {
-            severity: Severity::Warning,
-            place: proxies.place.clone(),
+        reader.diagnostics.push(ConfigDiagnostic {
+            severity: DiagnosticSeverity::Warning,
+            location: proxies.location.clone(),
             setting: "web.public_url".to_owned(),
-            what: format!(
+            message: format!(
                 "is not set, so links to files and invitations have the port {port} behind the proxy"
             ),
             allowed: "the proxy's address, such as \"https://example.org\"".to_owned(),
@@ -89,7 +89,7 @@ pub(super) fn check_proxied(config: &Config, root: &Table, reader: &mut Reader) 
 
 /// If clients can connect only on loopback, the ports of a section that the file lacks are on loopback too. Such a file
 /// may be older than the section.
-fn confine(config: &mut Config, root: &Table) {
+fn restrict_to_loopback(config: &mut Config, root: &ConfigTable) {
     let mut ips: Vec<_> =
         config.listen.c2s.iter().chain(&config.listen.c2s_tls).map(SocketAddr::ip).collect();
     if !ips.iter().all(IpAddr::is_loopback) {
@@ -100,36 +100,36 @@ fn confine(config: &mut Config, root: &Table) {
     if ips.is_empty() {
         ips.push(Ipv4Addr::LOCALHOST.into());
     }
-    let mut confined = Vec::new();
-    for (setting, addresses) in config.open_by_default() {
+    let mut loopback_only = Vec::new();
+    for (setting, addresses) in config.default_listeners() {
         let has_section = setting.split_once('.').is_some_and(|(section, _)| root.get(section).is_some());
         if let Some(port) = addresses.first().filter(|_| !has_section).map(SocketAddr::port) {
             *addresses = ips.iter().map(|ip| SocketAddr::new(*ip, port)).collect();
-            confined.push(setting);
+            loopback_only.push(setting);
         }
     }
-    config.listen.confined = confined;
+    config.listen.loopback_only = loopback_only;
 }
 
 /// Turns off each default port that another setting names, with a warning.
-fn give_way(config: &mut Config, root: &Table, reader: &mut Reader) {
+fn disable_conflicting_defaults(config: &mut Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let written = |setting: &str| root.node(&setting.split('.').collect::<Vec<_>>());
     let (named, unnamed): (Vec<_>, Vec<_>) =
         config.listeners().into_iter().partition(|listener| written(listener.setting).is_some());
-    for (setting, addresses) in config.open_by_default() {
+    for (setting, addresses) in config.default_listeners() {
         let is_open = unnamed.iter().any(|listener| listener.setting == setting);
         let taken = named.iter().find_map(|other| {
             let is_taken =
-                |ours: &&SocketAddr| other.addresses.iter().any(|theirs| conflict(**ours, *theirs));
+                |ours: &&SocketAddr| other.addresses.iter().any(|theirs| addresses_conflict(**ours, *theirs));
             Some((other.setting, addresses.iter().find(is_taken)?.port()))
         });
         if let Some((other, port)) = taken.filter(|_| is_open) {
             addresses.clear();
-            reader.mistakes.push(Mistake {
-                severity: Severity::Warning,
-                place: written(other).map_or(Place::Whole, |node| node.place.clone()),
+            reader.diagnostics.push(ConfigDiagnostic {
+                severity: DiagnosticSeverity::Warning,
+                location: written(other).map_or(SourceLocation::Whole, |node| node.location.clone()),
                 setting: setting.to_owned(),
-                what: format!("is off, because {other} has its default port {port}"),
+                message: format!("is off, because {other} has its default port {port}"),
                 allowed: "addresses with another port, or []".to_owned(),
             });
         }
@@ -149,7 +149,7 @@ mod tests {
         let listeners = loaded.config.listeners();
         let open = listeners.iter().map(|listener| format!("{} {}", listener.setting, listener.addresses[0]));
         let warnings =
-            loaded.warnings.list().iter().map(|warning| format!("{} {}", warning.setting, warning.what));
+            loaded.warnings.list().iter().map(|warning| format!("{} {}", warning.setting, warning.message));
         assert_eq!(open.chain(warnings).collect::<Vec<_>>(), expected);
     }
 
@@ -185,10 +185,10 @@ mod tests {
         check(&format!("{listen}\nload_balancers = ['10.0.0.9']"), &["listen.c2s_proxied 10.0.0.1:5224"]);
         for balancers in ["", "load_balancers = ['10.0.0.9']\nload_balanced = ['web']"] {
             let text = format!("{listen}\n{balancers}\n[[host]]\ndomain = 'example.org'\n");
-            let mistakes = Config::parse(Path::new("s.toml"), &text, &[]).expect_err("a mistake");
+            let diagnostics = Config::parse(Path::new("s.toml"), &text, &[]).expect_err("a mistake");
             assert!(
-                mistakes.to_string().contains("listen.c2s_proxied: accepts only load balancers"),
-                "{mistakes}"
+                diagnostics.to_string().contains("listen.c2s_proxied: accepts only load balancers"),
+                "{diagnostics}"
             );
         }
     }

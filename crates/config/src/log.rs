@@ -1,7 +1,7 @@
 //! `[log]`: what is logged, and how. Logs go to the standard error output.
 
-use super::rule::{LogFilter, OneOf};
-use super::setting::{At, Component, Setting, live, restart};
+use super::rule::{ChoiceRule, LogFilterRule};
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live, restart};
 
 /// How a line of the log looks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,9 +33,9 @@ impl Default for LogConfig {
 const FORMATS: &[(&str, LogFormat)] =
     &[("auto", LogFormat::Auto), ("pretty", LogFormat::Pretty), ("json", LogFormat::Json)];
 
-impl Component for LogConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("format", &At(|config: &mut Self| &mut config.format, OneOf(FORMATS))),
-        live("filter", &At(|config: &mut Self| &mut config.filter, LogFilter)),
+impl ConfigSection for LogConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("format", &FieldBinding(|config: &mut Self| &mut config.format, ChoiceRule(FORMATS))),
+        live("filter", &FieldBinding(|config: &mut Self| &mut config.filter, LogFilterRule)),
     ];
 }

@@ -2,133 +2,145 @@
 
 use std::path::Path;
 
-use stentor_logins::{HttpProtocol, HttpSettings, JwtSettings, LoginSettings, Provider, ProviderKind};
+use stentor_logins::{
+    HttpLoginProtocol, HttpLoginSettings, JwtSettings, LoginProvider, LoginProviderKind, LoginSettings,
+};
 
-use super::certificate::{Check, Content};
-use super::mistake::{Mistake, Severity};
-use super::rule::{File, Integer, OneOf, Optional, Several, Text};
-use super::setting::{At, Component, Reader, Rule, Section, Setting, live};
-use super::tree::{Node, Table, Value};
-use super::{Config, HostConfig, Registration};
+use super::certificate::{FileChecker, FileSensitivity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
+use super::rule::{ChoiceRule, IntegerRule, ListRule, OptionalRule, PathRule, TextRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
+use super::{Config, HostConfig, RegistrationPolicy};
 
-const PROVIDERS: &[(&str, ProviderKind)] = &[
-    ("local", ProviderKind::Local),
-    ("ldap", ProviderKind::Ldap),
-    ("jwt", ProviderKind::Jwt),
-    ("http", ProviderKind::Http),
+const PROVIDERS: &[(&str, LoginProviderKind)] = &[
+    ("local", LoginProviderKind::Local),
+    ("ldap", LoginProviderKind::Ldap),
+    ("jwt", LoginProviderKind::Jwt),
+    ("http", LoginProviderKind::Http),
 ];
 
-const fn seconds(max: u64) -> Integer {
-    Integer { min: 1, max, unit: "seconds" }
+const fn seconds(max: u64) -> IntegerRule {
+    IntegerRule { min: 1, max, unit: "seconds" }
 }
 
-impl Component for LoginSettings {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("provider", &At(|it: &mut Self| &mut it.provider, OneOf(PROVIDERS))),
-        live("authority", &At(|it: &mut Self| &mut it.authority, Optional(File))),
-        live("timeout_seconds", &At(|it: &mut Self| &mut it.timeout_seconds, seconds(120))),
+impl ConfigSection for LoginSettings {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("provider", &FieldBinding(|it: &mut Self| &mut it.provider, ChoiceRule(PROVIDERS))),
+        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
+        live("timeout_seconds", &FieldBinding(|it: &mut Self| &mut it.timeout_seconds, seconds(120))),
         live(
             "calls_max",
-            &At(|it: &mut Self| &mut it.calls_max, Integer { min: 1, max: 1_024, unit: "calls" }),
+            &FieldBinding(
+                |it: &mut Self| &mut it.calls_max,
+                IntegerRule { min: 1, max: 1_024, unit: "calls" },
+            ),
         ),
-        live("recheck_seconds", &At(|it: &mut Self| &mut it.recheck_seconds, seconds(24 * 3_600))),
-        live("ldap", &At(|it: &mut Self| &mut it.ldap, Section)),
-        live("jwt", &At(|it: &mut Self| &mut it.jwt, Section)),
-        live("http", &At(|it: &mut Self| &mut it.http, Section)),
+        live("recheck_seconds", &FieldBinding(|it: &mut Self| &mut it.recheck_seconds, seconds(24 * 3_600))),
+        live("ldap", &FieldBinding(|it: &mut Self| &mut it.ldap, SectionRule)),
+        live("jwt", &FieldBinding(|it: &mut Self| &mut it.jwt, SectionRule)),
+        live("http", &FieldBinding(|it: &mut Self| &mut it.http, SectionRule)),
     ];
 }
 
-impl Component for JwtSettings {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
-        live("key_file", &At(|it: &mut Self| &mut it.key_file, Optional(File))),
-        live("jwks_url", &At(|it: &mut Self| &mut it.jwks_url, Optional(ServiceUrl))),
-        live("issuer", &At(|it: &mut Self| &mut it.issuer, Optional(Text))),
-        live("audience", &At(|it: &mut Self| &mut it.audience, Optional(Text))),
-        live("user_claim", &At(|it: &mut Self| &mut it.user_claim, Text)),
-        live("name_suffix", &At(|it: &mut Self| &mut it.name_suffix, Optional(Text))),
+impl ConfigSection for JwtSettings {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
+        live("key_file", &FieldBinding(|it: &mut Self| &mut it.key_file, OptionalRule(PathRule))),
+        live("jwks_url", &FieldBinding(|it: &mut Self| &mut it.jwks_url, OptionalRule(ProviderUrlRule))),
+        live("issuer", &FieldBinding(|it: &mut Self| &mut it.issuer, OptionalRule(TextRule))),
+        live("audience", &FieldBinding(|it: &mut Self| &mut it.audience, OptionalRule(TextRule))),
+        live("user_claim", &FieldBinding(|it: &mut Self| &mut it.user_claim, TextRule)),
+        live("name_suffix", &FieldBinding(|it: &mut Self| &mut it.name_suffix, OptionalRule(TextRule))),
         live(
             "required_claims",
-            &At(|it: &mut Self| &mut it.required_claims, Several { item: RequiredClaim, min: 0, max: 16 }),
+            &FieldBinding(
+                |it: &mut Self| &mut it.required_claims,
+                ListRule { item: RequiredClaimRule, min: 0, max: 16 },
+            ),
         ),
-        live("id_claim", &At(|it: &mut Self| &mut it.id_claim, Optional(Text))),
-        live("session_seconds", &At(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600))),
+        live("id_claim", &FieldBinding(|it: &mut Self| &mut it.id_claim, OptionalRule(TextRule))),
+        live(
+            "session_seconds",
+            &FieldBinding(|it: &mut Self| &mut it.session_seconds, seconds(365 * 24 * 3_600)),
+        ),
     ];
 }
 
-const PROTOCOLS: &[(&str, HttpProtocol)] =
-    &[("json", HttpProtocol::Json), ("mongooseim", HttpProtocol::MongooseIm)];
+const PROTOCOLS: &[(&str, HttpLoginProtocol)] =
+    &[("json", HttpLoginProtocol::Json), ("mongooseim", HttpLoginProtocol::MongooseIm)];
 
-impl Component for HttpSettings {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("url", &At(|it: &mut Self| &mut it.url, Optional(ServiceUrl))),
-        live("protocol", &At(|it: &mut Self| &mut it.protocol, OneOf(PROTOCOLS))),
-        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
+impl ConfigSection for HttpLoginSettings {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("url", &FieldBinding(|it: &mut Self| &mut it.url, OptionalRule(ProviderUrlRule))),
+        live("protocol", &FieldBinding(|it: &mut Self| &mut it.protocol, ChoiceRule(PROTOCOLS))),
+        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
     ];
 }
 
 /// The name of a claim, and the value that it must have.
-struct RequiredClaim;
+struct RequiredClaimRule;
 
-impl Rule<(String, String)> for RequiredClaim {
+impl ValueRule<(String, String)> for RequiredClaimRule {
     fn allowed(&self) -> String {
         "names with their values, such as \"groups=chat\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<(String, String)> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<(String, String)> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let parts =
             text.split_once('=').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
         let parts = parts.filter(|(name, value)| !name.is_empty() && !value.is_empty());
         if parts.is_none() {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         parts
     }
 
-    fn show(&self, (name, value): &(String, String)) -> String {
+    fn format_value(&self, (name, value): &(String, String)) -> String {
         format!("{name}={value}")
     }
 }
 
 /// The address of a provider. The log shows it, so it may have no password.
-struct ServiceUrl;
+struct ProviderUrlRule;
 
-impl Rule<String> for ServiceUrl {
+impl ValueRule<String> for ProviderUrlRule {
     fn allowed(&self) -> String {
         "a URL that begins with https:// or http://, without a name or a password".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_valid = stentor_logins::is_service_url(text);
         if !is_valid {
-            reader.mistake(&node.place, "is no such URL".to_owned(), self.allowed());
+            reader.report(&node.location, "is no such URL".to_owned(), self.allowed());
         }
         is_valid.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 impl HostConfig {
     /// With a provider, turns registration off. Reports the settings in `written` that would let people in past it.
-    pub(super) fn follow_provider(&mut self, written: &Node, reader: &mut Reader) {
+    pub(super) fn apply_provider_constraints(&mut self, written: &ConfigNode, reader: &mut ConfigReader) {
         if let Some(login) = written.get("login").filter(|_| !reader.is_partial) {
             reader.within("login", |reader| report_unused(login, reader));
         }
         if !self.login.has_provider() {
             return;
         }
-        if let Some(login) =
-            written.get("login").filter(|_| self.login.provider == ProviderKind::Ldap && !reader.is_partial)
+        if let Some(login) = written
+            .get("login")
+            .filter(|_| self.login.provider == LoginProviderKind::Ldap && !reader.is_partial)
         {
             reader.within("login", |reader| super::ldap::check(&self.login.ldap, login, reader));
         }
         let is_wrong = [
-            ("registration", self.registration != Registration::Off),
+            ("registration", self.registration != RegistrationPolicy::Off),
             ("users_invite", self.users_invite),
             ("client_authorities", self.client_authorities.is_some()),
         ];
@@ -136,25 +148,27 @@ impl HostConfig {
             is_wrong.iter().filter(|(_, is)| *is).filter_map(|(key, _)| Some((key, written.get(key)?)))
         {
             let what = "would let people in whom login.provider does not know".to_owned();
-            reader.within(key, |reader| reader.mistake(&node.place, what, "no such line".to_owned()));
+            reader.within(key, |reader| reader.report(&node.location, what, "no such line".to_owned()));
         }
-        self.registration = Registration::Off;
+        self.registration = RegistrationPolicy::Off;
     }
 }
 
 /// Reports the tables of providers that are not asked. If `provider` is written, the operator has chosen, and may keep
 /// such a table for later.
-fn report_unused(login: &Node, reader: &mut Reader) {
+fn report_unused(login: &ConfigNode, reader: &mut ConfigReader) {
     let chosen = login.get("provider");
-    for (name, _) in PROVIDERS.iter().filter(|(name, _)| chosen.and_then(Node::text) != Some(name)) {
-        let has_settings =
-            |table: &&Node| matches!(&table.value, Value::Table(table) if !table.entries.is_empty());
+    for (name, _) in PROVIDERS.iter().filter(|(name, _)| chosen.and_then(ConfigNode::text) != Some(name)) {
+        let has_settings = |table: &&ConfigNode| matches!(&table.value, ConfigValue::ConfigTable(table) if !table.entries.is_empty());
         let Some(table) = login.get(name).filter(has_settings) else { continue };
-        reader.mistakes.push(Mistake {
-            severity: if chosen.is_some() { Severity::Warning } else { Severity::Unused },
-            place: table.place.clone(),
-            setting: format!("{}.{name}", reader.setting()),
-            what: format!("has no effect without the line provider = \"{name}\" in {}", reader.setting()),
+        reader.diagnostics.push(ConfigDiagnostic {
+            severity: if chosen.is_some() { DiagnosticSeverity::Warning } else { DiagnosticSeverity::Unused },
+            location: table.location.clone(),
+            setting: format!("{}.{name}", reader.current_setting()),
+            message: format!(
+                "has no effect without the line provider = \"{name}\" in {}",
+                reader.current_setting()
+            ),
             allowed: String::new(),
         });
     }
@@ -173,39 +187,39 @@ pub(super) fn resolve(login: &mut LoginSettings, base: &Path) {
 }
 
 /// The mistakes that keep a provider from being built. `root` is the configuration as it is written.
-pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
+pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let hosts = config.hosts.iter().enumerate().map(|(index, host)| ("host", index, host));
     let profiles = config.profiles.iter().enumerate().map(|(index, it)| ("profile", index, &it.settings));
-    let mut mistakes = Vec::new();
+    let mut diagnostics = Vec::new();
     for (list, index, host) in hosts.chain(profiles).filter(|(.., host)| host.login.has_provider()) {
         let written = root.get(list).and_then(|list| list.item(index)?.get("login"));
-        mistakes.extend(check_provider(&host.login, &format!("{list}.{index}.login"), written));
+        diagnostics.extend(check_provider(&host.login, &format!("{list}.{index}.login"), written));
     }
-    mistakes
+    diagnostics
 }
 
-fn check_provider(login: &LoginSettings, name: &str, written: Option<&Node>) -> Vec<Mistake> {
+fn check_provider(login: &LoginSettings, name: &str, written: Option<&ConfigNode>) -> Vec<ConfigDiagnostic> {
     let secret = match login.provider {
-        ProviderKind::Ldap => {
+        LoginProviderKind::Ldap => {
             login.ldap.bind_password_file.as_ref().map(|path| ("ldap", "bind_password_file", path))
         }
-        ProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", "secret_file", path)),
-        ProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", "secret_file", path)),
-        ProviderKind::Local => None,
+        LoginProviderKind::Jwt => login.jwt.secret_file.as_ref().map(|path| ("jwt", "secret_file", path)),
+        LoginProviderKind::Http => login.http.secret_file.as_ref().map(|path| ("http", "secret_file", path)),
+        LoginProviderKind::Local => None,
     };
     if let Some((table, key, path)) = secret {
         let name = format!("{name}.{table}");
-        let mut check = Check::new(&name, written.and_then(|written| written.get(table)));
-        check.read(key, path, Content::Private, "a file whose first line is the secret");
-        if !check.mistakes.is_empty() {
-            return check.mistakes;
+        let mut file_checker = FileChecker::new(&name, written.and_then(|written| written.get(table)));
+        file_checker.read(key, path, FileSensitivity::Private, "a file whose first line is the secret");
+        if !file_checker.diagnostics.is_empty() {
+            return file_checker.diagnostics;
         }
     }
-    let mut check = Check::new(name, written);
-    if let Err(why) = Provider::new(login) {
-        check.note(Severity::Error, "provider", format!("cannot be used: {why}"), "");
+    let mut file_checker = FileChecker::new(name, written);
+    if let Err(why) = LoginProvider::new(login) {
+        file_checker.report(DiagnosticSeverity::Error, "provider", format!("cannot be used: {why}"), "");
     }
-    check.mistakes
+    file_checker.diagnostics
 }
 
 #[cfg(test)]
@@ -246,7 +260,10 @@ mod tests {
             let text = format!("[[host]]\ndomain = 'example.org'\n[host.login]\n{login}\n");
             let loaded = Config::parse(Path::new("s.toml"), &text, &[]);
             let warnings = loaded.unwrap().warnings;
-            (warnings.lines().concat(), warnings.list().iter().any(|it| it.severity == Severity::Unused))
+            (
+                warnings.lines().concat(),
+                warnings.list().iter().any(|it| it.severity == DiagnosticSeverity::Unused),
+            )
         };
         for (name, line) in
             [("ldap", "base = 'dc=a'"), ("jwt", "issuer = 'a'"), ("http", "protocol = 'json'")]

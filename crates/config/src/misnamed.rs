@@ -1,32 +1,32 @@
 //! Finds environment variables that are meant as settings, but have a name of another form: `STENTOR_LOG_FILTER`.
 
-use super::mistake::{Mistake, Place, Severity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::tree::ENVIRONMENT_PREFIX;
-use super::{Config, Listed};
+use super::{Config, SettingInfo};
 
 /// The prefix of such names. Kubernetes creates variables with it for a service called `stentor`.
 pub const MISNAMED_PREFIX: &str = "STENTOR_";
 
 /// Adds a warning for each variable that has the name of a setting, except for its underscores.
-pub(super) fn check(environment: &[(String, String)], mistakes: &mut Vec<Mistake>) {
+pub(super) fn check(environment: &[(String, String)], diagnostics: &mut Vec<ConfigDiagnostic>) {
     let misnamed = environment.iter().filter(|(name, _)| !name.starts_with(ENVIRONMENT_PREFIX));
     for (name, _) in misnamed {
-        let Some(right) = name.strip_prefix(MISNAMED_PREFIX).and_then(right_name) else { continue };
-        mistakes.push(Mistake {
-            severity: Severity::Warning,
-            place: Place::Environment(name.clone()),
+        let Some(right) = name.strip_prefix(MISNAMED_PREFIX).and_then(corrected_name) else { continue };
+        diagnostics.push(ConfigDiagnostic {
+            severity: DiagnosticSeverity::Warning,
+            location: SourceLocation::Environment(name.clone()),
             setting: String::new(),
-            what: format!("is ignored; did you mean {right}?"),
+            message: format!("is ignored; did you mean {right}?"),
             allowed: String::new(),
         });
     }
 }
 
-fn right_name(name: &str) -> Option<String> {
+fn corrected_name(name: &str) -> Option<String> {
     let (numbers, words): (Vec<_>, Vec<_>) =
         name.split('_').partition(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()));
     let wanted = words.concat().to_ascii_lowercase();
-    let is_meant = |setting: &Listed| setting.name.replace(['.', '_'], "") == wanted;
+    let is_meant = |setting: &SettingInfo| setting.name.replace(['.', '_'], "") == wanted;
     let setting = Config::settings().into_iter().find(is_meant)?;
     let mut right = setting.name.to_ascii_uppercase().replace('.', "__");
     if let Some(rest) = right.strip_prefix("HOST__") {
@@ -42,9 +42,9 @@ mod tests {
     #[test]
     fn a_setting_with_single_underscores_is_named() {
         let check = |name: &str, expected: Option<&str>| {
-            let mut mistakes = Vec::new();
-            check(&[(name.to_owned(), "1".to_owned())], &mut mistakes);
-            let told = mistakes.first().map(|mistake| mistake.what.as_str());
+            let mut diagnostics = Vec::new();
+            check(&[(name.to_owned(), "1".to_owned())], &mut diagnostics);
+            let told = diagnostics.first().map(|diagnostic| diagnostic.message.as_str());
             let expected = expected.map(|right| format!("is ignored; did you mean {right}?"));
             assert_eq!(told, expected.as_deref(), "{name}");
         };

@@ -2,72 +2,75 @@
 
 use super::cluster::is_label;
 use super::host::change;
-use super::limits::NAMED_MAX;
-use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, Shown, join};
-use super::tree::{Node, Value};
+use super::limits::NAMED_SECTIONS_MAX;
+use super::setting::{
+    ConfigDiff, ConfigReader, ConfigSection, ReloadMode, SectionRule, SettingInfo, SettingValue, ValueRule,
+    join,
+};
+use super::tree::{ConfigNode, ConfigValue};
 
 /// A table of such a list.
-pub(super) trait Named: Component {
+pub(super) trait NamedSection: ConfigSection {
     /// The name in its header.
     const HEADER: &str;
 
     fn name(&self) -> &str;
 
     /// A digest of a file whose change a reload reports.
-    fn content(&self) -> String {
+    fn content_digest(&self) -> String {
         String::new()
     }
 }
 
 /// The name of such a table.
-pub(super) struct Name;
+pub(super) struct SectionNameRule;
 
-impl Rule<String> for Name {
+impl ValueRule<String> for SectionNameRule {
     fn allowed(&self) -> String {
         "1 to 63 lower-case letters, digits and -".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         if !is_label(text) {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         is_label(text).then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 /// The list. Each name occurs once.
-pub(super) struct Each;
+pub(super) struct NamedSectionListRule;
 
-impl<C: Named> Rule<Vec<C>> for Each {
+impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
     fn allowed(&self) -> String {
-        format!("up to {NAMED_MAX} tables, each headed [[{}]]", C::HEADER)
+        format!("up to {NAMED_SECTIONS_MAX} tables, each headed [[{}]]", C::HEADER)
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<C>> {
-        let Value::List(items) = &node.value else {
-            reader.wrong_type(node, Rule::<Vec<C>>::allowed(self));
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Vec<C>> {
+        let ConfigValue::List(items) = &node.value else {
+            reader.report_wrong_type(node, ValueRule::<Vec<C>>::allowed(self));
             return None;
         };
-        if items.len() > NAMED_MAX {
-            reader.mistake(
-                &node.place,
+        if items.len() > NAMED_SECTIONS_MAX {
+            reader.report(
+                &node.location,
                 format!("has {} entries", items.len()),
-                Rule::<Vec<C>>::allowed(self),
+                ValueRule::<Vec<C>>::allowed(self),
             );
             return None;
         }
         let mut tables: Vec<C> = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             reader.within(&index.to_string(), |reader| {
-                let Some(table): Option<C> = Section.read(item, reader) else { return };
+                let Some(table): Option<C> = SectionRule.read(item, reader) else { return };
                 if !table.name().is_empty() && tables.iter().any(|other| other.name() == table.name()) {
                     let what = format!("has the name {}, which is there twice", table.name());
-                    reader.mistake(&item.place, what, "each name once".to_owned());
+                    reader.report(&item.location, what, "each name once".to_owned());
                 }
                 tables.push(table);
             });
@@ -75,18 +78,18 @@ impl<C: Named> Rule<Vec<C>> for Each {
         (tables.len() == items.len()).then_some(tables)
     }
 
-    fn show(&self, value: &Vec<C>) -> String {
+    fn format_value(&self, value: &Vec<C>) -> String {
         let names: Vec<_> = value.iter().map(|table| table.name()).collect();
         format!("[{}]", names.join(", "))
     }
 
-    fn compare(&self, path: &str, _: Reload, old: &mut Vec<C>, new: &mut Vec<C>, diff: &mut Diff) {
+    fn compare(&self, path: &str, _: ReloadMode, old: &mut Vec<C>, new: &mut Vec<C>, diff: &mut ConfigDiff) {
         for table in old.iter_mut() {
             let name = join(path, table.name());
             match new.iter_mut().find(|other| other.name() == table.name()) {
                 Some(other) => {
-                    Section.compare(&name, Reload::Live, table, other, diff);
-                    let (old, new) = (table.content(), other.content());
+                    SectionRule.compare(&name, ReloadMode::Live, table, other, diff);
+                    let (old, new) = (table.content_digest(), other.content_digest());
                     diff.applied.extend((old != new).then(|| change(name, &old, &new)));
                 }
                 None => diff.applied.push(change(name, "defined", "not defined")),
@@ -96,13 +99,13 @@ impl<C: Named> Rule<Vec<C>> for Each {
         diff.applied.extend(added.map(|table| change(join(path, table.name()), "not defined", "defined")));
     }
 
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
-        Rule::<C>::list(&Section, path, reload, list);
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>) {
+        ValueRule::<C>::list(&SectionRule, path, reload, list);
     }
 
-    fn values(&self, path: &str, tables: &mut Vec<C>, _: &mut Vec<C>, list: &mut Vec<Shown>) {
+    fn values(&self, path: &str, tables: &mut Vec<C>, _: &mut Vec<C>, list: &mut Vec<SettingValue>) {
         for table in tables {
-            Section.values(&join(path, table.name()), table, &mut C::default(), list);
+            SectionRule.values(&join(path, table.name()), table, &mut C::default(), list);
         }
     }
 }

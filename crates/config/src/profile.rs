@@ -4,18 +4,21 @@ use std::path::{Path, PathBuf};
 
 use super::cluster::is_label;
 use super::host::{HostConfig, change};
-use super::setting::{Component, Diff, Listed, Reader, Reload, Rule, Section, Shown, join};
+use super::setting::{
+    ConfigDiff, ConfigReader, ConfigSection, ReloadMode, SectionRule, SettingInfo, SettingValue, ValueRule,
+    join,
+};
 use super::suggest::suggestion;
-use super::tree::{Node, Table, Value};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use crate::Config;
 use crate::limits::PROFILES_MAX;
 
 /// The profile of a domain that names none. It exists even if the file has no section for it.
 pub const DEFAULT_PROFILE: &str = "default";
 /// Stands for the domain in the names of a profile's files.
-const DOMAIN: &str = "{domain}";
+const DOMAIN_PLACEHOLDER: &str = "{domain}";
 /// Settings of a host that several domains cannot share.
-const OF_ONE_HOST: [&str; 6] =
+const HOST_ONLY_SETTINGS: [&str; 6] =
     ["domain", "rooms_domain", "pubsub_domain", "client_authorities", "client_crls", "client_common_names"];
 const NAME: &str = "1 to 63 lower-case letters, digits and -";
 
@@ -30,50 +33,51 @@ pub struct ProfileConfig {
 
 impl ProfileConfig {
     fn new(name: &str) -> Self {
-        let file = |ending| PathBuf::from(format!("certificates/{DOMAIN}.{ending}"));
+        let file = |ending| PathBuf::from(format!("certificates/{DOMAIN_PLACEHOLDER}.{ending}"));
         let settings = HostConfig { certificate: file("crt"), key: file("key"), ..HostConfig::default() };
         Self { name: name.to_owned(), settings }
     }
 
     /// The settings of a domain with this profile.
-    pub fn host(&self, domain: &str) -> HostConfig {
-        let (certificate, key) = self.files(domain);
+    pub fn host_config(&self, domain: &str) -> HostConfig {
+        let (certificate, key) = self.certificate_files(domain);
         HostConfig { domain: domain.to_owned(), certificate, key, ..self.settings.clone() }
     }
 
     /// The files with the certificate of a domain, and with its key.
-    pub fn files(&self, domain: &str) -> (PathBuf, PathBuf) {
+    pub fn certificate_files(&self, domain: &str) -> (PathBuf, PathBuf) {
         let file = |path: &Path| {
-            path.to_str().map_or_else(|| path.to_owned(), |it| it.replace(DOMAIN, domain).into())
+            path.to_str().map_or_else(|| path.to_owned(), |it| it.replace(DOMAIN_PLACEHOLDER, domain).into())
         };
         (file(&self.settings.certificate), file(&self.settings.key))
     }
 
     /// True if all its domains have the same certificate.
     pub(super) fn has_one_certificate(&self) -> bool {
-        self.files("") == (self.settings.certificate.clone(), self.settings.key.clone())
+        self.certificate_files("") == (self.settings.certificate.clone(), self.settings.key.clone())
     }
 
-    fn read(table: &Table, node: &Node, reader: &mut Reader) -> Self {
+    fn read(table: &ConfigTable, node: &ConfigNode, reader: &mut ConfigReader) -> Self {
         let mut profile = Self::new(DEFAULT_PROFILE);
-        let shared = || HostConfig::SETTINGS.iter().filter(|setting| !OF_ONE_HOST.contains(&setting.key));
+        let shared =
+            || HostConfig::SETTINGS.iter().filter(|setting| !HOST_ONLY_SETTINGS.contains(&setting.key));
         for entry in &table.entries {
             reader.within(&entry.key, |reader| match shared().find(|setting| setting.key == entry.key) {
                 Some(setting) => setting.field.read(&mut profile.settings, &entry.node, reader),
                 None if entry.key == "name" => match entry.node.text().filter(|name| is_label(name)) {
                     Some(name) => profile.name = name.to_owned(),
-                    None => reader.mistake(&entry.node.place, "is no name".to_owned(), NAME.to_owned()),
+                    None => reader.report(&entry.node.location, "is no name".to_owned(), NAME.to_owned()),
                 },
                 None => {
                     let keys = ["name"].into_iter().chain(shared().map(|setting| setting.key));
                     let what =
                         format!("is no setting of a profile{}", suggestion(&entry.key, keys.clone(), ""));
-                    reader.mistake(&entry.key_place, what, keys.collect::<Vec<_>>().join(", "));
+                    reader.report(&entry.key_location, what, keys.collect::<Vec<_>>().join(", "));
                 }
             });
         }
         profile.settings.check_archive(node, reader);
-        profile.settings.follow_provider(node, reader);
+        profile.settings.apply_provider_constraints(node, reader);
         profile
     }
 }
@@ -97,32 +101,32 @@ impl Config {
 }
 
 /// The list of profiles. Each name occurs once.
-pub(super) struct Profiles;
+pub(super) struct ProfileListRule;
 
-impl Rule<Vec<ProfileConfig>> for Profiles {
+impl ValueRule<Vec<ProfileConfig>> for ProfileListRule {
     fn allowed(&self) -> String {
         format!("up to {PROFILES_MAX} tables, each headed [[profile]]")
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Vec<ProfileConfig>> {
-        let Value::List(items) = &node.value else {
-            reader.wrong_type(node, self.allowed());
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Vec<ProfileConfig>> {
+        let ConfigValue::List(items) = &node.value else {
+            reader.report_wrong_type(node, self.allowed());
             return None;
         };
         if items.len() > PROFILES_MAX {
-            reader.mistake(&node.place, format!("has {} entries", items.len()), self.allowed());
+            reader.report(&node.location, format!("has {} entries", items.len()), self.allowed());
             return None;
         }
         let mut profiles: Vec<ProfileConfig> = Vec::with_capacity(items.len());
         for (index, item) in items.iter().enumerate() {
             reader.within(&index.to_string(), |reader| {
-                let Value::Table(table) = &item.value else {
-                    return reader.wrong_type(item, "a table".to_owned());
+                let ConfigValue::ConfigTable(table) = &item.value else {
+                    return reader.report_wrong_type(item, "a table".to_owned());
                 };
                 let profile = ProfileConfig::read(table, item, reader);
                 if profiles.iter().any(|other| other.name == profile.name) {
                     let what = format!("has the name {}, which is there twice", profile.name);
-                    reader.mistake(&item.place, what, "each name once".to_owned());
+                    reader.report(&item.location, what, "each name once".to_owned());
                 }
                 profiles.push(profile);
             });
@@ -130,7 +134,7 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
         (profiles.len() == items.len()).then_some(profiles)
     }
 
-    fn show(&self, value: &Vec<ProfileConfig>) -> String {
+    fn format_value(&self, value: &Vec<ProfileConfig>) -> String {
         let names: Vec<_> = value.iter().map(|profile| profile.name.as_str()).collect();
         format!("[{}]", names.join(", "))
     }
@@ -138,17 +142,21 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
     fn compare(
         &self,
         path: &str,
-        _: Reload,
+        _: ReloadMode,
         old: &mut Vec<ProfileConfig>,
         new: &mut Vec<ProfileConfig>,
-        diff: &mut Diff,
+        diff: &mut ConfigDiff,
     ) {
         for profile in old.iter_mut() {
             let name = join(path, &profile.name);
             match new.iter_mut().find(|other| other.name == profile.name) {
-                Some(other) => {
-                    Section.compare(&name, Reload::Restart, &mut profile.settings, &mut other.settings, diff)
-                }
+                Some(other) => SectionRule.compare(
+                    &name,
+                    ReloadMode::Restart,
+                    &mut profile.settings,
+                    &mut other.settings,
+                    diff,
+                ),
                 None => diff.applied.push(change(name, "defined", "not defined")),
             }
         }
@@ -156,10 +164,10 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
         diff.applied.extend(added.map(|profile| change(join(path, &profile.name), "not defined", "defined")));
     }
 
-    fn apply(&self, _: Reload, running: &mut Vec<ProfileConfig>, new: &mut Vec<ProfileConfig>) {
+    fn apply(&self, _: ReloadMode, running: &mut Vec<ProfileConfig>, new: &mut Vec<ProfileConfig>) {
         for profile in new.iter_mut() {
             if let Some(kept) = running.iter_mut().find(|other| other.name == profile.name) {
-                Section.apply(Reload::Restart, &mut kept.settings, &mut profile.settings);
+                SectionRule.apply(ReloadMode::Restart, &mut kept.settings, &mut profile.settings);
                 profile.clone_from(kept);
             }
         }
@@ -171,10 +179,10 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
         path: &str,
         all: &mut Vec<ProfileConfig>,
         _: &mut Vec<ProfileConfig>,
-        list: &mut Vec<Shown>,
+        list: &mut Vec<SettingValue>,
     ) {
         for profile in all {
-            Section.values(
+            SectionRule.values(
                 &join(path, &profile.name),
                 &mut profile.settings,
                 &mut HostConfig::default(),
@@ -184,10 +192,14 @@ impl Rule<Vec<ProfileConfig>> for Profiles {
     }
 
     /// Only the settings that differ from those of a host.
-    fn list(&self, path: &str, _: Reload, list: &mut Vec<Listed>) {
-        let file = format!("a path, in which {DOMAIN} stands for the domain");
+    fn list(&self, path: &str, _: ReloadMode, list: &mut Vec<SettingInfo>) {
+        let file = format!("a path, in which {DOMAIN_PLACEHOLDER} stands for the domain");
         for (key, allowed) in [("name", NAME), ("certificate", &*file), ("key", &*file)] {
-            list.push(Listed { name: join(path, key), allowed: allowed.to_owned(), reload: Reload::Live });
+            list.push(SettingInfo {
+                name: join(path, key),
+                allowed: allowed.to_owned(),
+                reload: ReloadMode::Live,
+            });
         }
     }
 }
@@ -206,7 +218,7 @@ mod tests {
         let config =
             parse("[[profile]]\nname = 'all'\ncertificate = 'all.crt'\nkey = 'all.key'\narchive_days = 7");
         let config = config.expect("no mistakes");
-        let host = |name| config.profile(name).expect("it exists").host("a.example");
+        let host = |name| config.profile(name).expect("it exists").host_config("a.example");
         assert_eq!(host("default").certificate, Path::new("/etc/certificates/a.example.crt"));
         assert_eq!((host("all").key, host("all").archive_days), ("/etc/all.key".into(), 7));
     }

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use stentor_push::{App, AppSettings, Service};
+use stentor_push::{PushApp, PushAppSettings, PushServiceKind};
 
 use super::Config;
-use super::certificate::Check;
-use super::mistake::{Mistake, Severity};
-use super::named::{Name, Named};
-use super::rule::{ContactUri, File, Flag, OneOf, Optional};
-use super::setting::{At, Component, Reader, Rule, Setting, live};
-use super::tree::{Node, Table};
-use super::webhook::{DOMAINS, Url};
+use super::certificate::FileChecker;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
+use super::named::{NamedSection, SectionNameRule};
+use super::rule::{BoolRule, ChoiceRule, ContactUriRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
+use super::tree::{ConfigNode, ConfigTable};
+use super::webhook::{DOMAINS, WebhookUrlRule};
 
 /// The settings of one app.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,28 +23,31 @@ pub struct PushAppConfig {
     /// The hosts whose accounts may use it. If it is empty, all.
     pub domains: Vec<String>,
     /// Its service and its key.
-    pub calls: AppSettings,
+    pub calls: PushAppSettings,
 }
 
-impl Component for PushAppConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("name", &At(|it: &mut Self| &mut it.name, Name)),
-        live("service", &At(|it: &mut Self| &mut it.calls.service, OneOf(Service::NAMED))),
-        live("key_file", &At(|it: &mut Self| &mut it.calls.key_file, File)),
-        live("content", &At(|it: &mut Self| &mut it.content, Flag)),
-        live("domains", &At(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("key_id", &At(|it: &mut Self| &mut it.calls.key_id, Optional(Identifier))),
-        live("team_id", &At(|it: &mut Self| &mut it.calls.team_id, Optional(Identifier))),
-        live("topic", &At(|it: &mut Self| &mut it.calls.topic, Optional(Identifier))),
-        live("contact", &At(|it: &mut Self| &mut it.calls.contact, Optional(ContactUri))),
-        live("private_addresses", &At(|it: &mut Self| &mut it.calls.private_addresses, Flag)),
-        live("url", &At(|it: &mut Self| &mut it.calls.url, Optional(Origin))),
-        live("authority", &At(|it: &mut Self| &mut it.calls.authority, Optional(File))),
+impl ConfigSection for PushAppConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
+        live(
+            "service",
+            &FieldBinding(|it: &mut Self| &mut it.calls.service, ChoiceRule(PushServiceKind::NAMED)),
+        ),
+        live("key_file", &FieldBinding(|it: &mut Self| &mut it.calls.key_file, PathRule)),
+        live("content", &FieldBinding(|it: &mut Self| &mut it.content, BoolRule)),
+        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
+        live("key_id", &FieldBinding(|it: &mut Self| &mut it.calls.key_id, OptionalRule(AppleIdRule))),
+        live("team_id", &FieldBinding(|it: &mut Self| &mut it.calls.team_id, OptionalRule(AppleIdRule))),
+        live("topic", &FieldBinding(|it: &mut Self| &mut it.calls.topic, OptionalRule(AppleIdRule))),
+        live("contact", &FieldBinding(|it: &mut Self| &mut it.calls.contact, OptionalRule(ContactUriRule))),
+        live("private_addresses", &FieldBinding(|it: &mut Self| &mut it.calls.private_addresses, BoolRule)),
+        live("url", &FieldBinding(|it: &mut Self| &mut it.calls.url, OptionalRule(OriginUrlRule))),
+        live("authority", &FieldBinding(|it: &mut Self| &mut it.calls.authority, OptionalRule(PathRule))),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "service", "key_file"];
 }
 
-impl Named for PushAppConfig {
+impl NamedSection for PushAppConfig {
     const HEADER: &str = "push_app";
 
     fn name(&self) -> &str {
@@ -55,7 +58,7 @@ impl Named for PushAppConfig {
 impl PushAppConfig {
     /// Makes its paths relative to the folder of the configuration's file.
     pub(super) fn resolve(&mut self, base: &Path) {
-        let AppSettings { key_file, authority, .. } = &mut self.calls;
+        let PushAppSettings { key_file, authority, .. } = &mut self.calls;
         // An empty path was reported already. It must not become the folder.
         let named = [key_file].into_iter().chain(authority).filter(|path| !path.as_os_str().is_empty());
         named.for_each(|path| *path = base.join(&path));
@@ -63,57 +66,58 @@ impl PushAppConfig {
 }
 
 /// The mistakes in the apps' keys, and the settings that their services miss.
-pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
-    let mut mistakes = Vec::new();
+pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
+    let mut diagnostics = Vec::new();
     for (index, app) in config.push_apps.iter().enumerate() {
         if let Some(Err((key, what))) =
-            (!app.calls.key_file.as_os_str().is_empty()).then(|| App::new(&app.calls))
+            (!app.calls.key_file.as_os_str().is_empty()).then(|| PushApp::new(&app.calls))
         {
             let name = format!("push_app.{index}");
-            let mut check = Check::new(&name, root.get("push_app").and_then(|apps| apps.item(index)));
-            check.note(Severity::Error, key, what, "");
-            mistakes.extend(check.mistakes);
+            let mut file_checker =
+                FileChecker::new(&name, root.get("push_app").and_then(|apps| apps.item(index)));
+            file_checker.report(DiagnosticSeverity::Error, key, what, "");
+            diagnostics.extend(file_checker.diagnostics);
         }
     }
-    mistakes
+    diagnostics
 }
 
 /// An id that Apple has given.
-struct Identifier;
+struct AppleIdRule;
 
-impl Rule<String> for Identifier {
+impl ValueRule<String> for AppleIdRule {
     fn allowed(&self) -> String {
         "1 to 255 letters, digits, dots and -".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_valid = (1..=255).contains(&text.len())
             && text.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
         if !is_valid {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         is_valid.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 /// The beginning of a service's URL. It holds no secret.
-struct Origin;
+struct OriginUrlRule;
 
-impl Rule<String> for Origin {
+impl ValueRule<String> for OriginUrlRule {
     fn allowed(&self) -> String {
-        Url.allowed()
+        WebhookUrlRule.allowed()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        Url.read(node, reader).map(|url| url.whole().to_owned())
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        WebhookUrlRule.read(node, reader).map(|url| url.full_url().to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }

@@ -1,7 +1,7 @@
 //! `[runtime]`: the threads that serve clients.
 
-use super::rule::Integer;
-use super::setting::{At, Component, Setting, restart};
+use super::rule::IntegerRule;
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 
 /// The threads that run sessions and entities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,10 +19,13 @@ impl RuntimeConfig {
     }
 }
 
-impl Component for RuntimeConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[restart(
+impl ConfigSection for RuntimeConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[restart(
         "threads",
-        &At(|config: &mut Self| &mut config.threads, Integer { min: 0, max: 1_024, unit: "threads" }),
+        &FieldBinding(
+            |config: &mut Self| &mut config.threads,
+            IntegerRule { min: 0, max: 1_024, unit: "threads" },
+        ),
     )];
 }
 

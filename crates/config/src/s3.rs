@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
-use stentor_http::{Bucket, BucketError, check_bucket};
+use stentor_http::{BucketError, S3Bucket, check_bucket};
 
 use super::Config;
 use super::access_key::{key_in_environment, key_in_file};
-use super::certificate::{Check, Content};
-use super::mistake::{Mistake, Place, Severity};
-use super::rule::{File, Optional};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
-use super::tree::{Node, Table};
+use super::certificate::{FileChecker, FileSensitivity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
+use super::rule::{OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
 use crate::limits::PEM_BYTES_MAX;
 
@@ -33,12 +33,18 @@ impl Default for S3Config {
     }
 }
 
-impl Component for S3Config {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("bucket", &At(|config: &mut Self| &mut config.bucket, Optional(Name))),
-        restart("endpoint", &At(|config: &mut Self| &mut config.endpoint, Optional(Endpoint))),
-        restart("region", &At(|config: &mut Self| &mut config.region, Name)),
-        restart("credentials_file", &At(|config: &mut Self| &mut config.credentials_file, Optional(File))),
+impl ConfigSection for S3Config {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("bucket", &FieldBinding(|config: &mut Self| &mut config.bucket, OptionalRule(S3NameRule))),
+        restart(
+            "endpoint",
+            &FieldBinding(|config: &mut Self| &mut config.endpoint, OptionalRule(S3EndpointRule)),
+        ),
+        restart("region", &FieldBinding(|config: &mut Self| &mut config.region, S3NameRule)),
+        restart(
+            "credentials_file",
+            &FieldBinding(|config: &mut Self| &mut config.credentials_file, OptionalRule(PathRule)),
+        ),
     ];
 }
 
@@ -51,7 +57,7 @@ impl S3Config {
     ///
     /// # Errors
     /// The reason why there is no access key.
-    pub fn open(&self) -> Result<Option<Bucket>, String> {
+    pub fn open(&self) -> Result<Option<S3Bucket>, String> {
         let Some((name, endpoint)) = self.bucket.clone().zip(self.endpoint.clone()) else { return Ok(None) };
         let key = match &self.credentials_file {
             Some(path) => {
@@ -61,16 +67,16 @@ impl S3Config {
             }
             None => key_in_environment()?,
         };
-        Ok(Some(Bucket { endpoint, name, region: self.region.clone(), key }))
+        Ok(Some(S3Bucket { endpoint, name, region: self.region.clone(), key }))
     }
 }
 
 /// Checks settings that depend on each other. Each mistake is reported at its place.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let is_written = |key| root.node(&["s3", key]).is_some();
     if !is_written("bucket") {
         for setting in S3Config::SETTINGS.iter().filter(|setting| is_written(setting.key)) {
-            reader.at(
+            reader.report_at(
                 root,
                 &["s3", setting.key],
                 "has no effect without bucket",
@@ -79,89 +85,103 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
         }
     } else if config.s3.endpoint.is_none() && !is_written("endpoint") {
         let allowed = "endpoint, such as \"https://s3.eu-central-1.amazonaws.com\"";
-        reader.at(root, &["s3", "bucket"], "is set, but endpoint is missing", allowed);
+        reader.report_at(root, &["s3", "bucket"], "is set, but endpoint is missing", allowed);
     }
 }
 
 /// The mistakes in the access key. `table` is the section.
-pub(super) fn check_key(config: &S3Config, table: Option<&Node>) -> Vec<Mistake> {
-    let mut check = Check::new("s3", table);
+pub(super) fn check_key(config: &S3Config, table: Option<&ConfigNode>) -> Vec<ConfigDiagnostic> {
+    let mut file_checker = FileChecker::new("s3", table);
     if config.bucket.is_none() {
         return Vec::new();
     }
     let Some(path) = &config.credentials_file else {
         if let Err(why) = key_in_environment() {
-            check.note(Severity::Error, "credentials_file", why, CREDENTIALS);
+            file_checker.report(DiagnosticSeverity::Error, "credentials_file", why, CREDENTIALS);
         }
-        return check.mistakes;
+        return file_checker.diagnostics;
     };
-    let text = check.read("credentials_file", path, Content::Private, CREDENTIALS);
+    let text = file_checker.read("credentials_file", path, FileSensitivity::Private, CREDENTIALS);
     if let Some(Err(why)) = text.map(|text| key_in_file(&text)) {
-        check.note(Severity::Error, "credentials_file", format!("{} {why}", path.display()), CREDENTIALS);
+        file_checker.report(
+            DiagnosticSeverity::Error,
+            "credentials_file",
+            format!("{} {why}", path.display()),
+            CREDENTIALS,
+        );
     }
-    check.mistakes
+    file_checker.diagnostics
 }
 
 /// Asks the S3 server for the bucket. If the server does not answer, that is only a warning, because the server can
 /// start without it.
-pub(super) fn ask(config: &S3Config) -> Option<Mistake> {
+pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
     let error = check_bucket(config.open().ok()??).err()?;
     let (severity, allowed) = match error {
-        BucketError::Unavailable { .. } => (Severity::Warning, ""),
-        BucketError::Refused { .. } => {
-            (Severity::Error, "an existing bucket that the access key may list, read, write and delete in")
+        BucketError::Unavailable { .. } => (DiagnosticSeverity::Warning, ""),
+        BucketError::Rejected { .. } => (
+            DiagnosticSeverity::Error,
+            "an existing bucket that the access key may list, read, write and delete in",
+        ),
+        BucketError::WrongRegion { .. } => {
+            (DiagnosticSeverity::Error, "the region of the bucket, and its endpoint")
         }
-        BucketError::Elsewhere { .. } => (Severity::Error, "the region of the bucket, and its endpoint"),
     };
     let (setting, allowed) = ("s3.bucket".to_owned(), allowed.to_owned());
-    Some(Mistake { severity, place: Place::Whole, setting, what: error.to_string(), allowed })
+    Some(ConfigDiagnostic {
+        severity,
+        location: SourceLocation::Whole,
+        setting,
+        message: error.to_string(),
+        allowed,
+    })
 }
 
 /// The name of a bucket or a region.
-struct Name;
+struct S3NameRule;
 
-impl Rule<String> for Name {
+impl ValueRule<String> for S3NameRule {
     fn allowed(&self) -> String {
         "1 to 63 letters, digits, dots, - and _".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
         // The name is a part of a path, where single dots have another meaning.
         let is_name = (1..=63).contains(&text.len()) && text.bytes().all(is_plain) && !text.starts_with('.');
         if !is_name {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         is_name.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 /// The address of an S3 server.
-struct Endpoint;
+struct S3EndpointRule;
 
-impl Rule<String> for Endpoint {
+impl ValueRule<String> for S3EndpointRule {
     fn allowed(&self) -> String {
         "https:// or http:// and a host, with a port if it is needed, such as \"https://s3.example.org\""
             .to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let endpoint = endpoint(text);
         if endpoint.is_none() {
             // Some programs accept an access key before the host.
             let what = if text.contains('@') { "has an @".to_owned() } else { format!("is {text:?}") };
-            reader.mistake(&node.place, what, self.allowed());
+            reader.report(&node.location, what, self.allowed());
         }
         endpoint
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }

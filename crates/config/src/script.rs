@@ -7,18 +7,18 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 use stentor_entities::scripts::Script;
-use stentor_scripting::Source;
+use stentor_scripting::ScriptSource;
 
 use super::Config;
-use super::certificate::{Check, Content};
+use super::certificate::{FileChecker, FileSensitivity};
 use super::cluster::is_label;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::limits::SCRIPT_BYTES_MAX;
-use super::mistake::{Mistake, Severity};
-use super::named::{Name, Named};
-use super::rule::{File, Integer, OneOf, Optional};
-use super::setting::{At, Component, Reader, Rule, Setting, live};
-use super::tree::{Node, Table, Value};
-use super::webhook::{DOMAINS, Url, WebhookUrl, check_secrets};
+use super::named::{NamedSection, SectionNameRule};
+use super::rule::{ChoiceRule, IntegerRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
+use super::webhook::{DOMAINS, WebhookUrl, WebhookUrlRule, check_secrets};
 
 const LUAU: &str = "a script in Luau; see docs/scripts.md";
 
@@ -67,35 +67,38 @@ impl Default for ScriptConfig {
     }
 }
 
-const VERDICTS: OneOf<bool> = OneOf(&[("refuse", false), ("allow", true)]);
-const ROLES: OneOf<Option<&str>> =
-    OneOf(&[("none", None), ("moderate", Some("moderate")), ("administer", Some("administer"))]);
-const ANSWER: Integer = Integer { min: 1, max: 30, unit: "seconds" };
+const VERDICTS: ChoiceRule<bool> = ChoiceRule(&[("refuse", false), ("allow", true)]);
+const ROLES: ChoiceRule<Option<&str>> =
+    ChoiceRule(&[("none", None), ("moderate", Some("moderate")), ("administer", Some("administer"))]);
+const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 30, unit: "seconds" };
 
-impl Component for ScriptConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("name", &At(|it: &mut Self| &mut it.name, Name)),
-        live("file", &At(|it: &mut Self| &mut it.file, File)),
-        live("domains", &At(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("on_failure", &At(|it: &mut Self| &mut it.allows_on_failure, VERDICTS)),
-        live("role", &At(|it: &mut Self| &mut it.role, ROLES)),
-        live("options", &At(|it: &mut Self| &mut it.options, Options)),
-        live("services", &At(|it: &mut Self| &mut it.services, Services)),
-        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, Optional(File))),
-        live("authority", &At(|it: &mut Self| &mut it.authority, Optional(File))),
-        live("answer_seconds_max", &At(|it: &mut Self| &mut it.answer_seconds_max, ANSWER)),
+impl ConfigSection for ScriptConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
+        live("file", &FieldBinding(|it: &mut Self| &mut it.file, PathRule)),
+        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
+        live("on_failure", &FieldBinding(|it: &mut Self| &mut it.allows_on_failure, VERDICTS)),
+        live("role", &FieldBinding(|it: &mut Self| &mut it.role, ROLES)),
+        live("options", &FieldBinding(|it: &mut Self| &mut it.options, ScriptOptionsRule)),
+        live("services", &FieldBinding(|it: &mut Self| &mut it.services, ScriptServicesRule)),
+        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, OptionalRule(PathRule))),
+        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
+        live(
+            "answer_seconds_max",
+            &FieldBinding(|it: &mut Self| &mut it.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
+        ),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "file"];
 }
 
-impl Named for ScriptConfig {
+impl NamedSection for ScriptConfig {
     const HEADER: &str = "script";
 
     fn name(&self) -> &str {
         &self.name
     }
 
-    fn content(&self) -> String {
+    fn content_digest(&self) -> String {
         self.digest()
     }
 }
@@ -131,7 +134,7 @@ impl ScriptConfig {
     pub fn compile(&self) -> Result<Arc<Script>, String> {
         // Luau cuts a longer name than a file's.
         let file = &self.file.file_name().unwrap_or_default().to_string_lossy();
-        let (program, declared) = stentor_scripting::compile(Source {
+        let (program, manifest) = stentor_scripting::compile(ScriptSource {
             name: &self.name,
             file,
             text: &self.text,
@@ -145,87 +148,96 @@ impl ScriptConfig {
             has_role: self.role.is_some(),
             services: self.services.keys().cloned().collect(),
             answer_milliseconds_max: self.answer_seconds_max * 1_000,
-            declared,
+            manifest,
             program,
-            figures: Arc::default(),
+            metrics: Arc::default(),
         }))
     }
 }
 
-struct Options;
+struct ScriptOptionsRule;
 
 /// The recursion is as deep as the nesting, which toml limits to 80.
-fn json(node: &Node, reader: &mut Reader) -> Json {
+fn json(node: &ConfigNode, reader: &mut ConfigReader) -> Json {
     match &node.value {
-        Value::Flag(flag) => (*flag).into(),
-        Value::Integer(number) => (*number).into(),
-        Value::Text(text) => text.as_str().into(),
-        Value::List(items) => items.iter().map(|item| json(item, reader)).collect(),
-        Value::Table(table) => {
+        ConfigValue::Flag(flag) => (*flag).into(),
+        ConfigValue::Integer(number) => (*number).into(),
+        ConfigValue::Text(text) => text.as_str().into(),
+        ConfigValue::List(items) => items.iter().map(|item| json(item, reader)).collect(),
+        ConfigValue::ConfigTable(table) => {
             table.entries.iter().map(|it| (it.key.clone(), json(&it.node, reader))).collect()
         }
-        Value::Other(_) => {
-            reader.wrong_type(node, Options.allowed());
+        ConfigValue::Other(_) => {
+            reader.report_wrong_type(node, ScriptOptionsRule.allowed());
             Json::Null
         }
     }
 }
 
-impl Rule<Json> for Options {
+impl ValueRule<Json> for ScriptOptionsRule {
     fn allowed(&self) -> String {
         "a table with texts, whole numbers, true or false, lists and tables".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Json> {
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Json> {
         let options = Some(json(node, reader)).filter(Json::is_object);
         if options.is_none() {
-            reader.wrong_type(node, self.allowed());
+            reader.report_wrong_type(node, self.allowed());
         }
         options
     }
 
     /// They may have secrets.
-    fn show(&self, value: &Json) -> String {
+    fn format_value(&self, value: &Json) -> String {
         format!("options {}", digest(&value.to_string()))
     }
 }
 
-struct Services;
+struct ScriptServicesRule;
 
-impl Rule<BTreeMap<String, WebhookUrl>> for Services {
+impl ValueRule<BTreeMap<String, WebhookUrl>> for ScriptServicesRule {
     fn allowed(&self) -> String {
         "a table of names and URLs, such as { backend = \"https://example.org/check\" }".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<BTreeMap<String, WebhookUrl>> {
-        let Value::Table(table) = &node.value else {
-            reader.wrong_type(node, self.allowed());
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<BTreeMap<String, WebhookUrl>> {
+        let ConfigValue::ConfigTable(table) = &node.value else {
+            reader.report_wrong_type(node, self.allowed());
             return None;
         };
         let urls = table.entries.iter().map(|entry| {
             if !is_label(&entry.key) {
-                reader.mistake(&entry.key_place, format!("has the name {:?}", entry.key), Name.allowed());
+                reader.report(
+                    &entry.key_location,
+                    format!("has the name {:?}", entry.key),
+                    SectionNameRule.allowed(),
+                );
             }
-            Some((entry.key.clone(), reader.within(&entry.key, |reader| Url.read(&entry.node, reader))?))
+            Some((
+                entry.key.clone(),
+                reader.within(&entry.key, |reader| WebhookUrlRule.read(&entry.node, reader))?,
+            ))
         });
         urls.collect::<Vec<_>>().into_iter().collect()
     }
 
-    fn show(&self, value: &BTreeMap<String, WebhookUrl>) -> String {
-        let shown =
-            value.iter().map(|(name, url)| format!("{name} = {} ({})", Url.show(url), digest(url.whole())));
+    fn format_value(&self, value: &BTreeMap<String, WebhookUrl>) -> String {
+        let shown = value.iter().map(|(name, url)| {
+            format!("{name} = {} ({})", WebhookUrlRule.format_value(url), digest(url.full_url()))
+        });
         format!("{{{}}}", shown.collect::<Vec<_>>().join(", "))
     }
 }
 
 /// Reads and compiles the scripts, and checks the other files that they name.
-pub(super) fn load(config: &mut Config, root: &Table) -> Vec<Mistake> {
-    let mut mistakes = Vec::new();
+pub(super) fn load(config: &mut Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
+    let mut diagnostics = Vec::new();
     for (index, script) in config.scripts.iter_mut().enumerate() {
         let name = format!("script.{index}");
-        let mut check = Check::new(&name, root.get("script").and_then(|scripts| scripts.item(index)));
+        let mut file_checker =
+            FileChecker::new(&name, root.get("script").and_then(|scripts| scripts.item(index)));
         if !script.file.as_os_str().is_empty()
-            && let Some(text) = check.read("file", &script.file, Content::Public, LUAU)
+            && let Some(text) = file_checker.read("file", &script.file, FileSensitivity::Public, LUAU)
         {
             let compiled = match String::from_utf8(text.to_vec()) {
                 Ok(text) if text.len() > SCRIPT_BYTES_MAX => {
@@ -237,13 +249,16 @@ pub(super) fn load(config: &mut Config, root: &Table) -> Vec<Mistake> {
                 }
                 Err(_) => Err("is not UTF-8".to_owned()),
             };
-            compiled.err().into_iter().for_each(|why| check.note(Severity::Error, "file", why, ""));
+            compiled
+                .err()
+                .into_iter()
+                .for_each(|why| file_checker.report(DiagnosticSeverity::Error, "file", why, ""));
         }
-        script.secret_file.iter().for_each(|path| check_secrets(&mut check, path));
+        script.secret_file.iter().for_each(|path| check_secrets(&mut file_checker, path));
         if script.authority.is_some() {
-            check.authorities("authority", script.authority.as_slice());
+            file_checker.check_ca_files("authority", script.authority.as_slice());
         }
-        mistakes.extend(check.mistakes);
+        diagnostics.extend(file_checker.diagnostics);
     }
-    mistakes
+    diagnostics
 }

@@ -1,13 +1,13 @@
 //! Settings as data: each has a key, a rule for its value, and whether it can change at run time. One table for each
 //! component is used for reading, comparing and reloading, and by the tests of the example file.
 
-use super::mistake::{Mistake, Place, Severity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::suggest::suggestion;
-use super::tree::{Node, Table, Value};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 
 /// The effect of a reload (SIGHUP) on a changed setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reload {
+pub enum ReloadMode {
     /// At once. A setting for streams or accounts applies from the next one on.
     Live,
     /// Only when the server starts.
@@ -16,18 +16,18 @@ pub enum Reload {
 
 /// A setting as the manual lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct SettingInfo {
     /// The full name. For a host's setting, that is `host.domain` and so on.
     pub name: String,
     /// The allowed values, for people.
     pub allowed: String,
     /// When a change takes effect.
-    pub reload: Reload,
+    pub reload: ReloadMode,
 }
 
 /// A setting with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct SettingValue {
     /// The full name, with the domain of its host or the name of its table.
     pub name: String,
     /// The value, as the log shows it.
@@ -37,122 +37,126 @@ pub struct Shown {
 }
 
 /// A part of the configuration: one table of the file.
-pub(super) trait Component: Clone + Default + 'static {
+pub(super) trait ConfigSection: Clone + Default + 'static {
     /// Every setting of the table.
-    const SETTINGS: &'static [Setting<Self>];
+    const SETTINGS: &'static [SettingSpec<Self>];
     /// The keys that have no default.
     const REQUIRED: &'static [&'static str] = &[];
 
     /// Sets the defaults that depend on which other settings the table has.
-    fn complete(&mut self, _table: &Table) {}
+    fn apply_dependent_defaults(&mut self, _table: &ConfigTable) {}
 }
 
 /// One setting of component `C`.
-pub(super) struct Setting<C: 'static> {
+pub(super) struct SettingSpec<C: 'static> {
     pub(super) key: &'static str,
-    pub(super) reload: Reload,
-    pub(super) field: &'static dyn Field<C>,
+    pub(super) reload: ReloadMode,
+    pub(super) field: &'static dyn SettingField<C>,
 }
 
 /// A setting that takes effect at a reload.
-pub(super) const fn live<C>(key: &'static str, field: &'static dyn Field<C>) -> Setting<C> {
-    Setting { key, reload: Reload::Live, field }
+pub(super) const fn live<C>(key: &'static str, field: &'static dyn SettingField<C>) -> SettingSpec<C> {
+    SettingSpec { key, reload: ReloadMode::Live, field }
 }
 
 /// A setting that takes effect at a start.
-pub(super) const fn restart<C>(key: &'static str, field: &'static dyn Field<C>) -> Setting<C> {
-    Setting { key, reload: Reload::Restart, field }
+pub(super) const fn restart<C>(key: &'static str, field: &'static dyn SettingField<C>) -> SettingSpec<C> {
+    SettingSpec { key, reload: ReloadMode::Restart, field }
 }
 
 /// A rule for the allowed values of type `T`.
-pub(super) trait Rule<T>: Sync {
+pub(super) trait ValueRule<T>: Sync {
     /// The allowed values, for people.
     fn allowed(&self) -> String;
 
     /// Reads a value. `None` if it has a mistake, which the reader then reports.
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<T>;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<T>;
 
     /// The value as text.
-    fn show(&self, value: &T) -> String;
+    fn format_value(&self, value: &T) -> String;
 
     /// Adds the differences to `diff`.
-    fn compare(&self, path: &str, reload: Reload, old: &mut T, new: &mut T, diff: &mut Diff) {
-        let (old, new) = (self.show(old), self.show(new));
+    fn compare(&self, path: &str, reload: ReloadMode, old: &mut T, new: &mut T, diff: &mut ConfigDiff) {
+        let (old, new) = (self.format_value(old), self.format_value(new));
         if old != new {
-            let change = Change { setting: path.to_owned(), old, new };
+            let change = SettingChange { setting: path.to_owned(), old, new };
             match reload {
-                Reload::Live => diff.applied.push(change),
-                Reload::Restart => diff.needs_restart.push(change),
+                ReloadMode::Live => diff.applied.push(change),
+                ReloadMode::Restart => diff.needs_restart.push(change),
             }
         }
     }
 
     /// Copies the settings from `new` that can change at run time.
-    fn apply(&self, reload: Reload, running: &mut T, new: &mut T)
+    fn apply(&self, reload: ReloadMode, running: &mut T, new: &mut T)
     where
         T: Clone,
     {
-        if reload == Reload::Live {
+        if reload == ReloadMode::Live {
             running.clone_from(new);
         }
     }
 
     /// Adds the settings in this value to `list`. `path` is the name of the value.
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
-        list.push(Listed { name: path.to_owned(), allowed: self.allowed(), reload });
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>) {
+        list.push(SettingInfo { name: path.to_owned(), allowed: self.allowed(), reload });
     }
 
-    /// Adds the settings in this value to `list`, with their values. `usual` is the default.
-    fn values(&self, path: &str, value: &mut T, usual: &mut T, list: &mut Vec<Shown>) {
-        let value = self.show(value);
-        list.push(Shown { name: path.to_owned(), is_default: value == self.show(usual), value });
+    /// Adds the settings in this value to `list`, with their values. `default_value` is the default.
+    fn values(&self, path: &str, value: &mut T, default_value: &mut T, list: &mut Vec<SettingValue>) {
+        let value = self.format_value(value);
+        list.push(SettingValue {
+            name: path.to_owned(),
+            is_default: value == self.format_value(default_value),
+            value,
+        });
     }
 }
 
 /// A component's field and its rule.
-pub(super) struct At<C, T, R>(pub(super) fn(&mut C) -> &mut T, pub(super) R);
+pub(super) struct FieldBinding<C, T, R>(pub(super) fn(&mut C) -> &mut T, pub(super) R);
 
-/// [`At`] without the type of its field, so that one table can have all fields of a component.
-pub(super) trait Field<C>: Sync {
+/// [`FieldBinding`] without the type of its field, so that one table can have all fields of a component.
+pub(super) trait SettingField<C>: Sync {
     fn allowed(&self) -> String;
-    fn read(&self, component: &mut C, node: &Node, reader: &mut Reader);
-    fn compare(&self, path: &str, reload: Reload, old: &mut C, new: &mut C, diff: &mut Diff);
-    fn apply(&self, reload: Reload, running: &mut C, new: &mut C);
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>);
-    fn values(&self, path: &str, component: &mut C, usual: &mut C, list: &mut Vec<Shown>);
+    fn read(&self, component: &mut C, node: &ConfigNode, reader: &mut ConfigReader);
+    fn compare(&self, path: &str, reload: ReloadMode, old: &mut C, new: &mut C, diff: &mut ConfigDiff);
+    fn apply(&self, reload: ReloadMode, running: &mut C, new: &mut C);
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>);
+    fn values(&self, path: &str, component: &mut C, default_value: &mut C, list: &mut Vec<SettingValue>);
 }
 
-impl<C, T: Clone, R: Rule<T>> Field<C> for At<C, T, R> {
+impl<C, T: Clone, R: ValueRule<T>> SettingField<C> for FieldBinding<C, T, R> {
     fn allowed(&self) -> String {
         self.1.allowed()
     }
 
-    fn read(&self, component: &mut C, node: &Node, reader: &mut Reader) {
+    fn read(&self, component: &mut C, node: &ConfigNode, reader: &mut ConfigReader) {
         if let Some(value) = self.1.read(node, reader) {
             *(self.0)(component) = value;
         }
     }
 
-    fn compare(&self, path: &str, reload: Reload, old: &mut C, new: &mut C, diff: &mut Diff) {
+    fn compare(&self, path: &str, reload: ReloadMode, old: &mut C, new: &mut C, diff: &mut ConfigDiff) {
         self.1.compare(path, reload, (self.0)(old), (self.0)(new), diff);
     }
 
-    fn apply(&self, reload: Reload, running: &mut C, new: &mut C) {
+    fn apply(&self, reload: ReloadMode, running: &mut C, new: &mut C) {
         self.1.apply(reload, (self.0)(running), (self.0)(new));
     }
 
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>) {
         self.1.list(path, reload, list);
     }
 
-    fn values(&self, path: &str, component: &mut C, usual: &mut C, list: &mut Vec<Shown>) {
-        self.1.values(path, (self.0)(component), (self.0)(usual), list);
+    fn values(&self, path: &str, component: &mut C, default_value: &mut C, list: &mut Vec<SettingValue>) {
+        self.1.values(path, (self.0)(component), (self.0)(default_value), list);
     }
 }
 
 /// One setting that differs between two configurations, with both values as text.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Change {
+pub struct SettingChange {
     /// The setting's full name.
     pub setting: String,
     /// The value in force.
@@ -163,17 +167,17 @@ pub struct Change {
 
 /// The effect of a reload on the settings that changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Diff {
+pub struct ConfigDiff {
     /// Settings that apply since the reload.
-    pub applied: Vec<Change>,
+    pub applied: Vec<SettingChange>,
     /// Settings that apply after the next start.
-    pub needs_restart: Vec<Change>,
+    pub needs_restart: Vec<SettingChange>,
 }
 
 /// Reads a tree, and collects every mistake.
 #[derive(Default)]
-pub(super) struct Reader {
-    pub(super) mistakes: Vec<Mistake>,
+pub(super) struct ConfigReader {
+    pub(super) diagnostics: Vec<ConfigDiagnostic>,
     /// The addresses to listen on that were read so far, with their settings.
     pub(super) addresses: Vec<(std::net::SocketAddr, String)>,
     /// True if parts of the file could not be read. Then no setting can be reported as missing.
@@ -181,41 +185,45 @@ pub(super) struct Reader {
     path: Vec<String>,
 }
 
-impl Reader {
+impl ConfigReader {
     /// The full name of the setting that is being read.
-    pub(super) fn setting(&self) -> String {
+    pub(super) fn current_setting(&self) -> String {
         self.path.join(".")
     }
 
     /// Adds a mistake of the setting that is being read.
-    pub(super) fn mistake(&mut self, place: &Place, what: String, allowed: String) {
-        let setting = self.setting();
-        self.mistakes.push(Mistake {
-            severity: Severity::Error,
-            place: place.clone(),
+    pub(super) fn report(&mut self, location: &SourceLocation, message: String, allowed: String) {
+        let setting = self.current_setting();
+        self.diagnostics.push(ConfigDiagnostic {
+            severity: DiagnosticSeverity::Error,
+            location: location.clone(),
             setting,
-            what,
+            message,
             allowed,
         });
     }
 
     /// Adds a mistake of the setting at `path` of `root`. If the setting is missing, its table is the place.
-    pub(super) fn at(&mut self, root: &Table, path: &[&str], what: &str, allowed: &str) {
+    pub(super) fn report_at(&mut self, root: &ConfigTable, path: &[&str], what: &str, allowed: &str) {
         let written = (1..=path.len()).rev().find_map(|length| root.node(path.get(..length)?));
-        let place = written.map_or(Place::Whole, |node| node.place.clone());
-        self.within(&path.join("."), |reader| reader.mistake(&place, what.to_owned(), allowed.to_owned()));
+        let location = written.map_or(SourceLocation::Whole, |node| node.location.clone());
+        self.within(&path.join("."), |reader| reader.report(&location, what.to_owned(), allowed.to_owned()));
     }
 
     /// Adds a mistake for a value of the wrong type.
-    pub(super) fn wrong_type(&mut self, node: &Node, allowed: String) {
-        self.mistake(&node.place, format!("is {}", node.kind()), allowed);
+    pub(super) fn report_wrong_type(&mut self, node: &ConfigNode, allowed: String) {
+        self.report(&node.location, format!("is {}", node.kind()), allowed);
     }
 
     /// The text of a value. A value of another type is a mistake.
-    pub(super) fn text<'n>(&mut self, node: &'n Node, allowed: impl FnOnce() -> String) -> Option<&'n str> {
+    pub(super) fn expect_text<'n>(
+        &mut self,
+        node: &'n ConfigNode,
+        allowed: impl FnOnce() -> String,
+    ) -> Option<&'n str> {
         let text = node.text();
         if text.is_none() {
-            self.wrong_type(node, allowed());
+            self.report_wrong_type(node, allowed());
         }
         text
     }
@@ -228,73 +236,77 @@ impl Reader {
         value
     }
 
-    /// Reads one table as a component; `place` is the table's.
-    pub(super) fn component<C: Component>(&mut self, table: &Table, place: &Place) -> C {
-        let mut component = C::default();
+    /// Reads one table as a component; `location` is the table's.
+    pub(super) fn read_section<C: ConfigSection>(
+        &mut self,
+        table: &ConfigTable,
+        location: &SourceLocation,
+    ) -> C {
+        let mut config_section = C::default();
         for entry in &table.entries {
             let setting = C::SETTINGS.iter().find(|setting| setting.key == entry.key);
             self.within(&entry.key, |reader| match setting {
-                Some(setting) => setting.field.read(&mut component, &entry.node, reader),
-                None => reader.unknown::<C>(&entry.key, &entry.key_place),
+                Some(setting) => setting.field.read(&mut config_section, &entry.node, reader),
+                None => reader.report_unknown_key::<C>(&entry.key, &entry.key_location),
             });
         }
         for setting in C::SETTINGS.iter().filter(|setting| C::REQUIRED.contains(&setting.key)) {
             if table.get(setting.key).is_none() && !self.is_partial {
-                self.mistake(place, format!("lacks {}", setting.key), setting.field.allowed());
+                self.report(location, format!("lacks {}", setting.key), setting.field.allowed());
             }
         }
-        component.complete(table);
-        component
+        config_section.apply_dependent_defaults(table);
+        config_section
     }
 
-    fn unknown<C: Component>(&mut self, key: &str, place: &Place) {
+    fn report_unknown_key<C: ConfigSection>(&mut self, key: &str, location: &SourceLocation) {
         let keys = C::SETTINGS.iter().map(|setting| setting.key);
         let what = format!("is no setting{}", suggestion(key, keys.clone(), ""));
-        self.mistake(place, what, keys.collect::<Vec<_>>().join(", "));
+        self.report(location, what, keys.collect::<Vec<_>>().join(", "));
     }
 }
 
 /// A component inside another one: a table in a table.
-pub(super) struct Section;
+pub(super) struct SectionRule;
 
-impl<C: Component> Rule<C> for Section {
+impl<C: ConfigSection> ValueRule<C> for SectionRule {
     fn allowed(&self) -> String {
         "a table".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<C> {
-        let Value::Table(table) = &node.value else {
-            reader.wrong_type(node, Rule::<C>::allowed(self));
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<C> {
+        let ConfigValue::ConfigTable(table) = &node.value else {
+            reader.report_wrong_type(node, ValueRule::<C>::allowed(self));
             return None;
         };
-        Some(reader.component(table, &node.place))
+        Some(reader.read_section(table, &node.location))
     }
 
-    fn show(&self, _value: &C) -> String {
+    fn format_value(&self, _value: &C) -> String {
         String::new()
     }
 
-    fn compare(&self, path: &str, _reload: Reload, old: &mut C, new: &mut C, diff: &mut Diff) {
+    fn compare(&self, path: &str, _reload: ReloadMode, old: &mut C, new: &mut C, diff: &mut ConfigDiff) {
         for setting in C::SETTINGS {
             setting.field.compare(&join(path, setting.key), setting.reload, old, new, diff);
         }
     }
 
-    fn apply(&self, _reload: Reload, running: &mut C, new: &mut C) {
+    fn apply(&self, _reload: ReloadMode, running: &mut C, new: &mut C) {
         for setting in C::SETTINGS {
             setting.field.apply(setting.reload, running, new);
         }
     }
 
-    fn list(&self, path: &str, _reload: Reload, list: &mut Vec<Listed>) {
+    fn list(&self, path: &str, _reload: ReloadMode, list: &mut Vec<SettingInfo>) {
         for setting in C::SETTINGS {
             setting.field.list(&join(path, setting.key), setting.reload, list);
         }
     }
 
-    fn values(&self, path: &str, value: &mut C, usual: &mut C, list: &mut Vec<Shown>) {
+    fn values(&self, path: &str, value: &mut C, default_value: &mut C, list: &mut Vec<SettingValue>) {
         for setting in C::SETTINGS {
-            setting.field.values(&join(path, setting.key), value, usual, list);
+            setting.field.values(&join(path, setting.key), value, default_value, list);
         }
     }
 }

@@ -2,19 +2,19 @@
 
 use std::path::PathBuf;
 
-use stentor_store::Engine;
+use stentor_store::StorageEngine;
 use stentor_store::limits::LANES_MAX;
 
 use super::Config;
-use super::rule::{File, Integer, OneOf, Optional};
-use super::setting::{At, Component, Reader, Rule, Setting, restart};
-use super::tree::{Node, Table};
+use super::rule::{ChoiceRule, IntegerRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::tree::{ConfigNode, ConfigTable};
 
 /// The storage engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreEngine {
     /// An engine within this process, for a single server.
-    Embedded(Engine),
+    Embedded(StorageEngine),
     /// PostgreSQL, or a database with its protocol, for a single server, or for the members of a cluster together.
     Postgres,
     /// MongoDB, for the same. Only a program that was compiled with the feature `mongodb` can open it.
@@ -37,10 +37,10 @@ pub(crate) const SHARED_ENGINES: &str = "with engine = \"postgres\" or \"mongodb
 /// The databases, and the embedded engines that this program was built with.
 pub const ENGINES: &[(&str, StoreEngine)] = &[
     #[cfg(feature = "fjall")]
-    ("fjall", StoreEngine::Embedded(Engine::Fjall)),
+    ("fjall", StoreEngine::Embedded(StorageEngine::Fjall)),
     #[cfg(feature = "sled")]
-    ("sled", StoreEngine::Embedded(Engine::Sled)),
-    ("memory", StoreEngine::Embedded(Engine::Memory)),
+    ("sled", StoreEngine::Embedded(StorageEngine::Sled)),
+    ("memory", StoreEngine::Embedded(StorageEngine::Memory)),
     ("postgres", StoreEngine::Postgres),
     ("mongodb", StoreEngine::MongoDb),
 ];
@@ -95,7 +95,8 @@ pub struct StoreConfig {
 impl Default for StoreConfig {
     fn default() -> Self {
         // The first engine of this build. A build without any only has the memory.
-        let engine = ENGINES.first().map_or(StoreEngine::Embedded(Engine::Memory), |(_, engine)| *engine);
+        let engine =
+            ENGINES.first().map_or(StoreEngine::Embedded(StorageEngine::Memory), |(_, engine)| *engine);
         Self {
             engine,
             path: PathBuf::from("store"),
@@ -113,7 +114,7 @@ impl Default for StoreConfig {
 
 impl StoreConfig {
     /// How the connections are protected: as the URL says, or else as `tls` does.
-    pub fn protection(&self) -> StoreTls {
+    pub fn effective_tls(&self) -> StoreTls {
         self.modes_in_url().filter_map(|(_, mode)| *mode).next_back().unwrap_or(self.tls)
     }
 
@@ -123,62 +124,71 @@ impl StoreConfig {
     }
 
     /// The configuration of an embedded store. `None` for a database.
-    pub fn embedded(&self) -> Option<stentor_store::Config> {
+    pub fn embedded(&self) -> Option<stentor_store::StoreConfig> {
         let StoreEngine::Embedded(engine) = self.engine else { return None };
-        let mut config = stentor_store::Config::new(engine, &self.path);
+        let mut config = stentor_store::StoreConfig::new(engine, &self.path);
         config.cache_bytes = self.cache_bytes;
         Some(config)
     }
 }
 
-impl Component for StoreConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("engine", &At(|config: &mut Self| &mut config.engine, OneOf(ENGINES))),
-        restart("path", &At(|config: &mut Self| &mut config.path, File)),
+impl ConfigSection for StoreConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("engine", &FieldBinding(|config: &mut Self| &mut config.engine, ChoiceRule(ENGINES))),
+        restart("path", &FieldBinding(|config: &mut Self| &mut config.path, PathRule)),
         restart(
             "cache_bytes",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.cache_bytes,
-                Integer { min: 1 << 20, max: 1 << 40, unit: "bytes" },
+                IntegerRule { min: 1 << 20, max: 1 << 40, unit: "bytes" },
             ),
         ),
-        restart("url", &At(|config: &mut Self| &mut config.url, Optional(DatabaseUrl))),
-        restart("password_file", &At(|config: &mut Self| &mut config.password_file, Optional(File))),
+        restart("url", &FieldBinding(|config: &mut Self| &mut config.url, OptionalRule(DatabaseUrlRule))),
+        restart(
+            "password_file",
+            &FieldBinding(|config: &mut Self| &mut config.password_file, OptionalRule(PathRule)),
+        ),
         restart(
             "tls",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.tls,
-                OneOf(&[
+                ChoiceRule(&[
                     ("verify", StoreTls::Verify),
                     ("authority", StoreTls::Authority),
                     ("off", StoreTls::Off),
                 ]),
             ),
         ),
-        restart("authority", &At(|config: &mut Self| &mut config.authority, Optional(File))),
+        restart(
+            "authority",
+            &FieldBinding(|config: &mut Self| &mut config.authority, OptionalRule(PathRule)),
+        ),
         restart(
             "readers",
-            &At(|config: &mut Self| &mut config.readers, Integer { min: 0, max: 256, unit: "connections" }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.readers,
+                IntegerRule { min: 0, max: 256, unit: "connections" },
+            ),
         ),
         restart(
             "lanes",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.lanes,
-                Integer { min: 1, max: LANES_MAX as u64, unit: "connections" },
+                IntegerRule { min: 1, max: LANES_MAX as u64, unit: "connections" },
             ),
         ),
         restart(
             "gather_milliseconds",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.gather_milliseconds,
-                Optional(Integer { min: 0, max: 100, unit: "milliseconds" }),
+                OptionalRule(IntegerRule { min: 0, max: 100, unit: "milliseconds" }),
             ),
         ),
     ];
 }
 
 /// Checks settings that depend on each other. Each mistake is reported at its place.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let store = &config.store;
     let is_shared = store.engine.is_shared();
     let engine = ENGINES.iter().find(|(_, engine)| *engine == store.engine).map_or("", |(name, _)| name);
@@ -188,10 +198,10 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
         false => "url, such as \"postgresql://stentor@db.example.org:5432/stentor\"",
     };
     if is_shared && store.url.is_none() && root.node(&["store", "url"]).is_none() {
-        reader.at(root, &["store", "engine"], &format!("is {engine:?}, but url is missing"), example);
+        reader.report_at(root, &["store", "engine"], &format!("is {engine:?}, but url is missing"), example);
     }
     if is_shared && store.url.as_ref().is_some_and(|url| url.starts_with(MONGODB) != is_mongodb) {
-        reader.at(
+        reader.report_at(
             root,
             &["store", "url"],
             &format!("is not for the engine {engine:?}"),
@@ -200,7 +210,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     }
     if is_mongodb && config.limits.stanza_bytes_max > MONGODB_STANZA_BYTES_MAX {
         let allowed = format!("up to {MONGODB_STANZA_BYTES_MAX} bytes with this engine");
-        reader.at(
+        reader.report_at(
             root,
             &["limits", "stanza_bytes_max"],
             "is more than a document of MongoDB holds",
@@ -211,13 +221,13 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
     for key in ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"] {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
-            reader.at(root, &["store", key], &what, SHARED_ENGINES);
+            reader.report_at(root, &["store", key], &what, SHARED_ENGINES);
         }
     }
 }
 
-fn check_tls(store: &StoreConfig, root: &Table, reader: &mut Reader) {
-    let (protection, is_written) = (store.protection(), root.node(&["store", "tls"]).is_some());
+fn check_tls(store: &StoreConfig, root: &ConfigTable, reader: &mut ConfigReader) {
+    let (protection, is_written) = (store.effective_tls(), root.node(&["store", "tls"]).is_some());
     let contradicts = |mode: Option<_>| mode.map_or(store.tls == StoreTls::Off, |mode| mode != store.tls);
     let (key, what, allowed) = match protection {
         _ if is_written && store.modes_in_url().any(|(_, mode)| contradicts(*mode)) => {
@@ -236,47 +246,49 @@ fn check_tls(store: &StoreConfig, root: &Table, reader: &mut Reader) {
         ),
         _ => return,
     };
-    reader.at(root, &["store", key], what, allowed);
+    reader.report_at(root, &["store", key], what, allowed);
 }
 
 /// The address of a database. It must not contain a password, which would be visible in logs, lists of processes and
 /// copies of the file.
-struct DatabaseUrl;
+struct DatabaseUrlRule;
 
-impl Rule<String> for DatabaseUrl {
+impl ValueRule<String> for DatabaseUrlRule {
     fn allowed(&self) -> String {
         "postgresql://USER@HOST:PORT/DATABASE or the same with mongodb://, the password in password_file"
             .to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         match url(text) {
             Ok(()) => return Some(text.to_owned()),
-            Err(UrlMistake::Hidden(what)) => reader.mistake(&node.place, what.to_owned(), self.allowed()),
-            Err(UrlMistake::Malformed(why)) => {
-                reader.mistake(&node.place, format!("is {text:?}: {why}"), self.allowed());
+            Err(DatabaseUrlError::Hidden(what)) => {
+                reader.report(&node.location, what.to_owned(), self.allowed())
+            }
+            Err(DatabaseUrlError::Malformed(why)) => {
+                reader.report(&node.location, format!("is {text:?}: {why}"), self.allowed());
             }
         }
         None
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
 
 const MONGODB: &str = "mongodb://";
 
-enum UrlMistake {
+enum DatabaseUrlError {
     /// The text may have a password, so it is not shown.
     Hidden(&'static str),
     Malformed(&'static str),
 }
 
-fn url<'a>(text: &'a str) -> Result<(), UrlMistake> {
+fn url<'a>(text: &'a str) -> Result<(), DatabaseUrlError> {
     let rest = ["postgresql://", "postgres://", MONGODB].iter().find_map(|scheme| text.strip_prefix(scheme));
-    let rest = rest.ok_or(UrlMistake::Hidden("does not begin with postgresql:// or mongodb://"))?;
+    let rest = rest.ok_or(DatabaseUrlError::Hidden("does not begin with postgresql:// or mongodb://"))?;
     let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
     let is_known = |option: &str| match text.starts_with(MONGODB) {
         // MongoDB's user may be defined in another database.
@@ -290,16 +302,16 @@ fn url<'a>(text: &'a str) -> Result<(), UrlMistake> {
     // The last @ separates them, as in other programs, since a password may have one too.
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     if user.contains(':') || text.to_ascii_lowercase().contains("password=") {
-        return Err(UrlMistake::Hidden("has a password in it"));
+        return Err(DatabaseUrlError::Hidden("has a password in it"));
     }
-    let malformed = |why| Err(UrlMistake::Malformed(why));
+    let malformed = |why| Err(DatabaseUrlError::Malformed(why));
     // Colons within brackets are part of the address.
-    let place = |host: &'a str| match host.rsplit_once(':') {
+    let location = |host: &'a str| match host.rsplit_once(':') {
         Some((name, port)) if !port.ends_with(']') => (name, Some(port)),
         _ => (host, None),
     };
     let is_port = |port: &str| port.parse::<std::num::NonZeroU16>().is_ok();
-    let mut places = host.split(',').map(place);
+    let mut places = host.split(',').map(location);
     match () {
         () if !text.bytes().all(|byte| byte.is_ascii_graphic()) => {
             malformed("write spaces and letters beyond ASCII with %, such as %20")

@@ -2,9 +2,9 @@
 
 use stentor_entities::UserLimits;
 
-use super::rule::Integer;
-use super::setting::{At, Component, Setting, live};
-use super::tree::Table;
+use super::rule::IntegerRule;
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
+use super::tree::ConfigTable;
 
 /// Stream management. Changes hold for streams that enable it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,34 +31,40 @@ impl Default for StreamManagementConfig {
     }
 }
 
-impl Component for StreamManagementConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for StreamManagementConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         live(
             "resume_seconds_max",
-            &At(|c: &mut Self| &mut c.resume_seconds_max, Integer { min: 10, max: 86_400, unit: "seconds" }),
+            &FieldBinding(
+                |c: &mut Self| &mut c.resume_seconds_max,
+                IntegerRule { min: 10, max: 86_400, unit: "seconds" },
+            ),
         ),
         live(
             "push_resume_seconds_max",
-            &At(
+            &FieldBinding(
                 |c: &mut Self| &mut c.push_resume_seconds_max,
-                Integer { min: 10, max: 30 * 86_400, unit: "seconds" },
+                IntegerRule { min: 10, max: 30 * 86_400, unit: "seconds" },
             ),
         ),
         live(
             "unacknowledged_max",
-            &At(|c: &mut Self| &mut c.unacknowledged_max, Integer { min: 10, max: 100_000, unit: "stanzas" }),
+            &FieldBinding(
+                |c: &mut Self| &mut c.unacknowledged_max,
+                IntegerRule { min: 10, max: 100_000, unit: "stanzas" },
+            ),
         ),
         live(
             "unacknowledged_bytes_max",
-            &At(
+            &FieldBinding(
                 |c: &mut Self| &mut c.unacknowledged_bytes_max,
-                Integer { min: 16 << 10, max: 64 << 20, unit: "bytes" },
+                IntegerRule { min: 16 << 10, max: 64 << 20, unit: "bytes" },
             ),
         ),
     ];
 
     /// An operator who has set only `resume_seconds_max` has limited all streams.
-    fn complete(&mut self, table: &Table) {
+    fn apply_dependent_defaults(&mut self, table: &ConfigTable) {
         if table.get("resume_seconds_max").is_some() && table.get("push_resume_seconds_max").is_none() {
             self.push_resume_seconds_max = self.resume_seconds_max;
         }

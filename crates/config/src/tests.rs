@@ -85,7 +85,7 @@ fn with_examples_of(given: LoginSettings) -> LoginSettings {
     let mut login = LoginSettings { authority: given.authority, ..LoginSettings::default() };
     let (user_claim, session_seconds) = (login.jwt.user_claim, login.jwt.session_seconds);
     login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };
-    login.http = stentor_logins::HttpSettings { protocol: login.http.protocol, ..given.http };
+    login.http = stentor_logins::HttpLoginSettings { protocol: login.http.protocol, ..given.http };
     login.ldap.bind_dn = given.ldap.bind_dn;
     login.ldap.bind_password_file = given.ldap.bind_password_file;
     login.ldap.schema.base = given.ldap.schema.base;
@@ -359,9 +359,9 @@ fn other_host_is_a_domain_or_address() {
         &[],
     ) {
         Ok(config) => assert_eq!(config.hosts[0].see_other_host.as_deref(), expected, "{other}"),
-        Err(mistake) => {
+        Err(diagnostic) => {
             let start = format!("/etc/s.toml:5:18: host.0.see_other_host: is {other:?}; allowed: a host");
-            assert!(expected.is_none() && mistake.starts_with(&start), "{other}: {mistake}");
+            assert!(expected.is_none() && diagnostic.starts_with(&start), "{other}: {diagnostic}");
         }
     };
     for other in
@@ -387,10 +387,10 @@ fn relative_paths_start_at_file_or_data_folder() {
     assert_eq!(config.store.path, Path::new("/etc/data/store"));
     assert_eq!(config.control.socket, Path::new("/run/s.sock"));
     let long = format!("data = '/{}'\n{HOST}", "d".repeat(100));
-    let check = |text: &str, environment: &[(&str, &str)], place: &str| {
-        let mistake = parse(text, environment).expect_err("too long");
-        assert!(mistake.starts_with(&format!("{place}: control.socket: is /ddd")), "{mistake}");
-        assert!(mistake.contains(" bytes; allowed: at most 103 bytes with all folders"), "{mistake}");
+    let check = |text: &str, environment: &[(&str, &str)], location: &str| {
+        let diagnostic = parse(text, environment).expect_err("too long");
+        assert!(diagnostic.starts_with(&format!("{location}: control.socket: is /ddd")), "{diagnostic}");
+        assert!(diagnostic.contains(" bytes; allowed: at most 103 bytes with all folders"), "{diagnostic}");
     };
     check(&long, &[], "/etc/s.toml:1:8");
     let socket = format!("/{}.sock", "d".repeat(100));
@@ -406,7 +406,7 @@ fn reload_reports_settings_that_need_a_restart() {
                 [listen]\nc2s = ['127.0.0.1:5222']\n[limits]\ndepth_max = 20\n";
     let new = parse(text, &[]).expect("no mistakes");
     let diff = Config::diff(&old, &new);
-    let names = |changes: &[Change]| {
+    let names = |changes: &[SettingChange]| {
         let texts =
             changes.iter().map(|change| format!("{}: {} -> {}", change.setting, change.old, change.new));
         texts.collect::<Vec<_>>()
@@ -431,7 +431,7 @@ fn reload_reports_settings_that_need_a_restart() {
     let again = Config::diff(&running, &new);
     assert_eq!(again.needs_restart, diff.needs_restart);
     assert_eq!(again.applied, []);
-    assert_eq!(Config::diff(&new, &new), Diff::default());
+    assert_eq!(Config::diff(&new, &new), ConfigDiff::default());
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use super::host::HostConfig;
-use super::rule::{File, OneOf, Optional, Several};
-use super::setting::{At, Component, Reader, Rule, Setting, live};
-use super::tree::Node;
+use super::rule::{ChoiceRule, ListRule, OptionalRule, PathRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
+use super::tree::ConfigNode;
 
 /// A version of TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,42 +37,48 @@ impl TlsConfig {
     }
 }
 
-impl Component for TlsConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for TlsConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         live(
             "version_min",
-            &At(
+            &FieldBinding(
                 |config: &mut Self| &mut config.version_min,
-                OneOf(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]),
+                ChoiceRule(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]),
             ),
         ),
-        live("secret_file", &At(|config: &mut Self| &mut config.secret_file, Optional(File))),
+        live(
+            "secret_file",
+            &FieldBinding(|config: &mut Self| &mut config.secret_file, OptionalRule(PathRule)),
+        ),
         live(
             "lost_secrets",
-            &At(|config: &mut Self| &mut config.lost_secrets, Several { item: SecretId, min: 0, max: 16 }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.lost_secrets,
+                ListRule { item: SecretIdRule, min: 0, max: 16 },
+            ),
         ),
     ];
 }
 
 /// The id of a secret, as the server's messages show it.
-struct SecretId;
+struct SecretIdRule;
 
-impl Rule<String> for SecretId {
+impl ValueRule<String> for SecretIdRule {
     fn allowed(&self) -> String {
         "ids of 8 hexadecimal digits in lower case".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let is_id = text.len() == 8 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         if !is_id {
             // Somebody may have written the secret itself here. No message may quote it.
-            reader.mistake(&node.place, "is no id of a secret".to_owned(), self.allowed());
+            reader.report(&node.location, "is no id of a secret".to_owned(), self.allowed());
         }
         is_id.then(|| text.to_owned())
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }

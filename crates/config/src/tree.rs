@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use toml::de::{DeTable, DeValue};
 
-use super::mend;
-use super::mistake::{Mistake, Place, Severity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
+use super::repair;
 
 /// The prefix of the environment variables for settings. The setting's name follows, with two underscores between its
 /// parts: `STENTOR__LIMITS__STANZA_BYTES_MAX`, `STENTOR__HOST__0__DOMAIN`.
@@ -14,46 +14,46 @@ pub const ENVIRONMENT_PREFIX: &str = "STENTOR__";
 
 /// A value and its place.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
-    pub(super) place: Place,
-    pub(super) value: Value,
+pub(super) struct ConfigNode {
+    pub(super) location: SourceLocation,
+    pub(super) value: ConfigValue,
     /// The text of a value from the environment. A setting that expects text gets `123` from there without quotes.
     text: Option<String>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Value {
+pub(super) enum ConfigValue {
     Flag(bool),
     Integer(i64),
     Text(String),
-    List(Vec<Node>),
-    Table(Table),
+    List(Vec<ConfigNode>),
+    ConfigTable(ConfigTable),
     /// A type that no setting has, by its name: "a date", "a fraction".
     Other(&'static str),
 }
 
 /// A table in the order of its keys.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Table {
-    pub(super) entries: Vec<Entry>,
+pub(super) struct ConfigTable {
+    pub(super) entries: Vec<ConfigTableEntry>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct ConfigTableEntry {
     pub(super) key: String,
-    pub(super) key_place: Place,
-    pub(super) node: Node,
+    pub(super) key_location: SourceLocation,
+    pub(super) node: ConfigNode,
 }
 
-impl Node {
-    fn new(place: Place, value: Value) -> Self {
-        Self { place, value, text: None }
+impl ConfigNode {
+    fn new(location: SourceLocation, value: ConfigValue) -> Self {
+        Self { location, value, text: None }
     }
 
     /// Its text, if it is a text.
     pub(super) fn text(&self) -> Option<&str> {
         match (&self.value, &self.text) {
-            (Value::Text(text), _) | (_, Some(text)) => Some(text),
+            (ConfigValue::Text(text), _) | (_, Some(text)) => Some(text),
             _ => None,
         }
     }
@@ -61,7 +61,7 @@ impl Node {
     /// The value of a key, if this is a table.
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
         match &self.value {
-            Value::Table(table) => table.get(key),
+            ConfigValue::ConfigTable(table) => table.get(key),
             _ => None,
         }
     }
@@ -69,7 +69,7 @@ impl Node {
     /// The entry with this index, if this is a list.
     pub(super) fn item(&self, index: usize) -> Option<&Self> {
         match &self.value {
-            Value::List(items) => items.get(index),
+            ConfigValue::List(items) => items.get(index),
             _ => None,
         }
     }
@@ -77,27 +77,27 @@ impl Node {
     /// The kind of this value, for people.
     pub(super) fn kind(&self) -> &'static str {
         match &self.value {
-            Value::Flag(_) => "true or false",
-            Value::Integer(_) => "a number",
-            Value::Text(_) => "text",
-            Value::List(_) => "a list",
-            Value::Table(_) => "a table",
-            Value::Other(name) => name,
+            ConfigValue::Flag(_) => "true or false",
+            ConfigValue::Integer(_) => "a number",
+            ConfigValue::Text(_) => "text",
+            ConfigValue::List(_) => "a list",
+            ConfigValue::ConfigTable(_) => "a table",
+            ConfigValue::Other(name) => name,
         }
     }
 }
 
-impl Table {
+impl ConfigTable {
     fn position(&self, key: &str) -> Option<usize> {
         self.entries.iter().position(|entry| entry.key == key)
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Node> {
+    pub(super) fn get(&self, key: &str) -> Option<&ConfigNode> {
         self.entries.iter().find(|entry| entry.key == key).map(|entry| &entry.node)
     }
 
     /// The node at the end of a path of keys.
-    pub(super) fn node(&self, path: &[&str]) -> Option<&Node> {
+    pub(super) fn node(&self, path: &[&str]) -> Option<&ConfigNode> {
         match path {
             [] => None,
             [key, rest @ ..] => rest.iter().try_fold(self.get(key)?, |node, key| node.get(key)),
@@ -105,38 +105,40 @@ impl Table {
     }
 }
 
-/// Parses `text`. Every syntax error is added to `mistakes`. The tree has everything that could be read around them.
-pub(super) fn parse(text: &str, mistakes: &mut Vec<Mistake>) -> Table {
+/// Parses `text`. Every syntax error is added to `diagnostics`. The tree has everything that could be read around them.
+pub(super) fn parse(text: &str, diagnostics: &mut Vec<ConfigDiagnostic>) -> ConfigTable {
     let (root, errors) = read(text, text);
     if errors.is_empty() {
         return root;
     }
-    let (root, mended) = parse_mended(text, &errors);
-    mistakes.extend(if mended.is_empty() { errors } else { mended });
+    let (root, mended) = parse_repaired(text, &errors);
+    diagnostics.extend(if mended.is_empty() { errors } else { mended });
     root
 }
 
 /// Parses the text after closing what was left open. It reports the open places, and not the parser's errors about
 /// them.
-fn parse_mended(text: &str, errors: &[Mistake]) -> (Table, Vec<Mistake>) {
-    let is_open = errors.iter().any(|error| UNCLOSED.iter().any(|unclosed| error.what.contains(unclosed)));
-    let (closed, open) = if is_open { mend::close_values(text) } else { (text.to_owned(), Vec::new()) };
-    let lines = Lines::new(text);
-    let mut mistakes: Vec<_> = open
+fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<ConfigDiagnostic>) {
+    let is_open = errors.iter().any(|error| UNCLOSED.iter().any(|unclosed| error.message.contains(unclosed)));
+    let (closed, open) = if is_open { repair::close_values(text) } else { (text.to_owned(), Vec::new()) };
+    let line_index = LineIndex::new(text);
+    let mut diagnostics: Vec<_> = open
         .into_iter()
-        .map(|open| error(lines.place(&(open.at..open.at)), open.setting, open.what.to_owned()))
+        .map(|open| {
+            error(line_index.location(&(open.offset..open.offset)), open.setting, open.what.to_owned())
+        })
         .collect();
     let (_, errors) = read(&closed, text);
-    let broken = errors.iter().filter_map(|error| error.place.line()).collect();
-    let (closed, headers) = mend::close_headers(&closed, &broken);
+    let broken = errors.iter().filter_map(|error| error.location.line()).collect();
+    let (closed, headers) = repair::close_headers(&closed, &broken);
     // A key seemed to be there twice only because the header of its table could not be read.
-    mistakes.extend(errors.into_iter().filter(|error| {
-        error.place.line().is_some_and(|line| headers.contains(&line))
-            && !error.what.contains("duplicate key")
+    diagnostics.extend(errors.into_iter().filter(|error| {
+        error.location.line().is_some_and(|line| headers.contains(&line))
+            && !error.message.contains("duplicate key")
     }));
     let (root, errors) = read(&closed, text);
-    mistakes.extend(errors);
-    (root, mistakes)
+    diagnostics.extend(errors);
+    (root, diagnostics)
 }
 
 /// The parser's errors for a value that is not closed. The parser then takes the rest of the file for a part of the
@@ -144,51 +146,65 @@ fn parse_mended(text: &str, errors: &[Mistake]) -> (Table, Vec<Mistake>) {
 const UNCLOSED: [&str; 2] = ["unclosed array", "unclosed inline table"];
 
 /// Reads `text`. Places are those of `written`, whose lines begin in the same way.
-fn read(text: &str, written: &str) -> (Table, Vec<Mistake>) {
-    let (lines, written) = (Lines::new(text), Lines::new(written));
-    let place = |span: Range<usize>| written.nearest(lines.place(&span));
+fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
+    let (line_index, written) = (LineIndex::new(text), LineIndex::new(written));
+    let location = |span: Range<usize>| written.nearest(line_index.location(&span));
     let (document, errors) = DeTable::parse_recoverable(text);
-    let mistake = |found: toml::de::Error| {
-        let place = found.span().map_or(Place::Whole, place);
+    let diagnostic = |found: toml::de::Error| {
+        let location = found.span().map_or(SourceLocation::Whole, location);
         let what = format!("this is not TOML: {}", found.message().trim().replace('\n', ", "));
-        error(place, String::new(), what)
+        error(location, String::new(), what)
     };
-    let errors = errors.into_iter().map(mistake).collect();
-    (table(document.get_ref(), &place), errors)
+    let errors = errors.into_iter().map(diagnostic).collect();
+    (table(document.get_ref(), &location), errors)
 }
 
-fn error(place: Place, setting: String, what: String) -> Mistake {
-    Mistake { severity: Severity::Error, place, setting, what, allowed: String::new() }
+fn error(location: SourceLocation, setting: String, message: String) -> ConfigDiagnostic {
+    ConfigDiagnostic {
+        severity: DiagnosticSeverity::Error,
+        location,
+        setting,
+        message,
+        allowed: String::new(),
+    }
 }
 
 // The recursion is as deep as the nesting, which toml limits to 80.
-fn table(source: &DeTable<'_>, place: &dyn Fn(Range<usize>) -> Place) -> Table {
-    let entries = source.iter().map(|(key, value)| Entry {
+fn table(source: &DeTable<'_>, location: &dyn Fn(Range<usize>) -> SourceLocation) -> ConfigTable {
+    let entries = source.iter().map(|(key, value)| ConfigTableEntry {
         key: key.get_ref().to_string(),
-        key_place: place(key.span()),
-        node: node(value.get_ref(), value.span(), place),
+        key_location: location(key.span()),
+        node: node(value.get_ref(), value.span(), location),
     });
-    Table { entries: entries.collect() }
+    ConfigTable { entries: entries.collect() }
 }
 
-fn node(source: &DeValue<'_>, span: Range<usize>, place: &dyn Fn(Range<usize>) -> Place) -> Node {
+fn node(
+    source: &DeValue<'_>,
+    span: Range<usize>,
+    location: &dyn Fn(Range<usize>) -> SourceLocation,
+) -> ConfigNode {
     let value = match source {
-        DeValue::String(text) => Value::Text(text.to_string()),
-        DeValue::Boolean(flag) => Value::Flag(*flag),
+        DeValue::String(text) => ConfigValue::Text(text.to_string()),
+        DeValue::Boolean(flag) => ConfigValue::Flag(*flag),
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
-            .map_or(Value::Other("a number that is too big"), Value::Integer),
-        DeValue::Float(_) => Value::Other("a number with a fraction"),
-        DeValue::Datetime(_) => Value::Other("a date or time"),
+            .map_or(ConfigValue::Other("a number that is too big"), ConfigValue::Integer),
+        DeValue::Float(_) => ConfigValue::Other("a number with a fraction"),
+        DeValue::Datetime(_) => ConfigValue::Other("a date or time"),
         DeValue::Array(items) => {
-            Value::List(items.iter().map(|item| node(item.get_ref(), item.span(), place)).collect())
+            ConfigValue::List(items.iter().map(|item| node(item.get_ref(), item.span(), location)).collect())
         }
-        DeValue::Table(entries) => Value::Table(table(entries, place)),
+        DeValue::Table(entries) => ConfigValue::ConfigTable(table(entries, location)),
     };
-    Node::new(place(span), value)
+    ConfigNode::new(location(span), value)
 }
 
 /// Replaces values in `root` by the variables of `environment` whose names begin with [`ENVIRONMENT_PREFIX`].
-pub(super) fn overlay(root: &mut Table, environment: &[(String, String)], mistakes: &mut Vec<Mistake>) {
+pub(super) fn apply_environment(
+    root: &mut ConfigTable,
+    environment: &[(String, String)],
+    diagnostics: &mut Vec<ConfigDiagnostic>,
+) {
     let mut variables: Vec<_> = environment
         .iter()
         .filter_map(|(name, text)| Some((name.strip_prefix(ENVIRONMENT_PREFIX)?, name, text)))
@@ -196,14 +212,14 @@ pub(super) fn overlay(root: &mut Table, environment: &[(String, String)], mistak
     // Sorted by name, so that entry 0 of a list comes before entry 1.
     variables.sort();
     for (rest, name, text) in variables {
-        let place = Place::Environment(name.clone());
+        let location = SourceLocation::Environment(name.clone());
         let path: Vec<String> = rest.split("__").map(str::to_ascii_lowercase).collect();
-        if let Err(what) = insert(root, &path, &place, variable(text, &place)) {
-            mistakes.push(Mistake {
-                severity: Severity::Error,
-                place,
+        if let Err(message) = insert(root, &path, &location, variable(text, &location)) {
+            diagnostics.push(ConfigDiagnostic {
+                severity: DiagnosticSeverity::Error,
+                location,
                 setting: path.join("."),
-                what,
+                message,
                 allowed: format!("{ENVIRONMENT_PREFIX}SECTION__SETTING, the names as in the file"),
             });
         }
@@ -211,19 +227,24 @@ pub(super) fn overlay(root: &mut Table, environment: &[(String, String)], mistak
 }
 
 /// A variable's text is a TOML value if it can be parsed as one, and otherwise text.
-fn variable(text: &str, place: &Place) -> Node {
+fn variable(text: &str, location: &SourceLocation) -> ConfigNode {
     let parsed = DeValue::parse(text).ok();
     let mut node = match &parsed {
-        Some(value) => node(value.get_ref(), 0..0, &|_| place.clone()),
-        None => Node::new(place.clone(), Value::Text(text.to_owned())),
+        Some(value) => node(value.get_ref(), 0..0, &|_| location.clone()),
+        None => ConfigNode::new(location.clone(), ConfigValue::Text(text.to_owned())),
     };
-    if !matches!(node.value, Value::Text(_) | Value::List(_) | Value::Table(_)) {
+    if !matches!(node.value, ConfigValue::Text(_) | ConfigValue::List(_) | ConfigValue::ConfigTable(_)) {
         node.text = Some(text.to_owned());
     }
     node
 }
 
-fn insert(table: &mut Table, path: &[String], place: &Place, value: Node) -> Result<(), String> {
+fn insert(
+    table: &mut ConfigTable,
+    path: &[String],
+    location: &SourceLocation,
+    value: ConfigNode,
+) -> Result<(), String> {
     let Some((key, rest)) = path.split_first() else {
         return Err("names no setting".to_owned());
     };
@@ -232,27 +253,32 @@ fn insert(table: &mut Table, path: &[String], place: &Place, value: Node) -> Res
     }
     let index = table.position(key).unwrap_or_else(|| {
         let value = if rest.first().is_some_and(|part| part.parse::<usize>().is_ok()) {
-            Value::List(Vec::new())
+            ConfigValue::List(Vec::new())
         } else {
-            Value::Table(Table::default())
+            ConfigValue::ConfigTable(ConfigTable::default())
         };
-        let node = Node::new(place.clone(), value);
-        table.entries.push(Entry { key: key.clone(), key_place: place.clone(), node });
+        let node = ConfigNode::new(location.clone(), value);
+        table.entries.push(ConfigTableEntry { key: key.clone(), key_location: location.clone(), node });
         table.entries.len() - 1
     });
     let entry = table.entries.get_mut(index).expect("found or pushed just above");
     if rest.is_empty() {
         entry.node = value;
-        entry.key_place = place.clone();
+        entry.key_location = location.clone();
         return Ok(());
     }
-    insert_below(&mut entry.node, rest, place, value)
+    insert_below(&mut entry.node, rest, location, value)
 }
 
-fn insert_below(node: &mut Node, path: &[String], place: &Place, value: Node) -> Result<(), String> {
+fn insert_below(
+    node: &mut ConfigNode,
+    path: &[String],
+    location: &SourceLocation,
+    value: ConfigNode,
+) -> Result<(), String> {
     match &mut node.value {
-        Value::Table(table) => insert(table, path, place, value),
-        Value::List(items) => {
+        ConfigValue::ConfigTable(table) => insert(table, path, location, value),
+        ConfigValue::List(items) => {
             let (part, rest) = path.split_first().expect("insert() hands on what is not empty");
             let length = items.len();
             let index = part.parse::<usize>().ok().filter(|index| *index <= length);
@@ -262,44 +288,47 @@ fn insert_below(node: &mut Node, path: &[String], place: &Place, value: Node) ->
                 ));
             };
             if index == length {
-                items.push(Node::new(place.clone(), Value::Table(Table::default())));
+                items.push(ConfigNode::new(
+                    location.clone(),
+                    ConfigValue::ConfigTable(ConfigTable::default()),
+                ));
             }
             let item = items.get_mut(index).expect("index <= length, and one more was pushed for equal");
             if rest.is_empty() {
                 *item = value;
                 return Ok(());
             }
-            insert_below(item, rest, place, value)
+            insert_below(item, rest, location, value)
         }
         _ => Err(format!("names something inside of {}", node.kind())),
     }
 }
 
 /// Where each line of a text begins.
-struct Lines<'a> {
+struct LineIndex<'a> {
     text: &'a str,
     starts: Vec<usize>,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> LineIndex<'a> {
     fn new(text: &'a str) -> Self {
         let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
         Self { text, starts }
     }
 
-    fn place(&self, span: &Range<usize>) -> Place {
+    fn location(&self, span: &Range<usize>) -> SourceLocation {
         let line = self.starts.partition_point(|start| *start <= span.start);
         let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(0);
         let before = self.text.get(start..span.start).unwrap_or_default();
-        Place::File { line, column: before.chars().count() + 1 }
+        SourceLocation::File { line, column: before.chars().count() + 1 }
     }
 
-    /// The place in this text that is nearest to `place`, which is on the same line of another text.
-    fn nearest(&self, place: Place) -> Place {
-        let Place::File { line, column } = place else { return place };
+    /// The place in this text that is nearest to `location`, which is on the same line of another text.
+    fn nearest(&self, location: SourceLocation) -> SourceLocation {
+        let SourceLocation::File { line, column } = location else { return location };
         let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(self.text.len());
         let text = self.text.get(start..).and_then(|rest| rest.split('\n').next()).unwrap_or_default();
-        Place::File { line, column: column.min(text.chars().count() + 1) }
+        SourceLocation::File { line, column: column.min(text.chars().count() + 1) }
     }
 }
 
@@ -310,8 +339,8 @@ mod tests {
     /// The lines of all mistakes, without the file's name.
     fn check(text: &str, expected: &[&str]) {
         let parsed = Config::parse(std::path::Path::new("s"), text, &[]);
-        let Err(ConfigError::Mistakes(mistakes)) = parsed else { panic!("{text}: no mistake") };
-        let lines = mistakes.lines();
+        let Err(ConfigError::Invalid(diagnostics)) = parsed else { panic!("{text}: no mistake") };
+        let lines = diagnostics.lines();
         assert_eq!(lines.len(), expected.len(), "{text}: {lines:#?}");
         for (line, expected) in lines.iter().zip(expected) {
             assert!(line.starts_with(&format!("s:{expected}")), "{text}: {lines:#?}");

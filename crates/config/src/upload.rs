@@ -1,7 +1,7 @@
 //! `[host.upload]`: the limits for uploads by a host's accounts (XEP-0363).
 
-use super::rule::Integer;
-use super::setting::{At, Component, Setting, live};
+use super::rule::IntegerRule;
+use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 use super::{Config, HostConfig};
 
 /// The limits for uploads by a host's accounts.
@@ -21,19 +21,19 @@ impl Default for UploadConfig {
     }
 }
 
-const BYTES: Integer = Integer { min: 0, max: 1 << 50, unit: "bytes" };
-const DAYS: Integer = Integer { min: 1, max: 36_500, unit: "days" };
+const BYTES: IntegerRule = IntegerRule { min: 0, max: 1 << 50, unit: "bytes" };
+const DAYS: IntegerRule = IntegerRule { min: 1, max: 36_500, unit: "days" };
 
-impl Component for UploadConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("file_bytes_max", &At(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
-        live("account_bytes_max", &At(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
-        live("keep_days", &At(|config: &mut Self| &mut config.keep_days, DAYS)),
+impl ConfigSection for UploadConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("file_bytes_max", &FieldBinding(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
+        live("account_bytes_max", &FieldBinding(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
+        live("keep_days", &FieldBinding(|config: &mut Self| &mut config.keep_days, DAYS)),
     ];
 }
 
 /// The domain of a host's upload service. `None` if its accounts may not upload files.
-pub(super) fn uploads_at(config: &Config, host: &HostConfig) -> Option<String> {
+pub(super) fn upload_domain(config: &Config, host: &HostConfig) -> Option<String> {
     let has_uploads = host.upload.file_bytes_max > 0 && !config.web.listen.is_empty();
     has_uploads.then(|| format!("upload.{}", host.domain))
 }

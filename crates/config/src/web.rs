@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use stentor_net::Proxy;
+use stentor_net::TrustedProxy;
 
-use super::certificate::Check;
+use super::certificate::FileChecker;
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::limits::LOGO_BYTES_MAX;
 use super::listen::any_address;
-use super::mistake::{Mistake, Severity};
-use super::rule::{File, Flag, Integer, ListenAddress, Optional, Several, Text};
-use super::setting::{At, Component, Reader, Rule, Setting, live, restart};
-use super::tree::Node;
+use super::rule::{BoolRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, PathRule, TextRule};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live, restart};
+use super::tree::ConfigNode;
 
 /// The public port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct WebConfig {
     /// The addresses to listen on. The port uses TLS with the hosts' certificates, or no TLS if there are `proxies`.
     pub listen: Vec<SocketAddr>,
     /// The proxies that handle TLS in place of the server. If there are any, nobody else can connect.
-    pub proxies: Vec<Proxy>,
+    pub proxies: Vec<TrustedProxy>,
     /// The address at which clients reach the port, without a final slash. `None`: the host's domain and the first
     /// port.
     pub public_url: Option<String>,
@@ -68,43 +68,52 @@ impl Default for WebConfig {
     }
 }
 
-pub(super) const PROXIES: Several<ProxyAddress> = Several { item: ProxyAddress, min: 0, max: 64 };
-const BYTES: Integer = Integer { min: 0, max: 1 << 60, unit: "bytes" };
+pub(super) const PROXIES: ListRule<ProxyAddressRule> = ListRule { item: ProxyAddressRule, min: 0, max: 64 };
+const BYTES: IntegerRule = IntegerRule { min: 0, max: 1 << 60, unit: "bytes" };
 
-const fn number_of(unit: &'static str) -> Integer {
-    Integer { min: 0, max: 10_000_000, unit }
+const fn number_of(unit: &'static str) -> IntegerRule {
+    IntegerRule { min: 0, max: 10_000_000, unit }
 }
 
-impl Component for WebConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
+impl ConfigSection for WebConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
         restart(
             "listen",
-            &At(|config: &mut Self| &mut config.listen, Several { item: ListenAddress, min: 0, max: 16 }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.listen,
+                ListRule { item: ListenAddressRule, min: 0, max: 16 },
+            ),
         ),
-        restart("proxies", &At(|config: &mut Self| &mut config.proxies, PROXIES)),
-        restart("public_url", &At(|config: &mut Self| &mut config.public_url, Optional(PublicUrl))),
-        restart("account", &At(|config: &mut Self| &mut config.account, Flag)),
-        restart("name", &At(|config: &mut Self| &mut config.name, Optional(Text))),
-        restart("logo", &At(|config: &mut Self| &mut config.logo, Optional(File))),
-        restart("terms_url", &At(|config: &mut Self| &mut config.terms_url, Optional(PublicUrl))),
-        restart("chat", &At(|config: &mut Self| &mut config.chat, File)),
-        restart("uploads", &At(|config: &mut Self| &mut config.uploads, File)),
-        live("uploads_bytes_max", &At(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
+        restart("proxies", &FieldBinding(|config: &mut Self| &mut config.proxies, PROXIES)),
+        restart(
+            "public_url",
+            &FieldBinding(|config: &mut Self| &mut config.public_url, OptionalRule(PublicUrlRule)),
+        ),
+        restart("account", &FieldBinding(|config: &mut Self| &mut config.account, BoolRule)),
+        restart("name", &FieldBinding(|config: &mut Self| &mut config.name, OptionalRule(TextRule))),
+        restart("logo", &FieldBinding(|config: &mut Self| &mut config.logo, OptionalRule(PathRule))),
+        restart(
+            "terms_url",
+            &FieldBinding(|config: &mut Self| &mut config.terms_url, OptionalRule(PublicUrlRule)),
+        ),
+        restart("chat", &FieldBinding(|config: &mut Self| &mut config.chat, PathRule)),
+        restart("uploads", &FieldBinding(|config: &mut Self| &mut config.uploads, PathRule)),
+        live("uploads_bytes_max", &FieldBinding(|config: &mut Self| &mut config.uploads_bytes_max, BYTES)),
         restart(
             "disk_reserve_bytes",
-            &At(|config: &mut Self| &mut config.disk_reserve_bytes, Optional(BYTES)),
+            &FieldBinding(|config: &mut Self| &mut config.disk_reserve_bytes, OptionalRule(BYTES)),
         ),
         restart(
             "connections_max",
-            &At(|config: &mut Self| &mut config.connections_max, number_of("connections")),
+            &FieldBinding(|config: &mut Self| &mut config.connections_max, number_of("connections")),
         ),
         restart(
             "bosh_sessions_max",
-            &At(|config: &mut Self| &mut config.bosh_sessions_max, number_of("sessions")),
+            &FieldBinding(|config: &mut Self| &mut config.bosh_sessions_max, number_of("sessions")),
         ),
         restart(
             "relayed_requests_max",
-            &At(|config: &mut Self| &mut config.relayed_requests_max, number_of("requests")),
+            &FieldBinding(|config: &mut Self| &mut config.relayed_requests_max, number_of("requests")),
         ),
     ];
 }
@@ -141,17 +150,17 @@ impl WebConfig {
     }
 
     /// The mistake in the logo's file, if it has one.
-    pub(super) fn check_logo(&self, table: Option<&Node>) -> Vec<Mistake> {
-        let mut check = Check::new("web", table);
+    pub(super) fn check_logo(&self, table: Option<&ConfigNode>) -> Vec<ConfigDiagnostic> {
+        let mut file_checker = FileChecker::new("web", table);
         if let Err(what) = self.read_logo() {
-            check.note(
-                Severity::Error,
+            file_checker.report(
+                DiagnosticSeverity::Error,
                 "logo",
                 what,
                 &format!("a .png, .svg, .jpg or .webp of at most {LOGO_BYTES_MAX} bytes"),
             );
         }
-        check.mistakes
+        file_checker.diagnostics
     }
 
     /// The port in addresses for users, if there is no `public_url`. A port on loopback behind a proxy is of no use to
@@ -163,46 +172,46 @@ impl WebConfig {
 }
 
 /// The address of a machine, or a network.
-pub(super) struct ProxyAddress;
+pub(super) struct ProxyAddressRule;
 
-impl Rule<Proxy> for ProxyAddress {
+impl ValueRule<TrustedProxy> for ProxyAddressRule {
     fn allowed(&self) -> String {
         "IP addresses or networks, such as \"127.0.0.1\", \"2001:db8::7\" or \"172.18.0.0/16\"".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Proxy> {
-        let text = reader.text(node, || self.allowed())?;
-        let proxy = Proxy::parse(text);
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<TrustedProxy> {
+        let text = reader.expect_text(node, || self.allowed())?;
+        let proxy = TrustedProxy::parse(text);
         if proxy.is_none() {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         proxy
     }
 
-    fn show(&self, value: &Proxy) -> String {
+    fn format_value(&self, value: &TrustedProxy) -> String {
         value.to_string()
     }
 }
 
 /// The beginning of public addresses.
-pub(super) struct PublicUrl;
+pub(super) struct PublicUrlRule;
 
-impl Rule<String> for PublicUrl {
+impl ValueRule<String> for PublicUrlRule {
     fn allowed(&self) -> String {
         "https:// and a host, with a port and a path if they are needed, such as \"https://chat.example.org\""
             .to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<String> {
-        let text = reader.text(node, || self.allowed())?;
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<String> {
+        let text = reader.expect_text(node, || self.allowed())?;
         let url = public_url(text);
         if url.is_none() {
-            reader.mistake(&node.place, format!("is {text:?}"), self.allowed());
+            reader.report(&node.location, format!("is {text:?}"), self.allowed());
         }
         url
     }
 
-    fn show(&self, value: &String) -> String {
+    fn format_value(&self, value: &String) -> String {
         value.clone()
     }
 }
@@ -249,7 +258,7 @@ mod tests {
         let listen = vec![([127, 0, 0, 1], 5443).into()];
         let hidden = WebConfig {
             listen,
-            proxies: Proxy::parse("127.0.0.1").into_iter().collect(),
+            proxies: TrustedProxy::parse("127.0.0.1").into_iter().collect(),
             ..WebConfig::default()
         };
         assert_eq!(hidden.url("example.org"), "https://example.org");

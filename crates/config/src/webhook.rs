@@ -4,18 +4,20 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use stentor_entities::webhooks::Kind;
+use stentor_entities::webhooks::WebhookEventKind;
 use zeroize::Zeroizing;
 
 use super::Config;
-use super::certificate::{Check, Content};
+use super::certificate::{FileChecker, FileSensitivity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
-use super::mistake::{Mistake, Severity};
-use super::named::{Name, Named};
-use super::rule::{DomainName, File, Flag, Integer, OneOf, Optional, Several};
-use super::setting::{At, Component, Diff, Reader, Reload, Rule, Setting, live};
-use super::tree::{Node, Table};
+use super::named::{NamedSection, SectionNameRule};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::setting::{
+    ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SettingSpec, ValueRule, live,
+};
+use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
 
 const SECRETS: &str = "a file with a secret in each line: whsec_ and 24 to 64 random bytes in base64";
@@ -30,7 +32,7 @@ pub struct WebhookConfig {
     /// The file with the secrets that sign them.
     pub secret_file: PathBuf,
     /// The kinds of events that it gets.
-    pub events: Vec<Kind>,
+    pub events: Vec<WebhookEventKind>,
     /// The hosts whose events it gets. If it is empty, all.
     pub domains: Vec<String>,
     /// True if its events have what people wrote.
@@ -51,7 +53,11 @@ impl Default for WebhookConfig {
             name: String::new(),
             url: WebhookUrl(String::new()),
             secret_file: PathBuf::new(),
-            events: Kind::NAMED.iter().map(|(_, kind)| *kind).filter(|kind| kind.is_default()).collect(),
+            events: WebhookEventKind::NAMED
+                .iter()
+                .map(|(_, kind)| *kind)
+                .filter(|kind| kind.is_default())
+                .collect(),
             domains: Vec::new(),
             text: false,
             authority: None,
@@ -62,24 +68,28 @@ impl Default for WebhookConfig {
     }
 }
 
-const EVENTS: Several<OneOf<Kind>> = Several { item: OneOf(Kind::NAMED), min: 1, max: Kind::NAMED.len() };
-pub(super) const DOMAINS: Several<DomainName> = Several { item: DomainName, min: 0, max: HOSTS_MAX };
-const ANSWER: Integer = Integer { min: 1, max: 120, unit: "seconds" };
-const BATCH: Integer = Integer { min: 1, max: 1_000, unit: "events" };
-const BACKLOG: Integer = Integer { min: 64 << 10, max: 1 << 40, unit: "bytes" };
+const EVENTS: ListRule<ChoiceRule<WebhookEventKind>> =
+    ListRule { item: ChoiceRule(WebhookEventKind::NAMED), min: 1, max: WebhookEventKind::NAMED.len() };
+pub(super) const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
+const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 120, unit: "seconds" };
+const BATCH: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "events" };
+const BACKLOG: IntegerRule = IntegerRule { min: 64 << 10, max: 1 << 40, unit: "bytes" };
 
-impl Component for WebhookConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        live("name", &At(|it: &mut Self| &mut it.name, Name)),
-        live("url", &At(|it: &mut Self| &mut it.url, Url)),
-        live("secret_file", &At(|it: &mut Self| &mut it.secret_file, File)),
-        live("events", &At(|it: &mut Self| &mut it.events, EVENTS)),
-        live("domains", &At(|it: &mut Self| &mut it.domains, DOMAINS)),
-        live("text", &At(|it: &mut Self| &mut it.text, Flag)),
-        live("authority", &At(|it: &mut Self| &mut it.authority, Optional(File))),
-        live("answer_seconds_max", &At(|it: &mut Self| &mut it.answer_seconds_max, ANSWER)),
-        live("batch_events_max", &At(|it: &mut Self| &mut it.batch_events_max, BATCH)),
-        live("backlog_bytes_max", &At(|it: &mut Self| &mut it.backlog_bytes_max, BACKLOG)),
+impl ConfigSection for WebhookConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        live("name", &FieldBinding(|it: &mut Self| &mut it.name, SectionNameRule)),
+        live("url", &FieldBinding(|it: &mut Self| &mut it.url, WebhookUrlRule)),
+        live("secret_file", &FieldBinding(|it: &mut Self| &mut it.secret_file, PathRule)),
+        live("events", &FieldBinding(|it: &mut Self| &mut it.events, EVENTS)),
+        live("domains", &FieldBinding(|it: &mut Self| &mut it.domains, DOMAINS)),
+        live("text", &FieldBinding(|it: &mut Self| &mut it.text, BoolRule)),
+        live("authority", &FieldBinding(|it: &mut Self| &mut it.authority, OptionalRule(PathRule))),
+        live(
+            "answer_seconds_max",
+            &FieldBinding(|it: &mut Self| &mut it.answer_seconds_max, RESPONSE_TIMEOUT_RULE),
+        ),
+        live("batch_events_max", &FieldBinding(|it: &mut Self| &mut it.batch_events_max, BATCH)),
+        live("backlog_bytes_max", &FieldBinding(|it: &mut Self| &mut it.backlog_bytes_max, BACKLOG)),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "url", "secret_file"];
 }
@@ -95,7 +105,7 @@ impl WebhookConfig {
     }
 
     /// The settings that decide which events are made, in a form that does not depend on the order of lists.
-    pub(super) fn selection(&self) -> String {
+    pub(super) fn event_filter_key(&self) -> String {
         let mut events: Vec<_> = self.events.iter().map(|kind| kind.name()).collect();
         let mut domains = self.domains.clone();
         events.sort_unstable();
@@ -104,13 +114,13 @@ impl WebhookConfig {
     }
 }
 
-/// The address of a receiver. Its path and query may hold a token, so only [`WebhookUrl::whole`] has them.
+/// The address of a receiver. Its path and query may hold a token, so only [`WebhookUrl::full_url`] has them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookUrl(String);
 
 impl WebhookUrl {
     /// The address, for the request.
-    pub fn whole(&self) -> &str {
+    pub fn full_url(&self) -> &str {
         &self.0
     }
 
@@ -150,30 +160,37 @@ impl std::fmt::Debug for WebhookUrl {
     }
 }
 
-pub(super) struct Url;
+pub(super) struct WebhookUrlRule;
 
-impl Rule<WebhookUrl> for Url {
+impl ValueRule<WebhookUrl> for WebhookUrlRule {
     fn allowed(&self) -> String {
         "a URL that begins with https:// or http://, of at most 2000 bytes".to_owned()
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<WebhookUrl> {
-        let url = WebhookUrl::parse(reader.text(node, || self.allowed())?);
-        url.map_err(|what| reader.mistake(&node.place, what.to_owned(), self.allowed())).ok()
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<WebhookUrl> {
+        let url = WebhookUrl::parse(reader.expect_text(node, || self.allowed())?);
+        url.map_err(|what| reader.report(&node.location, what.to_owned(), self.allowed())).ok()
     }
 
-    fn show(&self, value: &WebhookUrl) -> String {
+    fn format_value(&self, value: &WebhookUrl) -> String {
         format!("{}/…", value.origin())
     }
 
-    fn compare(&self, path: &str, _: Reload, old: &mut WebhookUrl, new: &mut WebhookUrl, diff: &mut Diff) {
+    fn compare(
+        &self,
+        path: &str,
+        _: ReloadMode,
+        old: &mut WebhookUrl,
+        new: &mut WebhookUrl,
+        diff: &mut ConfigDiff,
+    ) {
         if old != new {
-            diff.applied.push(change(path.to_owned(), &self.show(old), &self.show(new)));
+            diff.applied.push(change(path.to_owned(), &self.format_value(old), &self.format_value(new)));
         }
     }
 }
 
-impl Named for WebhookConfig {
+impl NamedSection for WebhookConfig {
     const HEADER: &str = "webhook";
 
     fn name(&self) -> &str {
@@ -208,44 +225,52 @@ pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Stri
 }
 
 /// Checks the file of a setting `secret_file`.
-pub(super) fn check_secrets(check: &mut Check<'_>, path: &Path) {
+pub(super) fn check_secrets(file_checker: &mut FileChecker<'_>, path: &Path) {
     if !path.as_os_str().is_empty()
-        && let Some(text) = check.read("secret_file", path, Content::Secret, SECRETS)
+        && let Some(text) = file_checker.read("secret_file", path, FileSensitivity::Secret, SECRETS)
         && let Err(why) = read_webhook_secrets(&text)
     {
-        check.note(Severity::Error, "secret_file", format!("{} {why}", path.display()), SECRETS);
+        file_checker.report(
+            DiagnosticSeverity::Error,
+            "secret_file",
+            format!("{} {why}", path.display()),
+            SECRETS,
+        );
     }
 }
 
 /// The mistakes in the files that webhooks name.
-pub(super) fn check_files(config: &Config, root: &Table) -> Vec<Mistake> {
-    let mut mistakes = Vec::new();
+pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
+    let mut diagnostics = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
         let (name, path) = (format!("webhook.{index}"), &webhook.secret_file);
-        let mut check = Check::new(&name, root.get("webhook").and_then(|webhooks| webhooks.item(index)));
-        check_secrets(&mut check, path);
+        let mut file_checker =
+            FileChecker::new(&name, root.get("webhook").and_then(|webhooks| webhooks.item(index)));
+        check_secrets(&mut file_checker, path);
         if webhook.authority.is_some() {
-            check.authorities("authority", webhook.authority.as_slice());
+            file_checker.check_ca_files("authority", webhook.authority.as_slice());
         }
-        mistakes.extend(check.mistakes);
+        diagnostics.extend(file_checker.diagnostics);
     }
-    mistakes
+    diagnostics
 }
 
 /// Reports a domain of a filter of a webhook or a script that no event has: events name the host, and not its services.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let webhooks = config.webhooks.iter().enumerate().map(|(index, it)| ("webhook", index, &it.domains));
     let scripts = config.scripts.iter().enumerate().map(|(index, it)| ("script", index, &it.domains));
     for (list, index, domains) in webhooks.chain(scripts) {
         let node = root.get(list).and_then(|tables| tables.item(index));
         let Some(node) = node else { continue };
         for host in &config.hosts {
-            let services = [host.rooms_at(), host.pubsub_at()].into_iter().flatten();
+            let services =
+                [host.effective_rooms_domain(), host.effective_pubsub_domain()].into_iter().flatten();
             for service in services.filter(|service| domains.contains(service)) {
                 let what = format!("has {service}, which is a service of {}", host.domain);
                 let allowed = "domains of hosts; each covers its rooms and nodes".to_owned();
-                reader
-                    .within(&format!("{list}.{index}.domains"), |it| it.mistake(&node.place, what, allowed));
+                reader.within(&format!("{list}.{index}.domains"), |it| {
+                    it.report(&node.location, what, allowed)
+                });
             }
         }
     }

@@ -9,7 +9,7 @@ const HEIGHT: f64 = 100.0;
 
 /// A series of values over time.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Curve {
+pub(crate) struct ChartCurve {
     /// The value at the upper edge.
     pub top: f64,
     pub line: String,
@@ -29,7 +29,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 /// The curve of these values, the oldest first. It has a gap where there is no value.
-pub(crate) fn curve(values: &[Option<f64>], steps: usize) -> Curve {
+pub(crate) fn curve(values: &[Option<f64>], steps: usize) -> ChartCurve {
     let top = round_up(values.iter().flatten().copied().fold(0.0, f64::max));
     let point = |(index, value): (usize, &Option<f64>)| {
         value.map(|value| (x(index, values.len(), steps), HEIGHT - value / top * HEIGHT))
@@ -43,7 +43,7 @@ pub(crate) fn curve(values: &[Option<f64>], steps: usize) -> Curve {
         let _ = write!(line, "M{path}h0");
         let _ = write!(area, "M{path} {last:.0},{HEIGHT} {first:.0},{HEIGHT}Z");
     }
-    Curve { top, line, area }
+    ChartCurve { top, line, area }
 }
 
 /// The areas of series that lie on each other, the first at the top. All series are equally long. Their values are
@@ -81,7 +81,7 @@ mod tests {
     fn curve_ends_now_and_has_gaps() {
         let drawn = curve(&[Some(5.0), None, Some(0.0), Some(10.0)], 10);
         assert_eq!(drawn.line, "M700,50.0h0M900,100.0 1000,0.0h0");
-        assert_eq!(curve(&[], 10), Curve { top: 1.0, line: String::new(), area: String::new() });
+        assert_eq!(curve(&[], 10), ChartCurve { top: 1.0, line: String::new(), area: String::new() });
     }
 
     #[test]

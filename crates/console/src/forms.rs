@@ -7,59 +7,66 @@
 use actix_web::http::StatusCode;
 use askama::Template;
 use serde_json::Value;
-use stentor_admin::limits::CONTROL_SHORT;
-use stentor_admin::{Answer, ControlError, Effect, Entry, Field, FieldKind};
+use stentor_admin::limits::CONTROL_SHORT_TIMEOUT;
+use stentor_admin::{ControlError, FieldKind, InputField, OperationEffect, OperationEntry, OperationResult};
 
-use crate::frame::status_of;
-use crate::inputs::{Input, Known};
-use crate::limits::NEWS_BYTES_MAX;
+use crate::humanize::sentence;
+use crate::inputs::{FormContext, FormInput};
+use crate::layout::error_status;
+use crate::limits::FLASH_BYTES_MAX;
 use crate::pages::{OPERATIONS_PATH, section_of};
-use crate::view::{Link, Notice, Page, Tone};
-use crate::visit::{Values, Visit, too_large};
-use crate::words::sentence;
-use crate::{answers, results, titles};
+use crate::request::{ConsoleRequest, FormValues, too_large};
+use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
+use crate::{custom_output, generic_output, titles};
 
 /// What the browser gets next.
-pub(crate) enum Outcome {
-    Page(StatusCode, Box<Page>),
+pub(crate) enum FormOutcome {
+    Page(StatusCode, Box<ConsolePage>),
     /// The operation was carried out. The page at `next` says so.
     Done {
         next: String,
-        news: String,
+        flash: String,
     },
 }
 
 #[derive(Template)]
 #[template(path = "form.html")]
-struct Form {
-    entry: &'static Entry,
-    notice: Option<Notice>,
+struct OperationForm {
+    entry: &'static OperationEntry,
+    notice: Option<NoticeBox>,
     hidden: Vec<(String, String)>,
-    inputs: Vec<Input>,
+    inputs: Vec<FormInput>,
     /// The domains to choose from for names that are typed without one. Empty if there is no choice.
     domains: Vec<String>,
     /// The accounts that fields suggest.
     accounts: Vec<String>,
     is_reading: bool,
     /// The text of a box that the person must tick.
-    question: Option<&'static str>,
+    confirmation: Option<&'static str>,
     has_dry_run: bool,
     button: String,
     back: String,
 }
 
-impl Form {
+impl OperationForm {
     /// The form with these values.
-    fn new(visit: &Visit, entry: &'static Entry, known: &Known, values: &Values) -> Self {
+    fn new(
+        request: &ConsoleRequest,
+        entry: &'static OperationEntry,
+        form_context: &FormContext,
+        values: &FormValues,
+    ) -> Self {
         let mut fields = entry.fields();
         for field in fields.iter_mut().filter(|field| is_new_password(entry, field)) {
-            field.description += &format!(". At least {} characters", visit.password_length_min());
+            field.description += &format!(". At least {} characters", request.password_length_min());
         }
         let (is_reading, has_dry_run) =
             (is_reading(entry), fields.iter().any(|field| field.name == "dry_run"));
-        let inputs = known.inputs(fields, values);
-        let has_choice = !known.is_named && known.domains.len() > 1 && inputs.iter().any(Input::needs_domain);
-        let own = if is_reading { ("_run", "yes") } else { ("_proof", visit.proof.as_str()) };
+        let inputs = form_context.inputs(fields, values);
+        let has_choice = !form_context.is_named
+            && form_context.domains.len() > 1
+            && inputs.iter().any(FormInput::needs_domain);
+        let own = if is_reading { ("_run", "yes") } else { ("_proof", request.csrf_token.as_str()) };
         let hidden =
             ["_back", "_next", "_domain"].map(|name| (name, values.get(name))).into_iter().chain([own]);
         Self {
@@ -70,18 +77,18 @@ impl Form {
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
             inputs,
-            domains: if has_choice { known.domains.clone() } else { Vec::new() },
-            accounts: known.accounts.clone(),
+            domains: if has_choice { form_context.domains.clone() } else { Vec::new() },
+            accounts: form_context.accounts.clone(),
             is_reading,
-            question: question(entry),
+            confirmation: confirmation(entry),
             has_dry_run,
             button: titles::button(entry),
-            back: own_page(values.get("_back")).to_owned(),
+            back: safe_return_path(values.get("_back")).to_owned(),
         }
     }
 
     /// Only a button, which sends these values again, and goes on at `after`.
-    fn next_page(self, values: &Values, after: String) -> Self {
+    fn next_page(self, values: &FormValues, after: String) -> Self {
         let mut hidden: Vec<_> = values.0.iter().filter(|(name, _)| name != "after").cloned().collect();
         hidden.push(("after".to_owned(), after));
         let (inputs, domains, accounts) = Default::default();
@@ -91,7 +98,7 @@ impl Form {
             domains,
             accounts,
             button: "Next page".to_owned(),
-            question: None,
+            confirmation: None,
             has_dry_run: false,
             ..self
         }
@@ -99,93 +106,115 @@ impl Form {
 }
 
 /// True if the form's values are in the page's address. A password never is.
-fn is_reading(entry: &Entry) -> bool {
-    matches!(entry.about.effect, Effect::Reads | Effect::Discloses)
+fn is_reading(entry: &OperationEntry) -> bool {
+    matches!(entry.metadata.effect, OperationEffect::Reads | OperationEffect::Discloses)
         && entry.fields().iter().all(|field| field.kind != FieldKind::Secret)
 }
 
-fn is_new_password(entry: &Entry, field: &Field) -> bool {
-    field.kind == FieldKind::Secret && !field.is_setting && entry.about.effect == Effect::Changes
+fn is_new_password(entry: &OperationEntry, field: &InputField) -> bool {
+    field.kind == FieldKind::Secret && !field.is_setting && entry.metadata.effect == OperationEffect::Changes
 }
 
-fn question(entry: &Entry) -> Option<&'static str> {
-    match entry.about.effect {
-        Effect::Destroys => Some("I know that this cannot be undone"),
-        Effect::Stops => Some("I know that this stops the server that shows this page"),
-        Effect::Reads | Effect::Discloses | Effect::Changes => None,
+fn confirmation(entry: &OperationEntry) -> Option<&'static str> {
+    match entry.metadata.effect {
+        OperationEffect::Destroys => Some("I know that this cannot be undone"),
+        OperationEffect::Stops => Some("I know that this stops the server that shows this page"),
+        OperationEffect::Reads | OperationEffect::Discloses | OperationEffect::Changes => None,
     }
 }
 
 /// The address, if it is a page of the console. So no link can make a form lead to another site.
-fn own_page(address: &str) -> &str {
+fn safe_return_path(address: &str) -> &str {
     let is_own = address.starts_with("/console/") && address.bytes().all(|byte| byte.is_ascii_graphic());
     if is_own { address } else { OPERATIONS_PATH }
 }
 
-fn page(visit: &Visit, entry: &Entry, values: &Values) -> Page {
-    let ((title, intro), back) = (titles::heading(entry), own_page(values.get("_back")));
-    match section_of(&visit.path) {
-        own if !own.is_empty() && values.get("_back").is_empty() => Page { intro, ..Page::new(own, title) },
-        _ => Page { back: Some(Link::new("Back", back)), intro, ..Page::new(section_of(back), title) },
+fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> ConsolePage {
+    let ((title, intro), back) = (titles::heading(entry), safe_return_path(values.get("_back")));
+    match section_of(&request.path) {
+        own if !own.is_empty() && values.get("_back").is_empty() => {
+            ConsolePage { intro, ..ConsolePage::new(own, title) }
+        }
+        _ => ConsolePage {
+            back: Some(PageLink::new("Back", back)),
+            intro,
+            ..ConsolePage::new(section_of(back), title)
+        },
     }
 }
 
 /// Refuses an operation that the person's role does not allow. Dispatch decides again, and also about the domain.
-pub(crate) fn allowed(visit: &Visit, entry: &'static Entry) -> Answer<&'static Entry> {
-    let about = &entry.about;
-    match visit.caller.may_call(about) {
+pub(crate) fn require_allowed(
+    request: &ConsoleRequest,
+    entry: &'static OperationEntry,
+) -> OperationResult<&'static OperationEntry> {
+    let metadata = &entry.metadata;
+    match request.caller.may_call(metadata) {
         true => Ok(entry),
-        false if about.is_local => {
+        false if metadata.is_local => {
             Err(ControlError::forbidden("this works only on the server's own machine"))
         }
-        false => Err(ControlError::forbidden(format!("this needs the role {}", about.role))),
+        false => Err(ControlError::forbidden(format!("this needs the role {}", metadata.role))),
     }
 }
 
 /// The form, with the values of the page's address. An operation that only reads is also run, if it may be and has
 /// all that it needs.
-pub(crate) async fn show(visit: &Visit, entry: &'static Entry, may_run: bool) -> Answer<Outcome> {
-    let (entry, values) = (allowed(visit, entry)?, &visit.query);
+pub(crate) async fn show(
+    request: &ConsoleRequest,
+    entry: &'static OperationEntry,
+    may_run: bool,
+) -> OperationResult<FormOutcome> {
+    let (entry, values) = (require_allowed(request, entry)?, &request.query);
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();
     let is_complete = required.iter().all(|field| !values.get(&field.name).is_empty());
     // Such an operation may read the whole store, or is in the audit log. So it waits for its button.
     let waits = required.is_empty()
-        && (entry.about.time_limit > CONTROL_SHORT || entry.about.effect != Effect::Reads);
+        && (entry.metadata.timeout > CONTROL_SHORT_TIMEOUT
+            || entry.metadata.effect != OperationEffect::Reads);
     let is_asked = !values.get("_run").is_empty() || is_complete && !waits;
     if is_reading(entry) && may_run && is_asked {
-        return Ok(submit(visit, entry, values.clone()).await);
+        return Ok(submit(request, entry, values.clone()).await);
     }
-    let mut page = page(visit, entry, values);
-    page.add(Form::new(visit, entry, &Known::of(visit, entry, values).await, values));
-    Ok(Outcome::Page(StatusCode::OK, Box::new(page)))
+    let mut page = page(request, entry, values);
+    page.add(OperationForm::new(request, entry, &FormContext::load(request, entry, values).await, values));
+    Ok(FormOutcome::Page(StatusCode::OK, Box::new(page)))
 }
 
 /// Calls the operation with the values of its form.
-pub(crate) async fn submit(visit: &Visit, entry: &'static Entry, values: Values) -> Outcome {
-    let known = Known::of(visit, entry, &values).await;
-    let (mut page, form) = (page(visit, entry, &values), Form::new(visit, entry, &known, &values));
+pub(crate) async fn submit(
+    request: &ConsoleRequest,
+    entry: &'static OperationEntry,
+    values: FormValues,
+) -> FormOutcome {
+    let form_context = FormContext::load(request, entry, &values).await;
+    let (mut page, form) =
+        (page(request, entry, &values), OperationForm::new(request, entry, &form_context, &values));
     let is_dry_run = form.has_dry_run && values.get("dry_run") == "true";
-    let (input, output) = match call(visit, entry, &known, &values, is_dry_run).await {
+    let (input, output) = match call(request, entry, &form_context, &values, is_dry_run).await {
         Ok(called) => called,
         Err(error) => {
-            page.add(Form { notice: Some(Notice::new(Tone::Bad, sentence(&error.message))), ..form });
-            return Outcome::Page(status_of(&error), Box::new(page));
+            page.add(OperationForm {
+                notice: Some(NoticeBox::new(StatusTone::Bad, sentence(&error.message))),
+                ..form
+            });
+            return FormOutcome::Page(error_status(&error), Box::new(page));
         }
     };
-    let show = |page: &mut Page| results::add(page, visit, entry, &input, &output);
-    let lines = if known.current.is_some() {
+    let show = |page: &mut ConsolePage| custom_output::add(page, request, entry, &input, &output);
+    let lines = if form_context.current.is_some() {
         vec!["the settings are saved".to_owned()]
     } else {
-        entry.lines(&input, &output)
+        entry.format_output(&input, &output)
     };
     if is_dry_run {
-        page.add(Notice::new(Tone::Plain, "Nothing was changed. This is what would happen."));
+        page.add(NoticeBox::new(StatusTone::Plain, "Nothing was changed. This is what would happen."));
         show(&mut page);
         page.add(form);
-    } else if matches!(entry.about.effect, Effect::Reads | Effect::Discloses) {
+    } else if matches!(entry.metadata.effect, OperationEffect::Reads | OperationEffect::Discloses) {
         show(&mut page);
-        if let Some(after) = answers::rest(entry, &output) {
-            page.add(Form::new(visit, entry, &known, &values).next_page(&values, after));
+        if let Some(after) = generic_output::resume_cursor(entry, &output) {
+            page.add(OperationForm::new(request, entry, &form_context, &values).next_page(&values, after));
         }
         match form.inputs.as_slice() {
             [] => {}
@@ -196,46 +225,46 @@ pub(crate) async fn submit(visit: &Visit, entry: &'static Entry, values: Values)
             _ => page.add(form),
         }
     } else if let [line] = lines.as_slice()
-        && line.len() < NEWS_BYTES_MAX
-        && answers::secret(&output).is_none()
+        && line.len() < FLASH_BYTES_MAX
+        && generic_output::secret(&output).is_none()
     {
         let next = Some(values.get("_next")).filter(|next| !next.is_empty()).unwrap_or(values.get("_back"));
-        return Outcome::Done { next: own_page(next).to_owned(), news: sentence(line) };
+        return FormOutcome::Done { next: safe_return_path(next).to_owned(), flash: sentence(line) };
     } else {
         page.intro.clear();
-        if answers::secret(&output).is_none() {
-            page.add(Notice::new(Tone::Good, "Done."));
+        if generic_output::secret(&output).is_none() {
+            page.add(NoticeBox::new(StatusTone::Good, "Done."));
         }
         show(&mut page);
     }
-    Outcome::Page(StatusCode::OK, Box::new(page))
+    FormOutcome::Page(StatusCode::OK, Box::new(page))
 }
 
 /// Returns the input and the answer.
 async fn call(
-    visit: &Visit,
-    entry: &Entry,
-    known: &Known,
-    values: &Values,
+    request: &ConsoleRequest,
+    entry: &OperationEntry,
+    form_context: &FormContext,
+    values: &FormValues,
     is_dry_run: bool,
-) -> Answer<(Value, Value)> {
-    if question(entry).is_some() && !is_dry_run && values.get("_sure").is_empty() {
+) -> OperationResult<(Value, Value)> {
+    if confirmation(entry).is_some() && !is_dry_run && values.get("_sure").is_empty() {
         return Err(ControlError::bad_request("tick the box below to confirm it"));
     }
     let fields = entry.fields();
     let passwords =
         fields.iter().filter(|field| is_new_password(entry, field)).map(|field| values.get(&field.name));
-    passwords.filter(|text| !text.is_empty()).try_for_each(|text| visit.check_password_length(text))?;
-    let mut input = entry.input_of(&known.completed(visit, &fields, values))?;
+    passwords.filter(|text| !text.is_empty()).try_for_each(|text| request.check_password_length(text))?;
+    let mut input = entry.parse_form(&form_context.qualify_names(request, &fields, values))?;
     // Only the changed settings are sent, so that the audit log names just these.
-    if let (Some(input), Some(current)) = (input.as_object_mut(), &known.current) {
+    if let (Some(input), Some(current)) = (input.as_object_mut(), &form_context.current) {
         let is_setting = |name: &str| fields.iter().any(|field| field.is_setting && field.name == name);
         input.retain(|name, value| !is_setting(name) || current.get(name) != Some(value));
     }
-    if input.to_string().len() > entry.about.input_bytes_max {
-        return Err(too_large(entry.about.input_bytes_max));
+    if input.to_string().len() > entry.metadata.input_bytes_max {
+        return Err(too_large(entry.metadata.input_bytes_max));
     }
-    let output = visit.dispatch(entry.about.name, input.clone()).await?;
+    let output = request.dispatch(entry.metadata.name, input.clone()).await?;
     Ok((input, output))
 }
 
@@ -248,8 +277,8 @@ mod tests {
         for address in
             ["", "//elsewhere.example/console/", "https://elsewhere.example", "javascript:1", "/console/\r\n"]
         {
-            assert_eq!(own_page(address), OPERATIONS_PATH, "{address}");
+            assert_eq!(safe_return_path(address), OPERATIONS_PATH, "{address}");
         }
-        assert_eq!(own_page("/console/accounts?q=a"), "/console/accounts?q=a");
+        assert_eq!(safe_return_path("/console/accounts?q=a"), "/console/accounts?q=a");
     }
 }

@@ -5,21 +5,23 @@ use actix_web::http::{Method, StatusCode};
 use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
 use data_encoding::BASE64URL_NOPAD;
-use stentor_admin::listener::Security;
+use stentor_admin::listener::TransportSecurity;
 use stentor_admin::operations::user_export;
-use stentor_admin::{Answer, Caller, Context, ControlError, Entry, Operation, read_body};
-use stentor_http::browser::is_from_another_site;
+use stentor_admin::{
+    AdminContext, Caller, ControlError, Operation, OperationEntry, OperationResult, read_body,
+};
+use stentor_http::browser::is_cross_site;
 
-use crate::forms::{self, Outcome};
-use crate::frame::{failure, framed, redirect, status_of};
-use crate::limits::{FORM_TIME, LOGIN_BYTES_MAX};
-use crate::login::{self, Login};
-use crate::view::{Notice, Page, Tone};
-use crate::visit::{Values, Visit, too_large};
+use crate::forms::{self, FormOutcome};
+use crate::layout::{error_page, error_status, redirect, render_in_layout};
+use crate::limits::{FORM_TIMEOUT, LOGIN_BYTES_MAX};
+use crate::login::{self, ConsoleLogin};
+use crate::request::{ConsoleRequest, FormValues, too_large};
+use crate::view::{ConsolePage, NoticeBox, StatusTone};
 use crate::{assets, export, pages, second_factor};
 
 /// The cookie that carries the result of a form to the next page.
-const NEWS: &str = "stentor-news";
+const FLASH_COOKIE: &str = "stentor-news";
 
 /// Adds the console to the administrators' listener.
 pub fn routes(app: &mut web::ServiceConfig) {
@@ -28,102 +30,117 @@ pub fn routes(app: &mut web::ServiceConfig) {
         .route("/console", web::get().to(home))
         .configure(assets::routes)
         .configure(login::routes)
-        .route("/console/{page:.*}", web::to(guarded));
+        .route("/console/{page:.*}", web::to(handle_authenticated));
 }
 
-async fn guarded(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
-    let login = match Login::of(&context, &request).await {
+async fn handle_authenticated(
+    request: HttpRequest,
+    body: web::Payload,
+    context: web::Data<AdminContext>,
+) -> HttpResponse {
+    let login = match ConsoleLogin::from_request(&context, &request).await {
         Ok(Some(login)) => login,
         Ok(None) => return redirect("/console/login"),
-        Err(error) => return login::refused(&error, ""),
+        Err(error) => return login::login_error_page(&error, ""),
     };
     let visit = context.admit(login.caller.clone()).and_then(|caller| {
-        Visit::new(Context::clone(&context), caller, login.proof(), request.path(), request.query_string())
+        ConsoleRequest::new(
+            AdminContext::clone(&context),
+            caller,
+            login.csrf_token(),
+            request.path(),
+            request.query_string(),
+        )
     });
     let visit = match visit {
         Ok(visit) => visit,
-        Err(error) => return login::refused(&error, ""),
+        Err(error) => return login::login_error_page(&error, ""),
     };
     let is_enrolment = visit.path == second_factor::PATH;
-    match second_factor::is_due(&context, &login).await {
+    match second_factor::is_enrolment_required(&context, &login).await {
         Ok(true) if !is_enrolment && visit.path != "/console/logout" => return redirect(second_factor::PATH),
         Ok(_) => {}
-        Err(error) => return login::refused(&error, ""),
+        Err(error) => return login::login_error_page(&error, ""),
     }
     let answer = match *request.method() {
         Method::GET | Method::POST if is_enrolment => {
             let body = (request.method() == Method::POST).then_some(body);
-            second_factor::answer(&visit, &context, &login, &request, body).await
+            second_factor::handle_request(&visit, &context, &login, &request, body).await
         }
         Method::GET | Method::HEAD => show(&visit, &request).await,
         Method::POST => submit(&visit, &context, login, &request, body).await,
         _ => return HttpResponse::MethodNotAllowed().insert_header((ALLOW, "GET, HEAD, POST")).finish(),
     };
     answer.unwrap_or_else(|error| {
-        framed(&visit, status_of(&error), &failure(pages::section_of(&visit.path), &error))
+        render_in_layout(&visit, error_status(&error), &error_page(pages::section_of(&visit.path), &error))
     })
 }
 
-async fn show(visit: &Visit, request: &HttpRequest) -> Answer<HttpResponse> {
+async fn show(visit: &ConsoleRequest, request: &HttpRequest) -> OperationResult<HttpResponse> {
     // Some operations that only read call other servers, or take long. So a link on another site does not start one.
-    let is_own = !is_from_another_site(request);
+    let is_own = !is_cross_site(request);
     if let Some(name) = visit.path.strip_prefix("/console/do/") {
-        return Ok(answer(visit, request, forms::show(visit, Entry::named(name)?, is_own).await?));
+        return Ok(answer(visit, request, forms::show(visit, OperationEntry::find(name)?, is_own).await?));
     }
     if let Some(name) = visit.path.strip_prefix("/console/export/") {
         return match name {
-            _ if !is_own => Err(foreign()),
-            _ if name == user_export::Export::ABOUT.name => {
+            _ if !is_own => Err(cross_site_error()),
+            _ if name == user_export::Export::METADATA.name => {
                 export::account(visit, visit.parameter("jid")).await
             }
-            _ => export::csv(visit, Entry::named(name)?).await,
+            _ => export::csv(visit, OperationEntry::find(name)?).await,
         };
     }
-    Ok(with_news(visit, request, StatusCode::OK, pages::page(visit).await?))
+    Ok(with_flash(visit, request, StatusCode::OK, pages::page(visit).await?))
 }
 
 /// The page, with the result of the form that has led to it.
-fn with_news(visit: &Visit, request: &HttpRequest, status: StatusCode, mut page: Page) -> HttpResponse {
-    let news = cookie(request, NEWS).and_then(|news| BASE64URL_NOPAD.decode(news.as_bytes()).ok());
-    let Some(news) = news else { return framed(visit, status, &page) };
-    page.add(Notice::new(Tone::Good, String::from_utf8_lossy(&news)));
+fn with_flash(
+    visit: &ConsoleRequest,
+    request: &HttpRequest,
+    status: StatusCode,
+    mut page: ConsolePage,
+) -> HttpResponse {
+    let flash = cookie(request, FLASH_COOKIE).and_then(|flash| BASE64URL_NOPAD.decode(flash.as_bytes()).ok());
+    let Some(flash) = flash else { return render_in_layout(visit, status, &page) };
+    page.add(NoticeBox::new(StatusTone::Good, String::from_utf8_lossy(&flash)));
     page.blocks.rotate_right(1);
-    with_cookie(framed(visit, status, &page), request, NEWS, "", 0)
+    with_cookie(render_in_layout(visit, status, &page), request, FLASH_COOKIE, "", 0)
 }
 
 async fn submit(
-    visit: &Visit,
-    context: &Context,
-    login: Login,
+    visit: &ConsoleRequest,
+    context: &AdminContext,
+    login: ConsoleLogin,
     request: &HttpRequest,
     body: web::Payload,
-) -> Answer<HttpResponse> {
+) -> OperationResult<HttpResponse> {
     let entry = match visit.path.strip_prefix("/console/do/") {
-        Some(name) => Some(forms::allowed(visit, Entry::named(name)?)?),
+        Some(name) => Some(forms::require_allowed(visit, OperationEntry::find(name)?)?),
         None if visit.path == "/console/logout" => None,
         None => return Err(ControlError::not_found("there is no such form")),
     };
-    let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.about.input_bytes_max);
+    let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.metadata.input_bytes_max);
     let values = read_form(request, body, bytes_max, Some(&visit.caller)).await?;
-    if !login.is_proof(values.get("_proof")) {
-        return Err(foreign());
+    if !login.is_valid_csrf_token(values.get("_proof")) {
+        return Err(cross_site_error());
     }
     match entry {
         Some(entry) => Ok(answer(visit, request, forms::submit(visit, entry, values).await)),
-        None => login.end(context, request).await,
+        None => login.log_out(context, request).await,
     }
 }
 
-fn answer(visit: &Visit, request: &HttpRequest, outcome: Outcome) -> HttpResponse {
+fn answer(visit: &ConsoleRequest, request: &HttpRequest, outcome: FormOutcome) -> HttpResponse {
     match outcome {
-        Outcome::Page(status, page) => with_news(visit, request, status, *page),
-        Outcome::Done { next, news } => {
-            with_cookie(redirect(&next), request, NEWS, &BASE64URL_NOPAD.encode(news.as_bytes()), 60)
+        FormOutcome::Page(status, page) => with_flash(visit, request, status, *page),
+        FormOutcome::Done { next, flash } => {
+            with_cookie(redirect(&next), request, FLASH_COOKIE, &BASE64URL_NOPAD.encode(flash.as_bytes()), 60)
         }
     }
 }
 
-pub(crate) fn foreign() -> ControlError {
+pub(crate) fn cross_site_error() -> ControlError {
     ControlError::forbidden(
         "this request comes from another site, or from an earlier login; nothing was done",
     )
@@ -135,14 +152,14 @@ pub(crate) async fn read_form(
     body: web::Payload,
     bytes_max: usize,
     caller: Option<&Caller>,
-) -> Answer<Values> {
-    if is_from_another_site(request) {
-        return Err(foreign());
+) -> OperationResult<FormValues> {
+    if is_cross_site(request) {
+        return Err(cross_site_error());
     }
     // A form has three bytes for each that is not a letter.
-    let bytes = timeout(FORM_TIME, read_body(body, 3 * bytes_max, caller)).await;
+    let bytes = timeout(FORM_TIMEOUT, read_body(body, 3 * bytes_max, caller)).await;
     let bytes = bytes.map_err(|_| ControlError::bad_request("the form did not arrive in time"))??;
-    Values::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
+    FormValues::parse(&bytes.ok_or_else(|| too_large(bytes_max))?, bytes_max)
 }
 
 /// The value of a cookie.
@@ -164,10 +181,11 @@ pub(crate) fn with_cookie(
     seconds: u64,
 ) -> HttpResponse {
     let public_url = request
-        .app_data::<web::Data<Context>>()
+        .app_data::<web::Data<AdminContext>>()
         .and_then(|context| context.config().admin.public_url.clone());
     let is_behind_tls = public_url.is_some_and(|url| url.starts_with("https:"));
-    let secure = if is_behind_tls || request.app_data() == Some(&Security::Tls) { "; Secure" } else { "" };
+    let secure =
+        if is_behind_tls || request.app_data() == Some(&TransportSecurity::Tls) { "; Secure" } else { "" };
     let cookie = format!("{name}={value}; Path=/console; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         answer.headers_mut().append(SET_COOKIE, cookie);

@@ -2,26 +2,26 @@
 
 use serde_json::Value;
 use stentor_admin::operations::user_list;
-use stentor_admin::{Answer, Entry, Field, FieldKind};
+use stentor_admin::{FieldKind, InputField, OperationEntry, OperationResult};
 
-use crate::answers::{at, plain};
-use crate::limits::PICKED_MAX;
-use crate::visit::{Values, Visit, parse_optional};
-use crate::words::{label, sentence};
+use crate::generic_output::{at, plain};
+use crate::humanize::{label, sentence};
+use crate::limits::SUGGESTED_ACCOUNTS_MAX;
+use crate::request::{ConsoleRequest, FormValues, parse_optional};
 
 /// Fields that nobody fills in. Buttons set them, or the owner of an account does.
-const UNSEEN: [&str; 3] = ["after", "dry_run", "picture"];
+const HIDDEN_FIELDS: [&str; 3] = ["after", "dry_run", "picture"];
 
 /// The operations whose form begins with the values in force: each with the one that shows them, and their place in its
 /// answer.
-const SHOWN_BY: [(&str, &str, &[&str]); 3] = [
+const CURRENT_VALUE_SOURCES: [(&str, &str, &[&str]); 3] = [
     ("room.config", "room.show", &["values"]),
     ("room.set-defaults", "room.defaults", &["values"]),
     ("welcome.change", "welcome.show", &[]),
 ];
 
 /// What a form knows about the server.
-pub(crate) struct Known {
+pub(crate) struct FormContext {
     /// The domains to choose from.
     pub domains: Vec<String>,
     /// The domain of a name that is typed without one.
@@ -34,27 +34,31 @@ pub(crate) struct Known {
     pub current: Option<Value>,
 }
 
-impl Known {
-    pub(crate) async fn of(visit: &Visit, entry: &Entry, values: &Values) -> Self {
-        let (fields, domains) = (entry.fields(), visit.domains().await);
+impl FormContext {
+    pub(crate) async fn load(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> Self {
+        let (fields, domains) = (entry.fields(), request.domains().await);
         let chosen =
             ["_domain", "host"].map(|name| values.get(name).to_owned()).into_iter().find(|it| !it.is_empty());
-        let named = chosen.or_else(|| fields.iter().find_map(|field| visit.host_of(values.get(&field.name))));
+        let named =
+            chosen.or_else(|| fields.iter().find_map(|field| request.host_of(values.get(&field.name))));
         let domain = named.clone().or(domains.first().cloned()).unwrap_or_default();
         let mut known =
             Self { domains, domain, is_named: named.is_some(), accounts: Vec::new(), current: None };
-        let is_new = matches!(entry.about.name, "user.add" | "group.remove");
+        let is_new = matches!(entry.metadata.name, "user.add" | "group.remove");
         if !is_new
             && fields.iter().any(|it| takes_account(it) && (it.is_list || values.get(&it.name).is_empty()))
         {
             known.accounts =
-                first_accounts(visit, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
+                first_accounts(request, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
-        if let Some((_, show, place)) = SHOWN_BY.into_iter().find(|(name, ..)| *name == entry.about.name) {
-            let input =
-                Entry::named(show).and_then(|show| show.input_of(&known.completed(visit, &fields, values)));
+        if let Some((_, show, place)) =
+            CURRENT_VALUE_SOURCES.into_iter().find(|(name, ..)| *name == entry.metadata.name)
+        {
+            let input = OperationEntry::find(show)
+                .and_then(|show| show.parse_form(&known.qualify_names(request, &fields, values)));
             if let Ok(input) = input {
-                known.current = visit.dispatch(show, input).await.ok().map(|shown| at(&shown, place).clone());
+                known.current =
+                    request.dispatch(show, input).await.ok().map(|shown| at(&shown, place).clone());
             }
         }
         known
@@ -62,11 +66,11 @@ impl Known {
 
     /// The values of a form, with a domain behind each name that lacks one. A word with a dot is a domain where a field
     /// takes those too.
-    pub(crate) fn completed(
+    pub(crate) fn qualify_names(
         &self,
-        visit: &Visit,
-        fields: &[Field],
-        values: &Values,
+        request: &ConsoleRequest,
+        fields: &[InputField],
+        values: &FormValues,
     ) -> Vec<(String, String)> {
         let complete = |(name, text): &(String, String)| {
             // Browsers send each end of a line as CR LF.
@@ -76,7 +80,7 @@ impl Known {
                 return (name.clone(), text);
             };
             let domain =
-                if field.format == "room" { visit.rooms_of(&self.domain) } else { self.domain.clone() };
+                if field.format == "room" { request.rooms_domain(&self.domain) } else { self.domain.clone() };
             let whole = |line: &str| match line.trim() {
                 word if word.is_empty()
                     || word.contains('@')
@@ -92,19 +96,19 @@ impl Known {
     }
 
     /// The fields to show, with these values.
-    pub(crate) fn inputs(&self, fields: Vec<Field>, values: &Values) -> Vec<Input> {
-        let is_shown = |field: &Field| match field.name.as_str() {
+    pub(crate) fn inputs(&self, fields: Vec<InputField>, values: &FormValues) -> Vec<FormInput> {
+        let is_shown = |field: &InputField| match field.name.as_str() {
             // Without the values in force, a box that is not ticked would turn its setting off.
             _ if field.is_setting => self.current.is_some(),
             "settings" => self.current.is_none(),
             "host" => self.domains.len() != 1,
-            name => !UNSEEN.contains(&name),
+            name => !HIDDEN_FIELDS.contains(&name),
         };
         fields.into_iter().filter(is_shown).map(|field| self.input(field, values)).collect()
     }
 
     /// A password is never sent back.
-    fn input(&self, mut field: Field, values: &Values) -> Input {
+    fn input(&self, mut field: InputField, values: &FormValues) -> FormInput {
         let current = self.current.as_ref().and_then(|current| current.get(&field.name));
         let value = match current.filter(|_| values.0.iter().all(|(name, _)| *name != field.name)) {
             _ if field.kind == FieldKind::Secret => String::new(),
@@ -118,7 +122,7 @@ impl Known {
                 .unwrap_or_default()
                 .to_owned(),
         };
-        if field.name == "host" && self.domains.len() < PICKED_MAX {
+        if field.name == "host" && self.domains.len() < SUGGESTED_ACCOUNTS_MAX {
             field.kind = FieldKind::Choice(self.domains.clone());
         }
         let offered = match &field.kind {
@@ -129,35 +133,35 @@ impl Known {
         let boxes =
             offered.iter().map(|word| (word.clone(), value.lines().any(|line| line == word))).collect();
         let rest: Vec<_> = value.lines().filter(|line| !offered.iter().any(|word| word == line)).collect();
-        Input { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
+        FormInput { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
     }
 }
 
 /// The addresses of the first accounts of a host, or of all hosts if `host` is empty.
-async fn first_accounts(visit: &Visit, host: &str) -> Answer<Vec<String>> {
+async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<Vec<String>> {
     let input = user_list::List {
         host: parse_optional("host", host)?,
         prefix: None,
-        limit: Some(PICKED_MAX as u16),
+        limit: Some(SUGGESTED_ACCOUNTS_MAX as u16),
         after: None,
     };
-    let list = visit.call(&input).await?;
+    let list = request.call(&input).await?;
     Ok(list.entries.into_iter().map(|user| user.jid).collect())
 }
 
-fn takes_account(field: &Field) -> bool {
+fn takes_account(field: &InputField) -> bool {
     matches!(field.format.as_str(), "account" | "address" | "session")
 }
 
 /// A field with its value.
-pub(crate) struct Input {
-    pub field: Field,
+pub(crate) struct FormInput {
+    pub field: InputField,
     pub value: String,
     /// The values of a list that can be ticked, each with its state.
     pub boxes: Vec<(String, bool)>,
 }
 
-impl Input {
+impl FormInput {
     pub(crate) fn label(&self) -> String {
         match (self.field.name.as_str(), self.field.format.as_str()) {
             _ if self.field.is_setting => self.field.description.clone(),

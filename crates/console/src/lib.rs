@@ -5,24 +5,24 @@
 //! script. One function, in `guard.rs`, stands before all of them.
 
 mod account;
-mod answers;
 mod assets;
 mod chart;
+mod custom_output;
 mod export;
 mod forms;
-mod frame;
+mod generic_output;
 mod guard;
+mod humanize;
 mod inputs;
+mod layout;
 mod limits;
 mod login;
 mod pages;
-mod results;
+mod request;
 mod second_factor;
 mod titles;
 mod view;
-mod visit;
-mod words;
 
 pub use account::account_page;
 pub use guard::routes;
-pub use visit::fuzz;
+pub use request::fuzz;

@@ -6,16 +6,16 @@ use std::time::Duration;
 pub(crate) const PAGE_ROWS: usize = 50;
 
 /// Accounts that a form offers to pick. Others are typed.
-pub(crate) const PICKED_MAX: usize = 200;
+pub(crate) const SUGGESTED_ACCOUNTS_MAX: usize = 200;
 
 /// Accounts up to which a page counts the active ones at once. With more, it has a button.
-pub(crate) const COUNTED_AT_ONCE_MAX: usize = 500;
+pub(crate) const INLINE_COUNT_ACCOUNTS_MAX: usize = 500;
 
 /// Lines of a command's answer that a page shows as sentences.
 pub(crate) const SENTENCES_MAX: usize = 20;
 
 /// Warnings of the log on the page that also has other things.
-pub(crate) const WARNINGS_SHOWN: usize = 10;
+pub(crate) const WARNINGS_DISPLAYED_MAX: usize = 10;
 
 /// Unreachable servers that the first page names. The page of other servers has all.
 pub(crate) const UNREACHABLE_NAMED_MAX: usize = 3;
@@ -27,13 +27,13 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const FIELDS_MAX: usize = 1_000;
 
 /// The longest time from the head of a request to the end of its form. A form may hold a file of accounts.
-pub(crate) const FORM_TIME: Duration = Duration::from_secs(60);
+pub(crate) const FORM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Bytes of a message that a cookie carries to the next page. Browsers keep 4 KiB. A longer one gets its own page.
-pub(crate) const NEWS_BYTES_MAX: usize = 512;
+pub(crate) const FLASH_BYTES_MAX: usize = 512;
 
 /// How long the store may take to say who is logged in. After that, the page says that the database does not answer.
-pub(crate) const STORE_TIME: Duration = Duration::from_secs(5);
+pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Bytes of a button's text. A longer one does not fit a phone.
 pub(crate) const BUTTON_BYTES_MAX: usize = 28;

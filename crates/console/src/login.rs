@@ -7,45 +7,53 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use askama::Template;
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
-use stentor_admin::inputs::Account;
-use stentor_admin::limits::LOGIN_TIME;
+use stentor_admin::inputs::AccountJid;
+use stentor_admin::limits::LOGIN_TTL;
 use stentor_admin::listener::client_address;
-use stentor_admin::{Answer, Caller, Context, ControlError, Identity};
+use stentor_admin::{AdminContext, Caller, CallerIdentity, ControlError, OperationResult};
 use subtle::ConstantTimeEq as _;
 
-use crate::frame::{redirect, rendered, status_of};
 use crate::guard::{cookie, read_form, with_cookie};
-use crate::limits::{LOGIN_BYTES_MAX, STORE_TIME};
-use crate::visit::Values;
-use crate::words::sentence;
+use crate::humanize::sentence;
+use crate::layout::{error_status, redirect, render_document};
+use crate::limits::{LOGIN_BYTES_MAX, STORE_TIMEOUT};
+use crate::request::FormValues;
 
 const COOKIE: &str = "stentor-login";
 
 /// A valid login.
-pub(crate) struct Login {
+pub(crate) struct ConsoleLogin {
     pub caller: Caller,
     pub secret: String,
 }
 
-impl Login {
+impl ConsoleLogin {
     /// The login of a request, if it has one.
-    pub(crate) async fn of(context: &Context, request: &HttpRequest) -> Answer<Option<Self>> {
+    pub(crate) async fn from_request(
+        context: &AdminContext,
+        request: &HttpRequest,
+    ) -> OperationResult<Option<Self>> {
         let Some(secret) = cookie(request, COOKIE) else { return Ok(None) };
-        let caller = timeout(STORE_TIME, context.caller_of_login(secret)).await.ok().and_then(Result::ok);
+        let caller =
+            timeout(STORE_TIMEOUT, context.authenticate_login(secret)).await.ok().and_then(Result::ok);
         let caller = caller.ok_or_else(|| ControlError::unavailable("the database does not answer"))?;
         Ok(caller.map(|caller| Self { caller, secret: secret.to_owned() }))
     }
 
     /// The value that each form of this login has. Another site can neither read nor compute it.
-    pub(crate) fn proof(&self) -> String {
+    pub(crate) fn csrf_token(&self) -> String {
         HEXLOWER.encode(&Sha256::new().chain_update("proof ").chain_update(&self.secret).finalize())
     }
 
-    pub(crate) fn is_proof(&self, value: &str) -> bool {
-        self.proof().as_bytes().ct_eq(value.as_bytes()).into()
+    pub(crate) fn is_valid_csrf_token(&self, value: &str) -> bool {
+        self.csrf_token().as_bytes().ct_eq(value.as_bytes()).into()
     }
 
-    pub(crate) async fn end(self, context: &Context, request: &HttpRequest) -> Answer<HttpResponse> {
+    pub(crate) async fn log_out(
+        self,
+        context: &AdminContext,
+        request: &HttpRequest,
+    ) -> OperationResult<HttpResponse> {
         context.log_out(&self.secret).await?;
         Ok(with_cookie(redirect("/console/login"), request, COOKIE, "", 0))
     }
@@ -62,34 +70,42 @@ struct LoginPage {
 
 pub(crate) fn routes(app: &mut web::ServiceConfig) {
     // Opening a link changes nothing, so the preview of a chat app does not use it up.
-    let form = async || rendered(StatusCode::OK, &LoginPage::default());
-    let button = async || rendered(StatusCode::OK, &LoginPage { is_link: true, ..LoginPage::default() });
+    let form = async || render_document(StatusCode::OK, &LoginPage::default());
+    let button =
+        async || render_document(StatusCode::OK, &LoginPage { is_link: true, ..LoginPage::default() });
     app.service(web::resource("/console/login").get(form).post(submit))
         .service(web::resource("/console/login/{link}").get(button).post(submit));
 }
 
-async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
+async fn submit(request: HttpRequest, body: web::Payload, context: web::Data<AdminContext>) -> HttpResponse {
     let values = match read_form(&request, body, LOGIN_BYTES_MAX, None).await {
         Ok(values) => values,
-        Err(error) => return refused(&error, ""),
+        Err(error) => return login_error_page(&error, ""),
     };
     match log_in(&context, &request, &values).await {
         Ok(secret) => with_login(redirect("/console/"), &request, &secret),
         // Somebody has opened their own link a second time.
-        Err(_) if values.0.is_empty() && matches!(Login::of(&context, &request).await, Ok(Some(_))) => {
+        Err(_)
+            if values.0.is_empty()
+                && matches!(ConsoleLogin::from_request(&context, &request).await, Ok(Some(_))) =>
+        {
             redirect("/console/")
         }
-        Err(error) => refused(&error, values.get("address")),
+        Err(error) => login_error_page(&error, values.get("address")),
     }
 }
 
 /// Gives the browser this login.
 pub(crate) fn with_login(answer: HttpResponse, request: &HttpRequest, secret: &str) -> HttpResponse {
-    with_cookie(answer, request, COOKIE, secret, LOGIN_TIME.as_secs())
+    with_cookie(answer, request, COOKIE, secret, LOGIN_TTL.as_secs())
 }
 
 /// Returns the secret of the new login.
-async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> Answer<String> {
+async fn log_in(
+    context: &AdminContext,
+    request: &HttpRequest,
+    values: &FormValues,
+) -> OperationResult<String> {
     let peer = client_address(request, context);
     if let Some(link) = request.match_info().get("link") {
         let message = "this link was used, or it has expired. The command “stentor console” prints a new one";
@@ -98,19 +114,19 @@ async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> An
         return Ok(secret);
     }
     let (caller, message) =
-        match (values.get("token").trim(), values.get("address").trim().parse::<Account>()) {
+        match (values.get("token").trim(), values.get("address").trim().parse::<AccountJid>()) {
             ("", Ok(account)) => (
-                context.caller_of_password(peer, &account, values.get("password")).await?,
+                context.authenticate_password(peer, &account, values.get("password")).await?,
                 "the address or the password is wrong, or the account is no administrator",
             ),
             ("", Err(_)) => (None, "write the whole address, such as juliet@example.org"),
             (token, _) => (
-                context.caller_of_secret(token, peer).await?,
+                context.authenticate_token(token, peer).await?,
                 "this token is wrong, has expired, or was revoked",
             ),
         };
     let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;
-    if let Identity::Account(jid) = &caller.identity {
+    if let CallerIdentity::Account(jid) = &caller.identity {
         context.check_second_factor(jid, values.get("code").trim()).await?;
     }
     tracing::info!(address = %peer, by = %caller.identity, "somebody logged in to the console");
@@ -118,7 +134,7 @@ async fn log_in(context: &Context, request: &HttpRequest, values: &Values) -> An
 }
 
 /// The login page with the reason why nobody is logged in.
-pub(crate) fn refused(error: &ControlError, address: &str) -> HttpResponse {
+pub(crate) fn login_error_page(error: &ControlError, address: &str) -> HttpResponse {
     let page = LoginPage { is_link: false, problem: sentence(&error.message), address: address.to_owned() };
-    rendered(status_of(error), &page)
+    render_document(error_status(error), &page)
 }

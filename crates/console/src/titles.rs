@@ -1,13 +1,13 @@
 //! The heading, the introduction and the button of an operation's form. They come from its help.
 
 use serde_json::Value;
-use stentor_admin::{Effect, Entry};
+use stentor_admin::{OperationEffect, OperationEntry};
 
+use crate::humanize::{capital, sentence};
 use crate::limits::BUTTON_BYTES_MAX;
-use crate::words::{capital, sentence};
 
 /// The title and the button of those whose help speaks of a terminal, or begins with a verb that says too little.
-const OWN: &[(&str, &str, &str)] = &[
+const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("archive.export", "Show an account's archive", "Show"),
     ("block.list", "Addresses that an account has blocked", "Show"),
     ("cluster.drain", "Drain and stop this member", "Drain and stop"),
@@ -26,8 +26,11 @@ const OWN: &[(&str, &str, &str)] = &[
     ("welcome.change", "Welcome message", "Save"),
 ];
 
-fn own(entry: &Entry) -> Option<(&'static str, &'static str)> {
-    OWN.iter().find(|(name, ..)| *name == entry.about.name).map(|(_, title, button)| (*title, *button))
+fn title_override(entry: &OperationEntry) -> Option<(&'static str, &'static str)> {
+    TITLE_OVERRIDES
+        .iter()
+        .find(|(name, ..)| *name == entry.metadata.name)
+        .map(|(_, title, button)| (*title, *button))
 }
 
 /// The text up to the first of these marks.
@@ -37,16 +40,20 @@ fn until<'a>(text: &'a str, marks: &[&str]) -> &'a str {
 }
 
 /// The first clause of an operation's help. If it destroys something, a later clause may say so, and stays.
-pub(crate) fn title(entry: &Entry) -> String {
-    let marks: &[_] =
-        if entry.about.effect == Effect::Destroys { &[": ", ". ", " ("] } else { &[": ", ". ", " (", ", "] };
-    own(entry).map_or_else(|| until(&entry.summary(), marks).to_owned(), |(title, _)| title.to_owned())
+pub(crate) fn title(entry: &OperationEntry) -> String {
+    let marks: &[_] = if entry.metadata.effect == OperationEffect::Destroys {
+        &[": ", ". ", " ("]
+    } else {
+        &[": ", ". ", " (", ", "]
+    };
+    title_override(entry)
+        .map_or_else(|| until(&entry.summary(), marks).to_owned(), |(title, _)| title.to_owned())
 }
 
 /// The text of the button that calls an operation.
-pub(crate) fn button(entry: &Entry) -> String {
+pub(crate) fn button(entry: &OperationEntry) -> String {
     let title = title(entry);
-    match own(entry) {
+    match title_override(entry) {
         Some((_, button)) => button.to_owned(),
         _ if title.len() <= BUTTON_BYTES_MAX => title,
         _ => title.split(' ').take(1).collect(),
@@ -54,7 +61,7 @@ pub(crate) fn button(entry: &Entry) -> String {
 }
 
 /// The heading, and the rest of the help. Sentences that name a command are left out.
-pub(crate) fn heading(entry: &Entry) -> (String, String) {
+pub(crate) fn heading(entry: &OperationEntry) -> (String, String) {
     let schema = entry.input_schema();
     let help = schema.get("description").and_then(Value::as_str).unwrap_or_default();
     let help =
@@ -64,7 +71,7 @@ pub(crate) fn heading(entry: &Entry) -> (String, String) {
     let rest =
         rest.map(str::trim).filter(|it| !it.is_empty() && !it.contains("`stentor ") && !it.contains("JSON"));
     let intro = rest.map(|it| sentence(&capital(&it.replace('`', "")))).collect::<Vec<_>>().join(" ");
-    (own(entry).map_or(until(first, &[" ("]), |(title, _)| title).to_owned(), intro)
+    (title_override(entry).map_or(until(first, &[" ("]), |(title, _)| title).to_owned(), intro)
 }
 
 #[cfg(test)]
@@ -79,6 +86,6 @@ mod tests {
             let (heading, intro) = heading(entry);
             assert!(!intro.starts_with(&heading) && !intro.contains("stentor "), "{heading}: {intro}");
         }
-        assert!(OWN.iter().all(|(name, ..)| Entry::named(name).is_ok()));
+        assert!(TITLE_OVERRIDES.iter().all(|(name, ..)| OperationEntry::find(name).is_ok()));
     }
 }

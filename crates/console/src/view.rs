@@ -7,76 +7,76 @@ use askama::filters::HtmlSafe;
 
 /// The content of a page, without the frame around it.
 #[derive(Default)]
-pub(crate) struct Page {
+pub(crate) struct ConsolePage {
     /// The path of the menu's entry to which it belongs.
     pub section: &'static str,
-    pub back: Option<Link>,
+    pub back: Option<PageLink>,
     pub title: String,
     /// A badge beside the title.
-    pub state: Option<Cell>,
+    pub state: Option<TableCell>,
     pub intro: String,
-    pub actions: Vec<Link>,
-    pub blocks: Vec<Block>,
+    pub actions: Vec<PageLink>,
+    pub blocks: Vec<HtmlBlock>,
 }
 
-impl Page {
+impl ConsolePage {
     pub(crate) fn new(section: &'static str, title: impl Into<String>) -> Self {
         Self { section, title: title.into(), ..Self::default() }
     }
 
     /// Sets the buttons beside the title: those that the person may use.
-    pub(crate) fn set_actions(&mut self, actions: impl IntoIterator<Item = Option<Link>>) {
+    pub(crate) fn set_actions(&mut self, actions: impl IntoIterator<Item = Option<PageLink>>) {
         self.actions = actions.into_iter().flatten().collect();
     }
 
     pub(crate) fn add(&mut self, block: impl Template + 'static) {
-        self.blocks.push(Block(Box::new(block)));
+        self.blocks.push(HtmlBlock(Box::new(block)));
     }
 }
 
 /// A part of a page. Only a template can be one, so its text is escaped already.
-pub(crate) struct Block(Box<dyn fmt::Display>);
+pub(crate) struct HtmlBlock(Box<dyn fmt::Display>);
 
-impl fmt::Display for Block {
+impl fmt::Display for HtmlBlock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl HtmlSafe for Block {}
-impl HtmlSafe for Cell {}
-impl HtmlSafe for Notice {}
+impl HtmlSafe for HtmlBlock {}
+impl HtmlSafe for TableCell {}
+impl HtmlSafe for NoticeBox {}
 
 /// A link, which may be shown as a button.
 #[derive(Clone)]
-pub(crate) struct Link {
+pub(crate) struct PageLink {
     pub label: String,
     pub href: String,
-    pub weight: Weight,
+    pub weight: ButtonStyle,
 }
 
 /// How much a button stands out.
 #[derive(Clone, Copy)]
-pub(crate) enum Weight {
-    Usual,
+pub(crate) enum ButtonStyle {
+    Normal,
     Main,
     Dangerous,
 }
 
-impl Link {
+impl PageLink {
     pub(crate) fn new(label: impl Into<String>, href: impl Into<String>) -> Self {
-        Self { label: label.into(), href: href.into(), weight: Weight::Usual }
+        Self { label: label.into(), href: href.into(), weight: ButtonStyle::Normal }
     }
 
     pub(crate) fn main(self) -> Self {
-        Self { weight: Weight::Main, ..self }
+        Self { weight: ButtonStyle::Main, ..self }
     }
 
     pub(crate) fn class(&self) -> &'static str {
         match self.weight {
-            Weight::Usual => "second",
-            Weight::Main => "main",
-            Weight::Dangerous => "second danger",
+            ButtonStyle::Normal => "second",
+            ButtonStyle::Main => "main",
+            ButtonStyle::Dangerous => "second danger",
         }
     }
 }
@@ -90,14 +90,14 @@ pub(crate) fn address(path: &str, query: &[(&str, &str)]) -> String {
 
 /// The meaning of a colour.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tone {
+pub(crate) enum StatusTone {
     Good,
     Warn,
     Bad,
     Plain,
 }
 
-impl Tone {
+impl StatusTone {
     pub(crate) fn class(self) -> &'static str {
         match self {
             Self::Good => "good",
@@ -119,17 +119,17 @@ impl Tone {
 /// A value in a table or a list of facts.
 #[derive(Clone, Default, Template)]
 #[template(path = "cell.html")]
-pub(crate) struct Cell {
+pub(crate) struct TableCell {
     pub text: String,
     /// A second line.
     pub note: String,
     href: Option<String>,
-    tone: Option<Tone>,
+    tone: Option<StatusTone>,
     is_code: bool,
     is_time: bool,
 }
 
-impl Cell {
+impl TableCell {
     /// Plain text. A dash stands for an empty one.
     pub(crate) fn text(text: impl Into<String>) -> Self {
         let text = text.into();
@@ -142,14 +142,14 @@ impl Cell {
 
     /// A time of RFC 3339.
     pub(crate) fn time(text: &str) -> Self {
-        Self { is_time: true, ..Self::text(crate::words::time(text)) }
+        Self { is_time: true, ..Self::text(crate::humanize::time(text)) }
     }
 
     pub(crate) fn link(text: impl Into<String>, href: String) -> Self {
         Self { href: Some(href), ..Self::text(text) }
     }
 
-    pub(crate) fn badge(text: impl Into<String>, tone: Tone) -> Self {
+    pub(crate) fn badge(text: impl Into<String>, tone: StatusTone) -> Self {
         Self { tone: Some(tone), ..Self::text(text) }
     }
 
@@ -161,32 +161,32 @@ impl Cell {
 /// A table in a card.
 #[derive(Default, Template)]
 #[template(path = "table.html")]
-pub(crate) struct Table {
+pub(crate) struct TableCard {
     pub title: String,
     pub columns: Vec<String>,
-    pub rows: Vec<Row>,
+    pub rows: Vec<TableRow>,
     /// The text instead of no rows.
     pub empty: String,
     /// Links to other pages of the list.
-    pub pages: Vec<Link>,
+    pub pages: Vec<PageLink>,
     /// True if a search replaces it.
     pub is_result: bool,
 }
 
-pub(crate) struct Row {
-    pub cells: Vec<Cell>,
-    pub actions: Vec<Link>,
+pub(crate) struct TableRow {
+    pub cells: Vec<TableCell>,
+    pub actions: Vec<PageLink>,
 }
 
-impl Table {
+impl TableCard {
     pub(crate) fn new(title: &str, columns: &[&str], empty: impl Into<String>) -> Self {
         let columns = columns.iter().map(|column| (*column).to_owned()).collect();
         Self { title: title.to_owned(), columns, empty: empty.into(), ..Self::default() }
     }
 
     /// Adds a row. Its actions are those that the person may use.
-    pub(crate) fn add(&mut self, cells: Vec<Cell>, actions: impl IntoIterator<Item = Option<Link>>) {
-        self.rows.push(Row { cells, actions: actions.into_iter().flatten().collect() });
+    pub(crate) fn add(&mut self, cells: Vec<TableCell>, actions: impl IntoIterator<Item = Option<PageLink>>) {
+        self.rows.push(TableRow { cells, actions: actions.into_iter().flatten().collect() });
     }
 
     fn has_actions(&self) -> bool {
@@ -197,24 +197,24 @@ impl Table {
 /// Names with their values, in a card.
 #[derive(Template)]
 #[template(path = "facts.html")]
-pub(crate) struct Facts {
+pub(crate) struct PropertyCard {
     pub title: String,
-    pub facts: Vec<(String, Cell)>,
+    pub facts: Vec<(String, TableCell)>,
 }
 
 /// A message in a coloured box.
 #[derive(Template)]
 #[template(path = "notice.html")]
-pub(crate) struct Notice {
-    pub tone: Tone,
+pub(crate) struct NoticeBox {
+    pub tone: StatusTone,
     /// The first words, in bold.
     pub lead: String,
     pub text: String,
-    pub link: Option<Link>,
+    pub link: Option<PageLink>,
 }
 
-impl Notice {
-    pub(crate) fn new(tone: Tone, text: impl Into<String>) -> Self {
+impl NoticeBox {
+    pub(crate) fn new(tone: StatusTone, text: impl Into<String>) -> Self {
         Self { tone, lead: String::new(), text: text.into(), link: None }
     }
 }
@@ -222,29 +222,29 @@ impl Notice {
 /// Sentences, in a card.
 #[derive(Template)]
 #[template(path = "sentences.html")]
-pub(crate) struct Sentences {
+pub(crate) struct TextCard {
     pub lines: Vec<String>,
 }
 
 /// The fields that narrow a list down: each with its name, its label and its text.
 #[derive(Template)]
 #[template(path = "filters.html")]
-pub(crate) struct Filters {
+pub(crate) struct FilterForm {
     pub fields: Vec<(&'static str, &'static str, String)>,
 }
 
 /// Further buttons, in a card.
 #[derive(Template)]
 #[template(path = "buttons.html")]
-pub(crate) struct Buttons {
+pub(crate) struct ButtonCard {
     pub title: &'static str,
-    pub actions: Vec<Link>,
+    pub actions: Vec<PageLink>,
 }
 
 /// A search field.
 #[derive(Template)]
 #[template(path = "search.html")]
-pub(crate) struct Search {
+pub(crate) struct SearchForm {
     pub text: String,
     /// The domain to which the list is limited, or nothing.
     pub domain: String,
@@ -256,7 +256,7 @@ pub(crate) struct Search {
 /// A link or a token that the person copies, and hands to somebody.
 #[derive(Template)]
 #[template(path = "share.html")]
-pub(crate) struct Share {
+pub(crate) struct SecretCard {
     pub title: &'static str,
     pub hint: String,
     pub secret: String,
@@ -267,6 +267,6 @@ pub(crate) struct Share {
 /// Links with a line about each, in groups.
 #[derive(Template)]
 #[template(path = "groups.html")]
-pub(crate) struct Groups {
-    pub groups: Vec<(String, Vec<(Link, String)>)>,
+pub(crate) struct LinkGroups {
+    pub groups: Vec<(String, Vec<(PageLink, String)>)>,
 }

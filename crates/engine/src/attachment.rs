@@ -1,28 +1,28 @@
 //! The session's side of an attachment to its user: numbers and copies of stanzas, so that either side can be lost
 //! and replaced.
 
-use crate::limits::{INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX, TAKEN_KEPT};
+use crate::limits::{DELIVERED_IDS_MAX, INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use crate::{
-    Attach, FromSession, Heard, LogId, Managed, OutboundCopy, Resumed, Snapshot, StreamId, ToSession,
-    Unconfirmed,
+    FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, RoomCursors, SessionHandover,
+    StreamId, StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
 use bytes::Bytes;
 use core::net::IpAddr;
 use std::collections::VecDeque;
-use stentor_xmpp::{Counter, FullJid, Kind, Stanza, StreamManagementError, Unacknowledged};
+use stentor_xmpp::{FullJid, Stanza, StanzaCounter, StanzaKind, StreamManagementError, UnackedQueue};
 
 /// The question of a session that has no resource yet. It is repeated if the user is lost before it answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Asking {
+pub enum AttachRequest {
     /// A resource.
     Bind(Box<str>),
     /// An earlier stream, and the number of its stanzas that the client has handled.
-    Resume(StreamId, Counter),
+    Resume(StreamId, StanzaCounter),
 }
 
-impl Asking {
+impl AttachRequest {
     /// The question as a message to the user.
-    pub fn event(&self, peer: Option<IpAddr>) -> FromSession {
+    pub fn to_event(&self, peer: Option<IpAddr>) -> FromSession {
         match self {
             Self::Bind(resource) => FromSession::Bind { resource: resource.clone(), peer },
             Self::Resume(stream, h) => FromSession::Resume { stream: *stream, h: *h, peer },
@@ -31,9 +31,9 @@ impl Asking {
 
     /// True if this message answers the request. A repeated question may get two answers.
     pub fn is_answered_by(&self, message: &ToSession) -> bool {
-        use ToSession::{BindRefused, Bound, ResumeFailed};
+        use ToSession::{BindRejected, Bound, ResumeFailed};
         match self {
-            Self::Bind(_) => matches!(message, Bound { .. } | BindRefused(_)),
+            Self::Bind(_) => matches!(message, Bound { .. } | BindRejected(_)),
             Self::Resume(..) => matches!(message, ToSession::Resumed(_) | ResumeFailed { .. }),
         }
     }
@@ -41,16 +41,16 @@ impl Asking {
 
 /// An inbound stanza that the user has not confirmed.
 #[derive(Debug)]
-struct Inbound {
+struct InboundStanza {
     /// `None` for messages on a stream that is not managed. The client has no promise about them, and nobody could
     /// tell which of them were handled.
-    copy: Option<Unconfirmed>,
+    copy: Option<UnconfirmedStanza>,
     bytes: usize,
 }
 
 /// An `<enable/>` that the user has not answered. Until then, nothing is read.
 #[derive(Clone, Copy, Debug)]
-struct Enabling {
+struct PendingEnable {
     stream: StreamId,
     resume: bool,
     max: Option<u32>,
@@ -60,11 +60,11 @@ struct Enabling {
 
 /// Additional state of a managed stream.
 #[derive(Debug)]
-struct Outbound {
+struct ManagedStream {
     stream: Option<StreamId>,
     /// The number of inbound stanzas before `<enable/>`, which the stream's counter leaves out.
     unmanaged: u64,
-    copies: Unacknowledged<OutboundCopy>,
+    copies: UnackedQueue<OutboundCopy>,
 }
 
 /// The state that a session keeps for its resource.
@@ -74,15 +74,15 @@ pub struct Attachment {
     jid: FullJid,
     received: u64,
     confirmed: u64,
-    inbound: VecDeque<Inbound>,
+    inbound: VecDeque<InboundStanza>,
     inbound_bytes: usize,
-    enabling: Option<Box<Enabling>>,
-    managed: Option<Box<Outbound>>,
-    snapshot: Box<Snapshot>,
+    pending_enable: Option<Box<PendingEnable>>,
+    managed: Option<Box<ManagedStream>>,
+    snapshot: Box<ResourceSnapshot>,
     /// Log entries that the client has, oldest first. They may still be in the log.
-    taken: VecDeque<LogId>,
+    delivered: VecDeque<LogId>,
     /// The client's stays in rooms, with the last message that it got in each.
-    heard: Option<Heard>,
+    room_cursors: Option<RoomCursors>,
 }
 
 impl Attachment {
@@ -95,29 +95,32 @@ impl Attachment {
             confirmed: 0,
             inbound: VecDeque::new(),
             inbound_bytes: 0,
-            enabling: None,
+            pending_enable: None,
             managed: None,
             snapshot: Box::default(),
-            taken: VecDeque::new(),
-            heard: None,
+            delivered: VecDeque::new(),
+            room_cursors: None,
         }
     }
 
     /// The attachment of a resumed stream. Stanzas that the client has not acknowledged count as sent.
-    pub fn resumed(resumed: &Resumed) -> Self {
-        let mut copies = Unacknowledged::starting_at(resumed.acknowledged);
-        for copy in &resumed.again {
+    pub fn resumed(resumed: &ResumedStream) -> Self {
+        let mut copies = UnackedQueue::starting_at(resumed.acknowledged);
+        for copy in &resumed.resend {
             copies.push(copy.clone(), copy.stanza.len());
         }
-        let managed =
-            |Managed { stream, unmanaged, .. }| Outbound { stream: Some(stream), unmanaged, copies };
+        let snapshot = |StreamManagementSnapshot { stream, unmanaged, .. }| ManagedStream {
+            stream: Some(stream),
+            unmanaged,
+            copies,
+        };
         let mut attachment = Self::bound(resumed.attachment, resumed.jid.clone());
         attachment.received = resumed.handled;
         attachment.confirmed = resumed.handled;
-        attachment.managed = resumed.snapshot.management.map(managed).map(Box::new);
+        attachment.managed = resumed.snapshot.management.map(snapshot).map(Box::new);
         attachment.snapshot = resumed.snapshot.clone();
-        attachment.heard = Heard::take(&mut attachment.snapshot.switches);
-        attachment.taken = resumed.taken.iter().copied().collect();
+        attachment.room_cursors = RoomCursors::take_from(&mut attachment.snapshot.properties);
+        attachment.delivered = resumed.delivered.iter().copied().collect();
         attachment
     }
 
@@ -134,28 +137,28 @@ impl Attachment {
     /// Numbers stanzas from the client, and keeps copies.
     pub fn receive(&mut self, stanzas: Vec<Stanza>) -> FromSession {
         let first = self.received + 1;
-        let keeps = self.managed.is_some() || self.enabling.is_some();
+        let keeps = self.managed.is_some() || self.pending_enable.is_some();
         for stanza in &stanzas {
             let bytes = stanza.size();
             self.received += 1;
             self.inbound_bytes += bytes;
-            let is_copied = keeps || stanza.kind() != Kind::Message;
-            let copy = is_copied.then(|| Unconfirmed::Stanza(stanza.clone()));
-            self.inbound.push_back(Inbound { copy, bytes });
+            let is_copied = keeps || stanza.kind() != StanzaKind::Message;
+            let copy = is_copied.then(|| UnconfirmedStanza::Stanza(stanza.clone()));
+            self.inbound.push_back(InboundStanza { copy, bytes });
         }
         FromSession::Inbound { attachment: self.number, first, stanzas }
     }
 
     /// Numbers a stanza that the session handles itself. The user only counts it.
-    pub fn passed(&mut self, answer: Option<Stanza>) -> FromSession {
+    pub fn handled_locally(&mut self, response: Option<Stanza>) -> FromSession {
         self.received += 1;
-        let copy = Some(Unconfirmed::Passed(answer.clone()));
-        self.inbound.push_back(Inbound { copy, bytes: 0 });
-        FromSession::Passed { attachment: self.number, number: self.received, answer }
+        let copy = Some(UnconfirmedStanza::HandledLocally(response.clone()));
+        self.inbound.push_back(InboundStanza { copy, bytes: 0 });
+        FromSession::HandledLocally { attachment: self.number, number: self.received, response }
     }
 
     /// The number of stanzas that may be received at the moment.
-    pub fn room(&self) -> usize {
+    pub fn remaining_capacity(&self) -> usize {
         if self.inbound_bytes >= INBOUND_BYTES_MAX {
             return 0;
         }
@@ -181,24 +184,25 @@ impl Attachment {
 
     /// `<enable/>` was read, so later stanzas are counted. `None` if there was an earlier one.
     pub fn enable(&mut self, stream: StreamId, resume: bool, max: Option<u32>) -> Option<FromSession> {
-        if self.enabling.is_none() && self.managed.is_none() {
-            self.enabling = Some(Box::new(Enabling { stream, resume, max, unmanaged: self.received }));
-            return self.asks_to_enable();
+        if self.pending_enable.is_none() && self.managed.is_none() {
+            self.pending_enable =
+                Some(Box::new(PendingEnable { stream, resume, max, unmanaged: self.received }));
+            return self.pending_enable_request();
         }
         None
     }
 
     /// The question to be repeated to the user, if `<enable/>` has no answer yet.
-    pub fn asks_to_enable(&self) -> Option<FromSession> {
-        let Enabling { stream, resume, max, .. } = *self.enabling.as_deref()?;
+    pub fn pending_enable_request(&self) -> Option<FromSession> {
+        let PendingEnable { stream, resume, max, .. } = *self.pending_enable.as_deref()?;
         Some(FromSession::EnableManagement { attachment: self.number, stream, resume, max })
     }
 
     /// The user has enabled stream management. Later outbound stanzas are counted.
-    pub fn enabled(&mut self, stream: Option<StreamId>) {
-        if let Some(enabling) = self.enabling.take() {
-            let (unmanaged, copies) = (enabling.unmanaged, Unacknowledged::new());
-            self.managed = Some(Box::new(Outbound { stream, unmanaged, copies }));
+    pub fn on_enabled(&mut self, stream: Option<StreamId>) {
+        if let Some(pending_enable) = self.pending_enable.take() {
+            let (unmanaged, copies) = (pending_enable.unmanaged, UnackedQueue::new());
+            self.managed = Some(Box::new(ManagedStream { stream, unmanaged, copies }));
         }
     }
 
@@ -213,44 +217,44 @@ impl Attachment {
     }
 
     /// The count for `<a/>`: stanzas handled since `<enable/>` (XEP-0198 4), modulo 2^32.
-    pub fn handled(&self) -> Counter {
+    pub fn handled(&self) -> StanzaCounter {
         let unmanaged = self.managed.as_ref().map_or(self.confirmed, |m| m.unmanaged);
-        Counter(self.confirmed.saturating_sub(unmanaged) as u32)
+        StanzaCounter(self.confirmed.saturating_sub(unmanaged) as u32)
     }
 
     /// Counts a stanza to the client, and keeps a copy. `entry` is its log entry, if it has one. The log has no entry
     /// before `waiting` any more.
-    pub fn sent(&mut self, stanza: &Bytes, entry: Option<LogId>, waiting: LogId) {
-        while self.taken.pop_front_if(|taken| *taken < waiting).is_some() {}
-        self.snapshot.reached = self.snapshot.reached.max(entry.unwrap_or_default());
-        if let Some(heard) = &mut self.heard {
-            heard.note(stanza);
+    pub fn on_sent(&mut self, stanza: &Bytes, entry: Option<LogId>, waiting: LogId) {
+        while self.delivered.pop_front_if(|delivered| *delivered < waiting).is_some() {}
+        self.snapshot.log_position = self.snapshot.log_position.max(entry.unwrap_or_default());
+        if let Some(room_cursors) = &mut self.room_cursors {
+            room_cursors.record_stanza(stanza);
         }
         match (&mut self.managed, entry) {
             (Some(managed), _) => {
                 managed.copies.push(OutboundCopy { stanza: stanza.clone(), entry }, stanza.len());
             }
-            (None, Some(entry)) => self.took(entry),
+            (None, Some(entry)) => self.record_delivered(entry),
             (None, None) => {}
         }
     }
 
-    fn took(&mut self, entry: LogId) {
-        if self.taken.len() >= TAKEN_KEPT {
-            self.taken.pop_front();
+    fn record_delivered(&mut self, entry: LogId) {
+        if self.delivered.len() >= DELIVERED_IDS_MAX {
+            self.delivered.pop_front();
         }
-        self.taken.push_back(entry);
+        self.delivered.push_back(entry);
     }
 
     /// `<a/>` was read.
     ///
     /// # Errors
     /// The client has acknowledged stanzas that were not sent, so the stream must end.
-    pub fn acknowledged(&mut self, h: Counter) -> Result<(), StreamManagementError> {
+    pub fn on_ack(&mut self, h: StanzaCounter) -> Result<(), StreamManagementError> {
         let Some(managed) = &mut self.managed else { return Ok(()) };
         let mut taken = Vec::new();
         managed.copies.acknowledge(h, |copy| taken.extend(copy.entry))?;
-        taken.into_iter().for_each(|entry| self.took(entry));
+        taken.into_iter().for_each(|entry| self.record_delivered(entry));
         Ok(())
     }
 
@@ -260,11 +264,11 @@ impl Attachment {
     }
 
     /// Keeps the state of the resource, in case the user is lost.
-    pub fn note(&mut self, snapshot: Box<Snapshot>) {
-        let reached = self.snapshot.reached.max(snapshot.reached);
+    pub fn set_snapshot(&mut self, snapshot: Box<ResourceSnapshot>) {
+        let log_position = self.snapshot.log_position.max(snapshot.log_position);
         self.snapshot = snapshot;
-        self.snapshot.reached = reached;
-        self.heard = Heard::take(&mut self.snapshot.switches);
+        self.snapshot.log_position = log_position;
+        self.room_cursors = RoomCursors::take_from(&mut self.snapshot.properties);
     }
 
     /// The data with which the session attaches to the user that replaces its own. `None` if the stream is not
@@ -274,29 +278,29 @@ impl Attachment {
         let unconfirmed = self.inbound.iter().map(|inbound| inbound.copy.clone()).collect::<Option<_>>()?;
         let copies = self.managed.as_ref().map(|managed| &managed.copies);
         let mut snapshot = (*self.snapshot).clone();
-        if let Some(heard) = &self.heard {
-            heard.put(&mut snapshot.switches);
+        if let Some(room_cursors) = &self.room_cursors {
+            room_cursors.store_in(&mut snapshot.properties);
         }
         if copies.is_none() {
             // The lost user had enabled stream management, but its answer did not arrive. The question is repeated.
             snapshot.management = None;
         }
-        Some(FromSession::Attach(Box::new(Attach {
+        Some(FromSession::Attach(Box::new(SessionHandover {
             attachment: self.number,
             jid: self.jid.clone(),
             peer,
             snapshot,
             confirmed: self.confirmed,
             unconfirmed,
-            acknowledged: copies.map_or_else(Counter::default, Unacknowledged::acknowledged),
-            unacknowledged: copies.into_iter().flat_map(Unacknowledged::iter).cloned().collect(),
-            taken: self.taken.iter().copied().collect(),
+            acknowledged: copies.map_or_else(StanzaCounter::default, UnackedQueue::acknowledged),
+            unacknowledged: copies.into_iter().flat_map(UnackedQueue::iter).cloned().collect(),
+            delivered: self.delivered.iter().copied().collect(),
         })))
     }
 
     /// The user has attached the session again, under this number. It has handled all inbound stanzas up to
     /// `inbound`.
-    pub fn attached(&mut self, number: u64, inbound: u64) {
+    pub fn on_attached(&mut self, number: u64, inbound: u64) {
         self.number = number;
         self.confirmed(inbound);
     }
@@ -308,9 +312,9 @@ mod tests {
 
     #[test]
     fn answer_to_another_question_is_ignored() {
-        let resume = Asking::Resume(StreamId(1), Counter(0));
+        let resume = AttachRequest::Resume(StreamId(1), StanzaCounter(0));
         let failed = ToSession::ResumeFailed { handled: None };
         assert!(resume.is_answered_by(&failed));
-        assert!(!Asking::Bind("x".into()).is_answered_by(&failed));
+        assert!(!AttachRequest::Bind("x".into()).is_answered_by(&failed));
     }
 }

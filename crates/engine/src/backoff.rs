@@ -5,18 +5,18 @@ use std::time::Duration;
 /// Pauses between attempts. Each is twice as long as the last one, up to a limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
-    first: Duration,
-    longest: Duration,
+    initial: Duration,
+    max: Duration,
 }
 
 impl Backoff {
     /// From the first and the longest pause, in milliseconds.
-    pub const fn from_millis(first: u64, longest: u64) -> Self {
-        Self { first: Duration::from_millis(first), longest: Duration::from_millis(longest) }
+    pub const fn from_millis(initial: u64, max: u64) -> Self {
+        Self { initial: Duration::from_millis(initial), max: Duration::from_millis(max) }
     }
 
     /// The pause that follows so many earlier ones.
-    pub fn pause(self, earlier: u32) -> Duration {
-        self.first.saturating_mul(2_u32.saturating_pow(earlier)).min(self.longest)
+    pub fn delay(self, earlier: u32) -> Duration {
+        self.initial.saturating_mul(2_u32.saturating_pow(earlier)).min(self.max)
     }
 }

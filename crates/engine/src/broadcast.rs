@@ -25,7 +25,7 @@ impl Broadcast {
     }
 
     /// The number of addresses that are left.
-    pub fn left(&self) -> usize {
+    pub fn remaining(&self) -> usize {
         self.to.len().saturating_sub(self.next)
     }
 }

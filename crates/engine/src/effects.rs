@@ -1,34 +1,37 @@
 //! The effects of an event, as data.
 
-use crate::{Append, Collection, Event, Expect, PeerOrder, Query, Reply, SessionKey, ToSession, Write};
-use crate::{Ask, Broadcast, Key, LogId};
+use crate::{Broadcast, EntityKey, LogId, RequestId};
+use crate::{
+    Collection, CommandReply, EntityEvent, LogAppend, PeerCommand, Precondition, SessionKey, StoreQuery,
+    StoreWrite, ToSession,
+};
 use bytes::Bytes;
 use std::fmt;
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// An effect that leaves the entity, after the writes on which it depends are on disk.
 #[derive(Debug)]
-pub enum Sent {
+pub enum OutgoingEffect {
     /// An event to another entity.
-    Event(Key, Event),
-    /// A stanza to many entities, as [`Event::Relay`].
+    Event(EntityKey, EntityEvent),
+    /// A stanza to many entities, as [`EntityEvent::Relay`].
     Broadcast(Box<Broadcast>),
     /// To a session.
     Session(SessionKey, ToSession),
     /// The answer to an ask.
-    Reply(Ask, Reply),
-    /// A question to the store. Its rows return as [`Event::Rows`] with this token.
-    Query(u64, Vec<Query>),
-    /// Derive the keys of a password, which takes long. They return as [`Event::Derived`] with this token.
-    Derive(u64, Password),
-    /// A client's request that the server answers outside the entities. The answer comes as [`Event::Relay`].
+    Reply(RequestId, CommandReply),
+    /// A question to the store. Its rows return as [`EntityEvent::Rows`] with this token.
+    Query(u64, Vec<StoreQuery>),
+    /// Derive the keys of a password, which takes long. They return as [`EntityEvent::KeysDerived`] with this token.
+    DeriveKeys(u64, Password),
+    /// A client's request that the server answers outside the entities. The answer comes as [`EntityEvent::Relay`].
     Call(Stanza),
-    /// An order for a connection to another server. News come back as [`Event::Peer`].
-    Peer(PeerOrder),
+    /// An order for a connection to another server. News come back as [`EntityEvent::Peer`].
+    Peer(PeerCommand),
     /// A user has reported an address to the operator. The server logs and counts it.
-    Reported(AbuseReport),
+    AbuseReport(AbuseReport),
     /// The entity has met a stored value that it cannot read. The server logs and counts it.
-    Unreadable(Unreadable),
+    Unreadable(UnreadableValue),
     /// The entity has left something out because of a limit, and nobody is there to get an error. The text names the
     /// limit. The server logs and counts it.
     LimitReached(String),
@@ -36,20 +39,20 @@ pub enum Sent {
 
 /// A stored value that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreadable {
+pub struct UnreadableValue {
     /// The record or the log entry, in words for the server's log.
-    pub place: String,
+    pub location: String,
     /// The reason.
-    pub flaw: Flaw,
+    pub error: DecodeError,
 }
 
 /// Why a stored value cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
+pub enum DecodeError {
     /// A later version of the program wrote it. Whatever needs the value is refused.
-    Newer,
+    NewerVersion,
     /// No version wrote it so. The entity works without the value, which stays in the store.
-    Damaged,
+    Corrupt,
 }
 
 /// A user's report about an address (XEP-0377). It contains nothing that anybody wrote.
@@ -88,8 +91,8 @@ impl fmt::Debug for Password {
 /// The effects of one event. The entity fills them in, and the shell carries them out.
 #[derive(Debug, Default)]
 pub struct Effects {
-    pub(crate) writes: Vec<Write>,
-    pub(crate) sent: Vec<Sent>,
+    pub(crate) writes: Vec<StoreWrite>,
+    pub(crate) outgoing: Vec<OutgoingEffect>,
     pub(crate) timers: Vec<(u64, u64)>,
 }
 
@@ -102,102 +105,102 @@ impl Effects {
     /// Writes a record, whatever its earlier value.
     pub fn put(&mut self, collection: Collection, key: impl Into<Box<str>>, value: impl Into<Bytes>) {
         let (key, value) = (key.into(), value.into());
-        self.writes.push(Write::Put { collection, key, value, expect: Expect::Any });
+        self.writes.push(StoreWrite::Put { collection, key, value, expect: Precondition::Any });
     }
 
     /// Removes a record.
     pub fn delete(&mut self, collection: Collection, key: impl Into<Box<str>>) {
-        self.writes.push(Write::Delete { collection, key: key.into() });
+        self.writes.push(StoreWrite::Delete { collection, key: key.into() });
     }
 
     /// Appends to the log.
-    pub fn append(&mut self, append: Append) {
-        self.writes.push(Write::Append(append));
+    pub fn append(&mut self, append: LogAppend) {
+        self.writes.push(StoreWrite::Append(append));
     }
 
     /// Removes an entry from the log.
     pub fn remove(&mut self, id: LogId) {
-        self.writes.push(Write::Amend { id, value: None });
+        self.writes.push(StoreWrite::Amend { id, value: None });
     }
 
     /// Any other write.
-    pub fn write(&mut self, write: Write) {
+    pub fn write(&mut self, write: StoreWrite) {
         self.writes.push(write);
     }
 
     /// Makes room for so many effects that leave the entity.
-    pub fn make_room(&mut self, sent: usize) {
-        self.sent.reserve(sent);
+    pub fn reserve(&mut self, outgoing: usize) {
+        self.outgoing.reserve(outgoing);
     }
 
     /// Sends an event to another entity, or to this one.
-    pub fn send(&mut self, to: Key, event: Event) {
-        self.sent.push(Sent::Event(to, event));
+    pub fn send(&mut self, to: EntityKey, event: EntityEvent) {
+        self.outgoing.push(OutgoingEffect::Event(to, event));
     }
 
     /// Sends a stanza to many addresses.
     pub fn broadcast(&mut self, broadcast: Broadcast) {
-        self.sent.push(Sent::Broadcast(Box::new(broadcast)));
+        self.outgoing.push(OutgoingEffect::Broadcast(Box::new(broadcast)));
     }
 
     /// Sends to a session.
-    pub fn session(&mut self, to: SessionKey, message: ToSession) {
-        self.sent.push(Sent::Session(to, message));
+    pub fn send_to_session(&mut self, to: SessionKey, message: ToSession) {
+        self.outgoing.push(OutgoingEffect::Session(to, message));
     }
 
     /// Answers an ask.
-    pub fn reply(&mut self, ask: Ask, reply: Reply) {
-        self.sent.push(Sent::Reply(ask, reply));
+    pub fn reply(&mut self, request_id: RequestId, reply: CommandReply) {
+        self.outgoing.push(OutgoingEffect::Reply(request_id, reply));
     }
 
     /// Asks the store. The rows return as an event with `token`.
-    pub fn query(&mut self, token: u64, queries: Vec<Query>) {
-        self.sent.push(Sent::Query(token, queries));
+    pub fn query(&mut self, token: u64, queries: Vec<StoreQuery>) {
+        self.outgoing.push(OutgoingEffect::Query(token, queries));
     }
 
     /// Orders the keys of a password. They return as an event with `token`.
-    pub fn derive(&mut self, token: u64, password: String) {
-        self.sent.push(Sent::Derive(token, Password(password)));
+    pub fn derive_keys(&mut self, token: u64, password: String) {
+        self.outgoing.push(OutgoingEffect::DeriveKeys(token, Password(password)));
     }
 
     /// Passes a client's request to the server.
     pub fn call(&mut self, request: Stanza) {
-        self.sent.push(Sent::Call(request));
+        self.outgoing.push(OutgoingEffect::Call(request));
     }
 
     /// Sends an order for a connection to another server.
-    pub fn peer(&mut self, order: PeerOrder) {
-        self.sent.push(Sent::Peer(order));
+    pub fn send_peer_command(&mut self, command: PeerCommand) {
+        self.outgoing.push(OutgoingEffect::Peer(command));
     }
 
     /// Reports an address to the operator.
-    pub fn report(&mut self, report: AbuseReport) {
-        self.sent.push(Sent::Reported(report));
+    pub fn report_abuse(&mut self, report: AbuseReport) {
+        self.outgoing.push(OutgoingEffect::AbuseReport(report));
     }
 
     /// Reports a stored value that cannot be read.
-    pub fn unreadable(&mut self, unreadable: Unreadable) {
-        self.sent.push(Sent::Unreadable(unreadable));
+    pub fn report_unreadable(&mut self, unreadable: UnreadableValue) {
+        self.outgoing.push(OutgoingEffect::Unreadable(unreadable));
     }
 
     /// Reports a limit to the operator.
     pub fn limit_reached(&mut self, text: impl Into<String>) {
-        self.sent.push(Sent::LimitReached(text.into()));
+        self.outgoing.push(OutgoingEffect::LimitReached(text.into()));
     }
 
-    /// Sets a timer. It returns as [`Event::Timer`] with `token`, after at least `after` milliseconds. Timers cannot
+    /// Sets a timer. It returns as [`EntityEvent::Timer`] with `token`, after at least `after` milliseconds. Timers cannot
     /// be cancelled. The entity ignores a token that has no meaning any more.
-    pub fn timer(&mut self, after: u64, token: u64) {
+    pub fn set_timer(&mut self, after: u64, token: u64) {
         self.timers.push((after, token));
     }
 
     /// The writes.
-    pub fn writes(&self) -> &[Write] {
+    pub fn writes(&self) -> &[StoreWrite] {
         &self.writes
     }
 
     /// The effects that leave the entity.
-    pub fn sent(&self) -> &[Sent] {
-        &self.sent
+    pub fn outgoing(&self) -> &[OutgoingEffect] {
+        &self.outgoing
     }
 }

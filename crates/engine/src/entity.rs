@@ -1,6 +1,9 @@
 //! The trait that every entity implements.
 
-use crate::{Attach, Effects, Epoch, Event, Key, Planted, Query, Rows, SessionKey};
+use crate::{
+    Effects, EntityEvent, EntityKey, Epoch, InjectedBugs, QueryResult, SessionHandover, SessionKey,
+    StoreQuery,
+};
 
 /// The time at which an event is handled. The caller of the entity provides it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,7 +16,7 @@ pub struct Now {
 
 /// Why an entity finishes what is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Retirement {
+pub enum RetireReason {
     /// Its slot moves. What the entity sends to its own key waits for the slot's next owner.
     Move,
     /// The process stops. Nobody replaces the entity until the next one starts.
@@ -26,16 +29,16 @@ pub trait Entity {
     type Context;
 
     /// Creates an entity that is not loaded yet. `epoch` is that of its slot. Also returns questions to the store,
-    /// whose answers [`Entity::loaded`] needs in this order.
-    fn new(key: Key, epoch: Epoch, context: &Self::Context) -> (Self, Vec<Query>)
+    /// whose answers [`Entity::on_loaded`] needs in this order.
+    fn new(key: EntityKey, epoch: Epoch, context: &Self::Context) -> (Self, Vec<StoreQuery>)
     where
         Self: Sized;
 
     /// Restores the state from the store's answers. Called once, before any event.
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects);
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects);
 
     /// Handles one event.
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects);
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects);
 
     /// Replaces the context. Everything that is under way continues.
     fn reconfigure(&mut self, _context: &Self::Context) {}
@@ -51,7 +54,7 @@ pub trait Entity {
     /// The entity ends, because the store refused a commit, or a bug stopped it. It will be loaded again. By
     /// `effects`, it asks sessions to attach again. Only messages are sent, no writes are made. Returns the first
     /// events for the next entity.
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event>
+    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent>
     where
         Self: Sized,
     {
@@ -61,7 +64,7 @@ pub trait Entity {
 
     /// The slot is about to move to another member, or the process stops. The entity writes everything that its
     /// successor needs and that is not stored yet.
-    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {}
+    fn retire(&mut self, _now: Now, _why: RetireReason, _effects: &mut Effects) {}
 
     /// True if its move has to wait for something outside. The entity must end that wait by a timer.
     fn is_draining(&self) -> bool {
@@ -79,12 +82,12 @@ pub trait Entity {
 
     /// The managed streams of its clients, for the next owner of its slot, each with its session. A stream that waits
     /// to be resumed has no session.
-    fn streams(&self) -> Vec<(Option<SessionKey>, Attach)> {
+    fn streams(&self) -> Vec<(Option<SessionKey>, SessionHandover)> {
         Vec::new()
     }
 
     /// Bugs that are switched on.
-    fn planted(&self) -> Planted {
-        Planted::default()
+    fn injected_bugs(&self) -> InjectedBugs {
+        InjectedBugs::default()
     }
 }

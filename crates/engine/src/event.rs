@@ -1,63 +1,66 @@
 //! Messages between entities and sessions. Each is named for a request, or for something that happened.
 
-use crate::{Attach, Key, LogId, MemberId, OutboundCopy, PeerNews, Rows, SessionKey, Snapshot, TakenOver};
+use crate::{
+    EntityKey, LogId, MemberId, OutboundCopy, PeerEvent, QueryResult, ResourceSnapshot, SessionHandover,
+    SessionKey, TakeoverState,
+};
 use bytes::Bytes;
 use core::net::IpAddr;
 use std::fmt;
-use stentor_xmpp::{Counter, FullJid, Stanza, StanzaError, StreamError};
+use stentor_xmpp::{FullJid, Stanza, StanzaCounter, StanzaError, StreamError};
 
 /// An event for an entity.
 #[derive(Debug)]
-pub enum Event {
+pub enum EntityEvent {
     /// From a session that holds an attachment here, or asks for one.
     Session(SessionKey, FromSession),
-    /// A stanza that must not be lost. It has a name. The answer is [`Event::Confirm`], after its outcome is stored.
-    Forward(Forward),
+    /// A stanza that must not be lost. It has a name. The answer is [`EntityEvent::Confirm`], after its outcome is stored.
+    Forward(ForwardedStanza),
     /// The recipient's answer to one of our forwards.
-    Confirm(Confirm),
+    Confirm(ForwardConfirmation),
     /// A stanza that may be lost: presence, iq, and messages that are not stored.
     Relay(Stanza),
     /// To a remote domain: news about its connections.
-    Peer(PeerNews),
+    Peer(PeerEvent),
     /// The answers to our questions to the store.
-    Rows(u64, Vec<Rows>),
+    Rows(u64, Vec<QueryResult>),
     /// The derived keys of a password, as JSON. The error tells the client why it cannot be used.
-    Derived(u64, Result<Bytes, Box<str>>),
+    KeysDerived(u64, Result<Bytes, Box<str>>),
     /// One of our timers has run out.
     Timer(u64),
     /// A command of an operator, or a stanza from another server.
-    Command(Ask, Command),
+    Command(RequestId, EntityCommand),
     /// The first event of an entity that replaces a lost one.
-    TakenOver(TakenOver),
+    TakenOver(TakeoverState),
     /// To an entity that was loaded while its slot waited for sessions: every member has asked its sessions to
     /// attach.
-    Gathered,
+    ReattachComplete,
     /// A member was lost, with all sessions that it had accepted.
-    MemberGone {
+    MemberLost {
         /// Its id.
         member: MemberId,
         /// True if the lost member was the previous owner of this entity's slot, and gave the slot away. It then
         /// returned late events to their senders, and these may be lost.
-        gave: bool,
+        was_previous_owner: bool,
     },
 }
 
-impl Event {
+impl EntityEvent {
     /// True if a full gate refuses the event. Events that end something are always admitted. There are never more of
     /// them than of the events that began it. Refusing them would block full entities against each other, or keep
     /// sessions that have ended.
     pub fn is_gated(&self) -> bool {
         match self {
-            Self::Session(_, FromSession::Gone | FromSession::Detached { .. }) => false,
+            Self::Session(_, FromSession::Aborted | FromSession::Detached { .. }) => false,
             Self::Session(..) | Self::Forward(_) | Self::Relay(_) | Self::Command(..) => true,
             Self::Confirm(_)
             | Self::Peer(_)
             | Self::Rows(..)
-            | Self::Derived(..)
+            | Self::KeysDerived(..)
             | Self::Timer(_)
             | Self::TakenOver(_)
-            | Self::Gathered
-            | Self::MemberGone { .. } => false,
+            | Self::ReattachComplete
+            | Self::MemberLost { .. } => false,
         }
     }
 
@@ -72,18 +75,18 @@ impl Event {
 
 /// The name of a forward: its sender, and its position in the sender's log, which is also the outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ForwardName {
+pub struct ForwardId {
     /// The sender.
-    pub sender: Key,
+    pub sender: EntityKey,
     /// Its position in the sender's log. One sender's forwards to one recipient have increasing ids.
     pub id: LogId,
 }
 
 /// A stanza on its way from an outbox to its recipient.
 #[derive(Clone, Debug)]
-pub struct Forward {
+pub struct ForwardedStanza {
     /// Its name.
-    pub name: ForwardName,
+    pub name: ForwardId,
     /// The unconfirmed forward before it, to the same recipient. The recipient accepts this one only after that one.
     /// So the order stays the same after losses and take-overs.
     pub previous: Option<LogId>,
@@ -91,28 +94,28 @@ pub struct Forward {
     pub stanza: Stanza,
 }
 
-/// The recipient's answer to a [`Forward`]. It is the same for each repeat.
+/// The recipient's answer to a [`ForwardedStanza`]. It is the same for each repeat.
 #[derive(Clone, Debug)]
-pub struct Confirm {
+pub struct ForwardConfirmation {
     /// The id of the forward.
     pub id: LogId,
     /// The recipient, which answers.
-    pub target: Key,
+    pub target: EntityKey,
     /// The outcome of the forward.
-    pub outcome: Outcome,
+    pub outcome: ForwardOutcome,
 }
 
 /// The outcome of a forward.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ForwardOutcome {
     /// It is in the recipient's log, or it was handled and need not be stored.
     Accepted,
     /// The recipient refused it. The sender's user gets this error, once.
-    Refused(StanzaError),
+    Rejected(StanzaError),
     /// The forward before it is missing. The sender has to repeat all from there.
     Gap,
-    /// Its recipient cannot be reached at the moment. When it can, the answer is [`Outcome::Gap`].
-    Waiting,
+    /// Its recipient cannot be reached at the moment. When it can, the answer is [`ForwardOutcome::Gap`].
+    Deferred,
 }
 
 /// The name of a resumable stream (XEP-0198): 128 random bits.
@@ -150,13 +153,13 @@ pub enum FromSession {
         /// Its id.
         stream: StreamId,
         /// The number of stanzas that the client has handled.
-        h: Counter,
+        h: StanzaCounter,
         /// The client's IP address, for operators.
         peer: Option<IpAddr>,
     },
     /// The session's user was lost, and the session attaches to the user that replaces it. Answered by `Attached`, or
     /// by `End` if another session has the resource.
-    Attach(Box<Attach>),
+    Attach(Box<SessionHandover>),
     /// Stanzas from the client. They are numbered from 1 since the bind, without gaps.
     Inbound {
         /// The number of the attachment.
@@ -167,13 +170,13 @@ pub enum FromSession {
         stanzas: Vec<Stanza>,
     },
     /// The session handled the stanza with this number itself, because it is malformed, or about the stream.
-    Passed {
+    HandledLocally {
         /// The number of the attachment.
         attachment: u64,
         /// The number of the stanza, which follows all earlier ones.
         number: u64,
         /// The answer to the stanza, if there is one.
-        answer: Option<Stanza>,
+        response: Option<Stanza>,
     },
     /// `<enable/>` (XEP-0198 3). Answered by `ManagementEnabled`.
     EnableManagement {
@@ -187,7 +190,7 @@ pub enum FromSession {
         max: Option<u32>,
     },
     /// `<r/>`. Answered by `Answer`, after all earlier stanzas are handled, and stored if they have to be.
-    Request {
+    AckRequest {
         /// The number of the attachment.
         attachment: u64,
     },
@@ -196,7 +199,7 @@ pub enum FromSession {
         /// The number of the attachment.
         attachment: u64,
         /// The number of stanzas that the client has handled.
-        h: Counter,
+        h: StanzaCounter,
     },
     /// The session has passed all outbound stanzas up to this number to the kernel. They are counted from 1 since the
     /// attachment.
@@ -207,7 +210,7 @@ pub enum FromSession {
         outbound: u64,
     },
     /// The connection was lost before the answer to `Bind` or `Resume` arrived. The session does not know the answer.
-    Gone,
+    Aborted,
     /// The stream has ended.
     Detached {
         /// The number of the attachment.
@@ -228,13 +231,13 @@ pub enum ToSession {
         jid: FullJid,
     },
     /// The session gets no resource.
-    BindRefused(StanzaError),
+    BindRejected(StanzaError),
     /// The session continues the stream.
-    Resumed(Resumed),
+    Resumed(ResumedStream),
     /// The stream cannot be resumed (XEP-0198 5). The client may bind a resource.
     ResumeFailed {
         /// The number of its stanzas that were handled, if it is known.
-        handled: Option<Counter>,
+        handled: Option<StanzaCounter>,
     },
     /// The answer to [`FromSession::Attach`]: the user has attached the session.
     Attached {
@@ -248,7 +251,7 @@ pub enum ToSession {
         /// The number of the attachment.
         attachment: u64,
         /// The complete state.
-        snapshot: Box<Snapshot>,
+        snapshot: Box<ResourceSnapshot>,
     },
     /// Stream management is enabled. Later stanzas are counted.
     ManagementEnabled {
@@ -265,7 +268,7 @@ pub enum ToSession {
         inbound: u64,
     },
     /// The count for `<a/>`.
-    Answer {
+    AckResponse {
         /// The number of the attachment.
         attachment: u64,
         /// As in `Confirmed`.
@@ -291,31 +294,31 @@ pub enum ToSession {
 
 /// A stream that another session continues. [`crate::Attachment::resumed`] starts with it.
 #[derive(Clone, Debug)]
-pub struct Resumed {
+pub struct ResumedStream {
     /// Number of the attachment.
     pub attachment: u64,
     /// The address of the resource.
     pub jid: FullJid,
     /// The state of the resource and of its managed stream. It is part of this message, and not a separate one.
     /// Otherwise, a session that had to attach before it knew the state would hand over a stream that is not managed.
-    pub snapshot: Box<Snapshot>,
+    pub snapshot: Box<ResourceSnapshot>,
     /// The number of inbound stanzas since the bind that are handled and stored.
     pub handled: u64,
     /// The last outbound stanza that the client has acknowledged.
-    pub acknowledged: Counter,
+    pub acknowledged: StanzaCounter,
     /// The stanzas after it, to be sent again in order.
-    pub again: Vec<OutboundCopy>,
+    pub resend: Vec<OutboundCopy>,
     /// Log entries that clients have. They may still be in the log.
-    pub taken: Vec<LogId>,
+    pub delivered: Vec<LogId>,
 }
 
 /// Identifies a command, so that its answer reaches the sender. The caller of the entity chooses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Ask(pub u64);
+pub struct RequestId(pub u64);
 
 /// A command for an entity from outside: from an operator, or from a stream of another server.
 #[derive(Clone, Debug)]
-pub enum Command {
+pub enum EntityCommand {
     /// Create the account with these credentials (JSON as `stentor_auth` writes it).
     CreateAccount(Bytes),
     /// Replace the credentials. All sessions end, except the one with this resource.
@@ -330,30 +333,30 @@ pub enum Command {
         name: String,
     },
     /// List the resources.
-    Sessions,
+    ListSessions,
     /// Count the account's contacts and waiting messages.
     Describe,
     /// End the sessions with this resource, or all. The text is for the clients.
     Kick(Option<Box<str>>, String),
     /// Write everything that is only in memory and could be written later. Then answer.
-    Settle,
+    Flush,
     /// Remove these entries from the archive. Messages that are not delivered yet stay.
     RemoveArchived(Vec<LogId>),
     /// Remove the messages that are older than the archive keeps them. Then answer.
     Expire,
-    /// Handle this stanza from another server or a component. [`Reply::Done`] means that it is stored, passed on, or
+    /// Handle this stanza from another server or a component. [`CommandReply::Done`] means that it is stored, passed on, or
     /// refused by an error, and so are those before it. After any other answer, its stream repeats it.
-    Deliver(Delivery),
+    Deliver(InboundDelivery),
     /// To a remote domain: it has connected to this cluster and proved its name, so it can be reached again.
-    Called,
+    PeerConnected,
     /// A request of an operator, or a request that the server itself sends on behalf of a client. Answered by
-    /// [`Reply::Answer`], or [`Reply::Done`].
+    /// [`CommandReply::Response`], or [`CommandReply::Done`].
     Request(Stanza),
 }
 
 /// A stanza on its way from the stream of another server, or of a component, to its recipient.
 #[derive(Clone, Debug)]
-pub struct Delivery {
+pub struct InboundDelivery {
     /// The name of the stream: random bits.
     pub stream: u64,
     /// The number of the stanza in the stream, from 1. The recipient recognises a repeat by it.
@@ -365,9 +368,9 @@ pub struct Delivery {
     pub stanza: Stanza,
 }
 
-/// The answer to a [`Command`].
+/// The answer to a [`EntityCommand`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum CommandReply {
     /// The command was carried out, and its writes are on disk.
     Done,
     /// There is no such account, or no such session.
@@ -376,11 +379,11 @@ pub enum Reply {
     Exists,
     /// The store could not be read, so nothing was done.
     Failed,
-    /// To [`Command::Sessions`].
+    /// To [`EntityCommand::ListSessions`].
     Sessions(Vec<SessionInfo>),
-    /// To [`Command::Request`]: a result or an error.
-    Answer(Stanza),
-    /// To [`Command::Describe`].
+    /// To [`EntityCommand::Request`]: a result or an error.
+    Response(Stanza),
+    /// To [`EntityCommand::Describe`].
     Account {
         /// Items on the roster.
         contacts: u64,

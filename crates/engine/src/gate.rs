@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The gate is full or closed. The caller still has the event, and decides what to do with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum GateError {
     /// The limit is reached.
     #[error("too many events are waiting")]
     Full,
@@ -16,39 +16,39 @@ pub enum Refused {
 /// Counts the events that are under way to a mailbox. It can only be closed when there are none, in one atomic
 /// change.
 #[derive(Debug)]
-pub struct Gate {
+pub struct MailboxGate {
     state: AtomicU32,
-    most: u32,
+    capacity: u32,
 }
 
 const CLOSED: u32 = 1 << 31;
 
-impl Gate {
-    /// Admits at most `most` events at a time. The highest bit marks a closed gate.
-    pub const fn new(most: u32) -> Self {
-        assert!(most < CLOSED, "the closed bit is not a count");
-        Self { state: AtomicU32::new(0), most }
+impl MailboxGate {
+    /// Admits at most `capacity` events at a time. The highest bit marks a closed gate.
+    pub const fn new(capacity: u32) -> Self {
+        assert!(capacity < CLOSED, "the closed bit is not a count");
+        Self { state: AtomicU32::new(0), capacity }
     }
 
     /// Admits one event.
     ///
     /// # Errors
     /// The gate is full or closed. Nothing was counted.
-    pub fn enter(&self) -> Result<(), Refused> {
-        let admit = |state: u32| (state < self.most).then(|| state + 1);
+    pub fn enter(&self) -> Result<(), GateError> {
+        let admit = |state: u32| (state < self.capacity).then(|| state + 1);
         match self.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, admit) {
             Ok(_) => Ok(()),
-            Err(state) if state & CLOSED != 0 => Err(Refused::Closed),
-            Err(_) => Err(Refused::Full),
+            Err(state) if state & CLOSED != 0 => Err(GateError::Closed),
+            Err(_) => Err(GateError::Full),
         }
     }
 
-    /// Lets an event in. Events that are not gated ([`crate::Event::is_gated`]) are always let in, and are counted if
+    /// Lets an event in. Events that are not gated ([`crate::EntityEvent::is_gated`]) are always let in, and are counted if
     /// there is room. Returns whether the event was counted.
     ///
     /// # Errors
     /// The gate is full or closed, and the event is gated.
-    pub fn admit(&self, is_gated: bool) -> Result<bool, Refused> {
+    pub fn admit(&self, is_gated: bool) -> Result<bool, GateError> {
         match self.enter() {
             Err(why) if is_gated => Err(why),
             entered => Ok(entered.is_ok()),
@@ -70,7 +70,7 @@ impl Gate {
     }
 
     /// The number of events that are under way.
-    pub fn under_way(&self) -> u32 {
+    pub fn in_flight(&self) -> u32 {
         self.state.load(Ordering::Acquire) & !CLOSED
     }
 }
@@ -81,16 +81,16 @@ mod tests {
 
     #[test]
     fn gate_closes_only_when_empty() {
-        let gate = Gate::new(2);
+        let gate = MailboxGate::new(2);
         assert_eq!(gate.enter(), Ok(()));
         assert!(!gate.close());
         assert_eq!(gate.enter(), Ok(()));
-        assert_eq!(gate.enter(), Err(Refused::Full));
-        assert_eq!((gate.admit(true), gate.admit(false)), (Err(Refused::Full), Ok(false)));
+        assert_eq!(gate.enter(), Err(GateError::Full));
+        assert_eq!((gate.admit(true), gate.admit(false)), (Err(GateError::Full), Ok(false)));
         gate.leave();
         gate.leave();
         assert!(gate.close());
-        assert_eq!(gate.enter(), Err(Refused::Closed));
+        assert_eq!(gate.enter(), Err(GateError::Closed));
         assert!(gate.close());
     }
 }

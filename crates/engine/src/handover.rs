@@ -5,11 +5,11 @@ use bytes::Bytes;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_xmpp::{Counter, FullJid, Jid, Stanza};
+use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCounter};
 
 /// The state of a resource that a user needs to continue with it. Copies share their data.
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot {
+pub struct ResourceSnapshot {
     /// When the resource was bound, in milliseconds since 1970 UTC. Zero if that is unknown.
     pub since: u64,
     /// The presence that it last broadcast, if it is available, with the `from` that the server has set.
@@ -19,19 +19,19 @@ pub struct Snapshot {
     /// Recipients of its directed presence, who must be notified when it ends.
     pub directed: Option<Arc<BTreeSet<Jid>>>,
     /// The state of stream management (XEP-0198), if it is enabled.
-    pub management: Option<Managed>,
+    pub management: Option<StreamManagementSnapshot>,
     /// The last log entry that it has handled.
-    pub reached: LogId,
+    pub log_position: LogId,
     /// Data that features remember for it.
-    pub switches: Switches,
+    pub properties: ResourceProperties,
 }
 
 /// Data that features remember for a resource, by names of their own. So a further feature does not change the format
 /// between members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Switches(Option<Arc<BTreeMap<Box<str>, Arc<String>>>>);
+pub struct ResourceProperties(Option<Arc<BTreeMap<Box<str>, Arc<String>>>>);
 
-impl Switches {
+impl ResourceProperties {
     /// The value with this name.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.as_ref()?.get(name).map(|value| value.as_str())
@@ -41,13 +41,13 @@ impl Switches {
     pub fn set(&mut self, name: &str, value: Option<&str>) {
         match value {
             _ if self.get(name) == value => {}
-            Some(value) => self.share(name, Arc::new(value.to_owned())),
+            Some(value) => self.set_shared(name, Arc::new(value.to_owned())),
             None => drop(self.take(name)),
         }
     }
 
     /// Sets a value without copying it.
-    pub(crate) fn share(&mut self, name: &str, value: Arc<String>) {
+    pub(crate) fn set_shared(&mut self, name: &str, value: Arc<String>) {
         Arc::make_mut(self.0.get_or_insert_default()).insert(name.into(), value);
     }
 
@@ -65,7 +65,7 @@ impl Switches {
     }
 }
 
-impl<'a> FromIterator<(&'a str, &'a str)> for Switches {
+impl<'a> FromIterator<(&'a str, &'a str)> for ResourceProperties {
     fn from_iter<T: IntoIterator<Item = (&'a str, &'a str)>>(all: T) -> Self {
         let mut switches = Self::default();
         all.into_iter().for_each(|(name, value)| switches.set(name, Some(value)));
@@ -75,7 +75,7 @@ impl<'a> FromIterator<(&'a str, &'a str)> for Switches {
 
 /// A stream that is managed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Managed {
+pub struct StreamManagementSnapshot {
     /// Its name.
     pub stream: StreamId,
     /// True if the stream can be resumed.
@@ -88,7 +88,7 @@ pub struct Managed {
 
 /// The data with which a session attaches to the user that replaces its own.
 #[derive(Debug)]
-pub struct Attach {
+pub struct SessionHandover {
     /// The number of the attachment at the earlier user.
     pub attachment: u64,
     /// The resource.
@@ -96,26 +96,26 @@ pub struct Attach {
     /// The client's IP address, for operators.
     pub peer: Option<IpAddr>,
     /// The last known state of the resource.
-    pub snapshot: Snapshot,
+    pub snapshot: ResourceSnapshot,
     /// Inbound stanzas up to this number were confirmed.
     pub confirmed: u64,
     /// The stanzas after those, in order.
-    pub unconfirmed: Vec<Unconfirmed>,
+    pub unconfirmed: Vec<UnconfirmedStanza>,
     /// The number of stanzas that the client of a managed stream has acknowledged.
-    pub acknowledged: Counter,
+    pub acknowledged: StanzaCounter,
     /// The stanzas that it was sent after those, in order.
     pub unacknowledged: Vec<OutboundCopy>,
     /// Log entries that it has. They may still be in the log.
-    pub taken: Vec<LogId>,
+    pub delivered: Vec<LogId>,
 }
 
 /// An inbound stanza that its user has not confirmed.
 #[derive(Clone, Debug)]
-pub enum Unconfirmed {
+pub enum UnconfirmedStanza {
     /// For the user.
     Stanza(Stanza),
     /// The session handled it. This is the answer, if there is one.
-    Passed(Option<Stanza>),
+    HandledLocally(Option<Stanza>),
 }
 
 /// An outbound stanza that the client has not acknowledged.
@@ -129,27 +129,27 @@ pub struct OutboundCopy {
 
 /// The data about a lost user for the one that replaces it.
 #[derive(Clone, Debug, Default)]
-pub struct TakenOver {
-    /// True if the user's slot waits for reports from all members. Until [`crate::Event::Gathered`], unknown sessions
+pub struct TakeoverState {
+    /// True if the user's slot waits for reports from all members. Until [`crate::EntityEvent::ReattachComplete`], unknown sessions
     /// may attach.
-    pub gathers: bool,
+    pub awaits_reattach: bool,
     /// True if the previous owner of the slot gave it away and still runs. Then everything that it sent to others has
     /// arrived.
-    pub is_given: bool,
+    pub is_graceful: bool,
     /// The last number that the lost user gave to an attachment. Answers to its questions to the store may still
     /// arrive, so these numbers must not be used again.
-    pub attachments: u64,
+    pub last_attachment: u64,
     /// Its resources.
-    pub resources: Vec<Expected>,
+    pub resources: Vec<ExpectedResource>,
 }
 
 /// A resource of a lost user, for the one that replaces it.
 #[derive(Clone, Debug)]
-pub struct Expected {
+pub struct ExpectedResource {
     /// The session that is expected to attach. `None` if no session can continue with the resource.
     pub session: Option<SessionKey>,
     /// Its address.
     pub jid: FullJid,
     /// The last state of the resource. If the session never attaches, contacts are notified by it.
-    pub snapshot: Snapshot,
+    pub snapshot: ResourceSnapshot,
 }

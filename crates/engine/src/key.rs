@@ -4,7 +4,7 @@ use stentor_xmpp::BareJid;
 
 /// The name of an entity. The slot is computed from it, and each record and log belongs to one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Key {
+pub enum EntityKey {
     /// A user, by bare JID. An account that does not exist also has one, which answers with errors.
     User(BareJid),
     /// A room, by its address on a room service.
@@ -17,11 +17,11 @@ pub enum Key {
     Domain(BareJid),
 }
 
-impl Key {
+impl EntityKey {
     /// The slot that the key hashes to.
     pub fn slot(&self) -> Slot {
         let (kind, text) = self.parts();
-        Slot::of(kind, text)
+        Slot::from_key_parts(kind, text)
     }
 
     /// The letter of the kind, and the address. The store identifies owners by them.
@@ -36,7 +36,7 @@ impl Key {
         }
     }
 
-    /// The key with these [`Key::parts`]. `None` if there is no such kind, or the address is invalid.
+    /// The key with these [`EntityKey::parts`]. `None` if there is no such kind, or the address is invalid.
     pub fn from_parts(kind: u8, address: &str) -> Option<Self> {
         let jid = BareJid::parse(address).ok()?;
         match kind {
@@ -68,9 +68,9 @@ impl Slot {
     /// The number of slots.
     pub const COUNT: u16 = 4_096;
 
-    /// The slot of a key, by its [`Key::parts`]. It is computed by FNV-1a. The function must never change, since
+    /// The slot of a key, by its [`EntityKey::parts`]. It is computed by FNV-1a. The function must never change, since
     /// every member needs the same result.
-    pub fn of(kind: u8, text: &str) -> Self {
+    pub fn from_key_parts(kind: u8, text: &str) -> Self {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         for byte in [kind].iter().chain(text.as_bytes()) {
             hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);

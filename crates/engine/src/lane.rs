@@ -1,13 +1,13 @@
 //! Collects write sets in batches. A lane is a writing connection of the store, with one batch under way at a time.
 
 use crate::limits::{BATCH_BYTES_MAX, BATCH_SETS_MAX};
-use crate::{CommitError, Epoch, Key, Offer, Slot, Write, WriteSet};
+use crate::{CommitError, CommitOffer, EntityKey, Epoch, Slot, StoreWrite, WriteSet};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 /// Write sets that are committed together, in order. The sets of one owner are committed completely, or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
+pub struct WriteBatch {
     /// The number of the batch in this lane, from 1. After a lost connection, it shows whether a batch was committed.
     pub number: u64,
     /// The write sets. The sets of one owner are in the order of their tickets.
@@ -16,11 +16,11 @@ pub struct Batch {
 
 /// The result of a write set. Each set that was pushed gets exactly one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settled<T = ()> {
+pub struct CommitOutcome<T = ()> {
     /// The tag with which it was pushed.
     pub tag: T,
     /// The owner of the write set.
-    pub owner: Key,
+    pub owner: EntityKey,
     /// The epoch of the owner's slot in which it was written.
     pub epoch: Epoch,
     /// Its ticket.
@@ -34,41 +34,42 @@ pub struct Settled<T = ()> {
 ///
 /// Any lane may commit any slot. But while a batch with a slot is under way, the later sets of that slot wait. So the
 /// sets of an owner are committed in order, and a slow batch holds up only its own slots, and the sets that
-/// [follow](WriteSet::follows) theirs.
+/// [follow](WriteSet::offer_taken) theirs.
 ///
 /// After a refusal, all sets of that owner are refused until the entity is loaded again. Ticket 1 shows that. The
 /// entity may have issued further sets before it learned of the refusal. They must not be committed without the
 /// missing one.
 #[derive(Debug)]
-pub struct Lanes<T = ()> {
+pub struct LaneScheduler<T = ()> {
     waiting: VecDeque<(T, Slot, WriteSet)>,
     lanes: Vec<Lane<T>>,
-    busy: Slots,
-    refused: HashMap<Key, CommitError>,
+    busy: SlotSet,
+    rejected: HashMap<EntityKey, CommitError>,
     sets_max: usize,
 }
 
 #[derive(Debug)]
 struct Lane<T> {
     /// The sets of the batch that is under way, with the result that they get unless they are refused.
-    under_way: Vec<(Slot, Settled<T>)>,
+    in_flight: Vec<(Slot, CommitOutcome<T>)>,
     /// The offers that these sets have made.
-    offers: Vec<Arc<Offer>>,
+    offers: Vec<Arc<CommitOffer>>,
     batches: u64,
 }
 
 /// A set of slots, with a bit for each.
 #[derive(Clone, Debug)]
-struct Slots([u64; Slot::COUNT as usize / 64]);
+struct SlotSet([u64; Slot::COUNT as usize / 64]);
 
-impl Slots {
-    fn has(&self, slot: Slot) -> bool {
+impl SlotSet {
+    fn contains(&self, slot: Slot) -> bool {
         self.0.get(usize::from(slot.number() / 64)).is_some_and(|bits| bits >> (slot.number() % 64) & 1 == 1)
     }
 
     /// True if a set has to wait for these slots. Its own slot then joins them, so that no later set overtakes it.
     fn hold_back(&mut self, slot: Slot, set: &WriteSet) -> bool {
-        let waits = self.has(slot) || set.follows().is_some_and(|offer| self.has(offer.sender().slot()));
+        let waits = self.contains(slot)
+            || set.offer_taken().is_some_and(|offer| self.contains(offer.sender().slot()));
         self.set(slot, waits);
         waits
     }
@@ -81,23 +82,23 @@ impl Slots {
     }
 }
 
-impl Lanes {
-    /// [`Lanes::push_tagged`] for a caller that needs no tag.
-    pub fn push(&mut self, set: WriteSet) -> Option<Settled> {
+impl LaneScheduler {
+    /// [`LaneScheduler::push_tagged`] for a caller that needs no tag.
+    pub fn push(&mut self, set: WriteSet) -> Option<CommitOutcome> {
         self.push_tagged((), set)
     }
 }
 
-impl<T> Lanes<T> {
+impl<T> LaneScheduler<T> {
     /// So many empty lanes. They are numbered from zero.
     pub fn new(count: usize) -> Self {
         let lanes =
-            (0..count).map(|_| Lane { under_way: Vec::new(), offers: Vec::new(), batches: 0 }).collect();
+            (0..count).map(|_| Lane { in_flight: Vec::new(), offers: Vec::new(), batches: 0 }).collect();
         Self {
             waiting: VecDeque::new(),
             lanes,
-            busy: Slots([0; _]),
-            refused: HashMap::new(),
+            busy: SlotSet([0; _]),
+            rejected: HashMap::new(),
             sets_max: BATCH_SETS_MAX,
         }
     }
@@ -109,20 +110,20 @@ impl<T> Lanes<T> {
 
     /// Adds a write set behind all others. If its entity was refused before, returns the result at once. The gates of
     /// the entities limit this queue: each admitted event adds at most one set.
-    pub fn push_tagged(&mut self, tag: T, set: WriteSet) -> Option<Settled<T>> {
-        if let Some(error) = self.refused.get(&set.owner) {
+    pub fn push_tagged(&mut self, tag: T, set: WriteSet) -> Option<CommitOutcome<T>> {
+        if let Some(error) = self.rejected.get(&set.owner) {
             if set.ticket != 1 {
-                return Some(refuse(tag, set, error.clone()));
+                return Some(reject(tag, set, error.clone()));
             }
-            self.refused.remove(&set.owner);
+            self.rejected.remove(&set.owner);
         }
         self.waiting.push_back((tag, set.owner.slot(), set));
         None
     }
 
-    /// The next batch of a lane, if a set is [ready](Lanes::ready) and the lane has no batch under way.
-    pub fn next_batch(&mut self, lane: usize) -> Option<Batch> {
-        let lane = self.lanes.get_mut(lane).filter(|lane| lane.under_way.is_empty())?;
+    /// The next batch of a lane, if a set is [ready](LaneScheduler::ready) and the lane has no batch under way.
+    pub fn next_batch(&mut self, lane: usize) -> Option<WriteBatch> {
+        let lane = self.lanes.get_mut(lane).filter(|lane| lane.in_flight.is_empty())?;
         let (mut sets, mut passed, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut busy = self.busy.clone();
         while sets.len() < self.sets_max && bytes < BATCH_BYTES_MAX {
@@ -131,42 +132,50 @@ impl<T> Lanes<T> {
                 passed.push((tag, slot, set));
                 continue;
             }
-            bytes += set.writes.iter().map(Write::bytes).sum::<usize>();
+            bytes += set.writes.iter().map(StoreWrite::bytes).sum::<usize>();
             let (owner, epoch, ticket) = (set.owner.clone(), set.epoch, set.ticket);
-            lane.under_way.push((slot, Settled { tag, owner, epoch, ticket, result: Ok(()) }));
-            lane.offers.extend(set.leads().cloned());
+            lane.in_flight.push((slot, CommitOutcome { tag, owner, epoch, ticket, result: Ok(()) }));
+            lane.offers.extend(set.offer_made().cloned());
             sets.push(set);
         }
         passed.into_iter().rev().for_each(|passed| self.waiting.push_front(passed));
         if sets.is_empty() {
             return None;
         }
-        lane.under_way.iter().for_each(|(slot, _)| self.busy.set(*slot, true));
+        lane.in_flight.iter().for_each(|(slot, _)| self.busy.set(*slot, true));
         lane.batches += 1;
-        Some(Batch { number: lane.batches, sets })
+        Some(WriteBatch { number: lane.batches, sets })
     }
 
     /// The batch of a lane is finished. If sets of an owner were refused, the sets of that owner that wait here are
     /// refused too, since their entity is lost. Returns all these results, in the order in which the sets were pushed.
-    pub fn finished(&mut self, lane: usize, refused: &[(Key, CommitError)]) -> Vec<Settled<T>> {
+    pub fn finish_batch(
+        &mut self,
+        lane: usize,
+        rejected: &[(EntityKey, CommitError)],
+    ) -> Vec<CommitOutcome<T>> {
         let Some(lane) = self.lanes.get_mut(lane) else { return Vec::new() };
-        lane.under_way.iter().for_each(|(slot, _)| self.busy.set(*slot, false));
-        let mut told: Vec<_> = lane.under_way.drain(..).map(|(_, settled)| settled).collect();
+        lane.in_flight.iter().for_each(|(slot, _)| self.busy.set(*slot, false));
+        let mut summarize: Vec<_> =
+            lane.in_flight.drain(..).map(|(_, commit_outcome)| commit_outcome).collect();
         let offers = lane.offers.drain(..);
-        if refused.is_empty() {
-            return told;
+        if rejected.is_empty() {
+            return summarize;
         }
-        self.refused.extend(refused.iter().cloned());
-        let fate = |owner: &Key| self.refused.get(owner).map_or(Ok(()), |error| Err(error.clone()));
-        told.iter_mut().for_each(|settled| settled.result = fate(&settled.owner));
-        offers.filter(|offer| fate(offer.sender()).is_err()).for_each(|offer| offer.refuse());
+        self.rejected.extend(rejected.iter().cloned());
+        let result_for =
+            |owner: &EntityKey| self.rejected.get(owner).map_or(Ok(()), |error| Err(error.clone()));
+        summarize
+            .iter_mut()
+            .for_each(|commit_outcome| commit_outcome.result = result_for(&commit_outcome.owner));
+        offers.filter(|offer| result_for(offer.sender()).is_err()).for_each(|offer| offer.reject());
         for (tag, slot, set) in std::mem::take(&mut self.waiting) {
-            match fate(&set.owner) {
+            match result_for(&set.owner) {
                 Ok(()) => self.waiting.push_back((tag, slot, set)),
-                Err(error) => told.push(refuse(tag, set, error)),
+                Err(error) => summarize.push(reject(tag, set, error)),
             }
         }
-        told
+        summarize
     }
 
     /// The number of sets that wait.
@@ -181,14 +190,14 @@ impl<T> Lanes<T> {
     }
 }
 
-fn refuse<T>(tag: T, set: WriteSet, error: CommitError) -> Settled<T> {
-    if let Some(offer) = set.leads() {
-        offer.refuse();
+fn reject<T>(tag: T, set: WriteSet, error: CommitError) -> CommitOutcome<T> {
+    if let Some(offer) = set.offer_made() {
+        offer.reject();
     }
-    Settled { tag, owner: set.owner, epoch: set.epoch, ticket: set.ticket, result: Err(error) }
+    CommitOutcome { tag, owner: set.owner, epoch: set.epoch, ticket: set.ticket, result: Err(error) }
 }
 
-impl Write {
+impl StoreWrite {
     /// The size of its value in bytes.
     pub fn bytes(&self) -> usize {
         match self {
@@ -207,16 +216,22 @@ mod tests {
     use stentor_xmpp::BareJid;
 
     fn set(name: &str, ticket: u64) -> WriteSet {
-        WriteSet { owner: key(name), epoch: Epoch(1), ticket, writes: vec![Write::Erase], tie: None }
+        WriteSet {
+            owner: key(name),
+            epoch: Epoch(1),
+            ticket,
+            writes: vec![StoreWrite::Erase],
+            offer_role: None,
+        }
     }
 
-    fn key(name: &str) -> Key {
-        Key::User(BareJid::parse(&format!("{name}@example.org")).unwrap())
+    fn key(name: &str) -> EntityKey {
+        EntityKey::User(BareJid::parse(&format!("{name}@example.org")).unwrap())
     }
 
-    fn told(settled: &[Settled]) -> Vec<(String, u64, bool)> {
-        let local = |owner: &Key| owner.jid().local().unwrap_or_default().to_owned();
-        settled.iter().map(|set| (local(&set.owner), set.ticket, set.result.is_ok())).collect()
+    fn summarize(commit_outcome: &[CommitOutcome]) -> Vec<(String, u64, bool)> {
+        let local = |owner: &EntityKey| owner.jid().local().unwrap_or_default().to_owned();
+        commit_outcome.iter().map(|set| (local(&set.owner), set.ticket, set.result.is_ok())).collect()
     }
 
     fn expected(rows: &[(&str, u64, bool)]) -> Vec<(String, u64, bool)> {
@@ -225,67 +240,73 @@ mod tests {
 
     #[test]
     fn batches_are_committed_one_at_a_time() {
-        let mut lane = Lanes::new(1);
+        let mut lane = LaneScheduler::new(1);
         assert_eq!(lane.next_batch(0), None);
         lane.push(set("a", 1));
         lane.push(set("b", 1));
-        assert_eq!(lane.next_batch(0), Some(Batch { number: 1, sets: vec![set("a", 1), set("b", 1)] }));
+        assert_eq!(lane.next_batch(0), Some(WriteBatch { number: 1, sets: vec![set("a", 1), set("b", 1)] }));
         lane.push(set("a", 2));
         assert_eq!(lane.next_batch(0), None, "one is under way");
-        assert_eq!(told(&lane.finished(0, &[])), expected(&[("a", 1, true), ("b", 1, true)]));
-        assert_eq!(lane.next_batch(0), Some(Batch { number: 2, sets: vec![set("a", 2)] }));
-        assert_eq!(told(&lane.finished(0, &[])), expected(&[("a", 2, true)]));
+        assert_eq!(summarize(&lane.finish_batch(0, &[])), expected(&[("a", 1, true), ("b", 1, true)]));
+        assert_eq!(lane.next_batch(0), Some(WriteBatch { number: 2, sets: vec![set("a", 2)] }));
+        assert_eq!(summarize(&lane.finish_batch(0, &[])), expected(&[("a", 2, true)]));
     }
 
     #[test]
     fn second_lane_passes_only_busy_slots() {
-        let mut lanes = Lanes::new(2);
-        lanes.push(set("a", 1));
-        lanes.next_batch(0);
-        lanes.push(set("a", 2));
-        assert_eq!((lanes.ready(), lanes.next_batch(1)), (0, None));
-        lanes.push(set("b", 1));
-        lanes.push(set("a", 3));
-        assert_eq!((lanes.waiting(), lanes.ready()), (3, 1));
-        assert_eq!(lanes.next_batch(1), Some(Batch { number: 1, sets: vec![set("b", 1)] }));
-        lanes.push(set("b", 2));
-        assert_eq!(told(&lanes.finished(0, &[])), expected(&[("a", 1, true)]));
-        assert_eq!(lanes.next_batch(0), Some(Batch { number: 2, sets: vec![set("a", 2), set("a", 3)] }));
-        let settled = lanes.finished(1, &[(key("b"), CommitError::Conflict)]);
-        assert_eq!(told(&settled), expected(&[("b", 1, false), ("b", 2, false)]));
-        assert_eq!(told(&lanes.finished(0, &[])), expected(&[("a", 2, true), ("a", 3, true)]));
-        lanes.push(set("b", 3));
-        assert_eq!(lanes.waiting(), 0, "the refusal holds for every lane");
+        let mut lane_scheduler = LaneScheduler::new(2);
+        lane_scheduler.push(set("a", 1));
+        lane_scheduler.next_batch(0);
+        lane_scheduler.push(set("a", 2));
+        assert_eq!((lane_scheduler.ready(), lane_scheduler.next_batch(1)), (0, None));
+        lane_scheduler.push(set("b", 1));
+        lane_scheduler.push(set("a", 3));
+        assert_eq!((lane_scheduler.waiting(), lane_scheduler.ready()), (3, 1));
+        assert_eq!(lane_scheduler.next_batch(1), Some(WriteBatch { number: 1, sets: vec![set("b", 1)] }));
+        lane_scheduler.push(set("b", 2));
+        assert_eq!(summarize(&lane_scheduler.finish_batch(0, &[])), expected(&[("a", 1, true)]));
+        assert_eq!(
+            lane_scheduler.next_batch(0),
+            Some(WriteBatch { number: 2, sets: vec![set("a", 2), set("a", 3)] })
+        );
+        let settled = lane_scheduler.finish_batch(1, &[(key("b"), CommitError::Conflict)]);
+        assert_eq!(summarize(&settled), expected(&[("b", 1, false), ("b", 2, false)]));
+        assert_eq!(
+            summarize(&lane_scheduler.finish_batch(0, &[])),
+            expected(&[("a", 2, true), ("a", 3, true)])
+        );
+        lane_scheduler.push(set("b", 3));
+        assert_eq!(lane_scheduler.waiting(), 0, "the refusal holds for every lane");
     }
 
     #[test]
     fn size_of_a_batch_is_limited() {
-        let mut lane = Lanes::new(1);
+        let mut lane = LaneScheduler::new(1);
         for ticket in 1..=BATCH_SETS_MAX as u64 + 1 {
             lane.push(set("a", ticket));
         }
         assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(BATCH_SETS_MAX));
         assert_eq!(lane.waiting(), 1);
 
-        let mut lane = Lanes::new(1);
+        let mut lane = LaneScheduler::new(1);
         for ticket in 1..=3 {
             let value = Some(vec![0; BATCH_BYTES_MAX / 2].into());
-            let writes = vec![Write::Amend { id: crate::LogId(1), value }];
-            lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes, tie: None });
+            let writes = vec![StoreWrite::Amend { id: crate::LogId(1), value }];
+            lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes, offer_role: None });
         }
         assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(2));
     }
 
     #[test]
     fn refused_owner_stays_refused_until_reloaded() {
-        let mut lane = Lanes::new(1);
+        let mut lane = LaneScheduler::new(1);
         lane.push(set("a", 1));
         lane.push(set("b", 1));
         lane.next_batch(0);
         lane.push(set("a", 2));
         lane.push(set("b", 2));
-        let settled = lane.finished(0, &[(key("a"), CommitError::Conflict)]);
-        assert_eq!(told(&settled), expected(&[("a", 1, false), ("b", 1, true), ("a", 2, false)]));
+        let settled = lane.finish_batch(0, &[(key("a"), CommitError::Conflict)]);
+        assert_eq!(summarize(&settled), expected(&[("a", 1, false), ("b", 1, true), ("a", 2, false)]));
 
         // The entity issued it before it learned of the refusal.
         let late = lane.push(set("a", 3)).expect("an answer at once");
@@ -294,17 +315,20 @@ mod tests {
         assert_eq!(lane.push(set("a", 1)), None);
         assert_eq!(lane.push(set("a", 2)), None);
         assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(3));
-        assert_eq!(told(&lane.finished(0, &[])), expected(&[("b", 2, true), ("a", 1, true), ("a", 2, true)]));
+        assert_eq!(
+            summarize(&lane.finish_batch(0, &[])),
+            expected(&[("b", 2, true), ("a", 1, true), ("a", 2, true)])
+        );
     }
 
     #[test]
     fn reloaded_entity_can_be_refused_again() {
-        let mut lane = Lanes::new(1);
+        let mut lane = LaneScheduler::new(1);
         for _ in 0..2 {
             assert_eq!(lane.push(set("a", 1)), None);
             lane.next_batch(0);
-            let settled = lane.finished(0, &[(key("a"), CommitError::Conflict)]);
-            assert_eq!(told(&settled), expected(&[("a", 1, false)]));
+            let settled = lane.finish_batch(0, &[(key("a"), CommitError::Conflict)]);
+            assert_eq!(summarize(&settled), expected(&[("a", 1, false)]));
         }
     }
 }

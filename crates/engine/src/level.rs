@@ -1,6 +1,6 @@
 //! The format level: one number for what a server may store, and what it may send to other members.
 //!
-//! A program reads all data of [`FormatLevel::READ`], whichever level is in force. The level only limits what it writes
+//! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it writes
 //! and sends. So the previous program can run beside it, and in its place, until the operator raises the level.
 
 use core::fmt;
@@ -21,7 +21,7 @@ impl FormatLevel {
     /// The level of a new store, and the one to which an upgrade leads.
     pub const NEWEST: Self = Self::V3;
     /// The levels that this program reads.
-    pub const READ: FormatLevels = FormatLevels(Self::V1, Self::NEWEST);
+    pub const READABLE: FormatLevelRange = FormatLevelRange(Self::V1, Self::NEWEST);
 
     /// The level with this number.
     pub const fn new(number: u16) -> Self {
@@ -37,8 +37,12 @@ impl FormatLevel {
     ///
     /// # Errors
     /// This level is below `needed`.
-    pub fn require(self, needed: Self, what: impl fmt::Display) -> Result<(), LevelTooLow> {
-        if self >= needed { Ok(()) } else { Err(LevelTooLow { what: what.to_string(), needed, level: self }) }
+    pub fn require(self, needed: Self, what: impl fmt::Display) -> Result<(), LevelTooLowError> {
+        if self >= needed {
+            Ok(())
+        } else {
+            Err(LevelTooLowError { what: what.to_string(), needed, level: self })
+        }
     }
 }
 
@@ -50,9 +54,9 @@ impl fmt::Display for FormatLevel {
 
 /// The lowest and the highest level that a program reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FormatLevels(pub FormatLevel, pub FormatLevel);
+pub struct FormatLevelRange(pub FormatLevel, pub FormatLevel);
 
-impl FormatLevels {
+impl FormatLevelRange {
     /// True if the program reads this level.
     pub fn contains(self, level: FormatLevel) -> bool {
         (self.0..=self.1).contains(&level)
@@ -60,13 +64,13 @@ impl FormatLevels {
 }
 
 /// The levels of a member that announces none.
-impl Default for FormatLevels {
+impl Default for FormatLevelRange {
     fn default() -> Self {
         Self(FormatLevel::V1, FormatLevel::V1)
     }
 }
 
-impl fmt::Display for FormatLevels {
+impl fmt::Display for FormatLevelRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0 == self.1 { self.0.fmt(f) } else { write!(f, "{} to {}", self.0, self.1) }
     }
@@ -78,7 +82,7 @@ impl fmt::Display for FormatLevels {
     "{what} needs format level {needed}, and the store has level {level}: run `stentor cluster upgrade finish` once \
      no server has to go back to the previous version"
 )]
-pub struct LevelTooLow {
+pub struct LevelTooLowError {
     what: String,
     needed: FormatLevel,
     level: FormatLevel,

@@ -1,9 +1,9 @@
 //! Entities and their effects, write batches and gates. The crate enforces one rule: an effect is sent only after the
 //! writes on which it depends are durable.
 //!
-//! An [`Entity`] is a plain struct with no I/O, no clock and no randomness. It takes one [`Event`] at a time, and
+//! An [`Entity`] is a plain struct with no I/O, no clock and no randomness. It takes one [`EntityEvent`] at a time, and
 //! answers with [`Effects`]. A [`Shell`] stands around it and obeys one rule: an event's sends wait for its writes,
-//! and later sends wait behind earlier ones. A [`Keeper`] loads the entity, and ends it. [`Lanes`] gathers the
+//! and later sends wait behind earlier ones. A [`EntitySupervisor`] loads the entity, and ends it. [`LaneScheduler`] gathers the
 //! writes of many entities into batches. The server runs all of these with actors, and the simulator with a loop.
 //! Neither implements any of it again.
 
@@ -15,45 +15,54 @@ mod entity;
 mod event;
 mod gate;
 mod handover;
-mod heard;
 mod histogram;
-mod keeper;
+mod injected_bugs;
 mod key;
 mod lane;
 mod level;
 pub mod limits;
 mod offer;
 mod peer;
-mod planted;
-mod register;
+mod registry;
+mod room_cursors;
 mod shell;
 mod storage;
+mod supervisor;
 mod table;
 
-pub use attachment::{Asking, Attachment};
+pub use attachment::{AttachRequest, Attachment};
 pub use backoff::Backoff;
 pub use broadcast::Broadcast;
-pub use effects::{AbuseReason, AbuseReport, Effects, Flaw, Password, Sent, Unreadable};
-pub use entity::{Entity, Now, Retirement};
+pub use effects::{
+    AbuseReason, AbuseReport, DecodeError, Effects, OutgoingEffect, Password, UnreadableValue,
+};
+pub use entity::{Entity, Now, RetireReason};
 pub use event::{
-    Ask, Command, Confirm, Delivery, Event, Forward, ForwardName, FromSession, Outcome, Reply, Resumed,
-    SessionInfo, StreamId, ToSession,
+    CommandReply, EntityCommand, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome,
+    ForwardedStanza, FromSession, InboundDelivery, RequestId, ResumedStream, SessionInfo, StreamId,
+    ToSession,
 };
-pub use gate::{Gate, Refused};
-pub use handover::{Attach, Expected, Managed, OutboundCopy, Snapshot, Switches, TakenOver, Unconfirmed};
-pub use heard::{Heard, Stay};
+pub use gate::{GateError, MailboxGate};
+pub use handover::{
+    ExpectedResource, OutboundCopy, ResourceProperties, ResourceSnapshot, SessionHandover,
+    StreamManagementSnapshot, TakeoverState, UnconfirmedStanza,
+};
 pub use histogram::Histogram;
-pub use keeper::{Keeper, Mail, Next, Trouble};
-pub use key::{Epoch, Key, MemberId, SessionKey, Slot};
-pub use lane::{Batch, Lanes, Settled};
-pub use level::{FormatLevel, FormatLevels, LevelTooLow};
-pub use offer::{Offer, Tie};
-pub use peer::{Lost, PeerLink, PeerNews, PeerOrder};
-pub use planted::Planted;
-pub use register::{RegisterReply, RegisterRequest};
-pub use shell::{Output, Shell};
+pub use injected_bugs::InjectedBugs;
+pub use key::{EntityKey, Epoch, MemberId, SessionKey, Slot};
+pub use lane::{CommitOutcome, LaneScheduler, WriteBatch};
+pub use level::{FormatLevel, FormatLevelRange, LevelTooLowError};
+pub use offer::{CommitOffer, OfferRole};
+pub use peer::{PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent};
+pub use registry::{RegistryRequest, RegistryResponse};
+pub use room_cursors::{OccupantSession, RoomCursors};
+pub use shell::{Shell, ShellOutput};
 pub use storage::{
-    Append, CHECKED, Collection, CommitError, Expect, LOG, LogId, LogRow, OPEN, OpenRuns, QUIET, Query,
-    Record, Rows, Write, WriteSet,
+    CHECKED_RECORD, Collection, CommitError, IDLE_RECORD, LOG, LogAppend, LogId, LogRow, OPEN_RECORD,
+    Precondition, QueryResult, StoreQuery, StoreWrite, StoredRecord, UnsettledRanges, WriteSet,
 };
-pub use table::{Member, MemberInfo, Owner, StaleChange, Table, TableChange, TableDifference};
+pub use supervisor::{EntityFailure, EntitySupervisor, SupervisorAction, SupervisorMessage};
+pub use table::{
+    ClusterMember, MemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff, SlotOwner,
+    StaleChangeError,
+};

@@ -6,10 +6,10 @@ pub const INBOUND_STANZAS_MAX: usize = 64;
 pub const INBOUND_BYTES_MAX: usize = 256 * 1024;
 /// Milliseconds that a session waits for the user to which it attaches again, and that a user waits for the sessions
 /// of the lost one. Then the connection is closed, so that the client notices the problem.
-pub const ATTACH_TIME_MAX: u64 = 10_000;
+pub const TAKEOVER_ATTACH_TIMEOUT: u64 = 10_000;
 /// Log entries that a session remembers because its client has them. As many may stay in the log for the account's
 /// other clients. If there are more, the client may get the oldest again after its user was lost.
-pub const TAKEN_KEPT: usize = 1_024;
+pub const DELIVERED_IDS_MAX: usize = 1_024;
 /// Stanzas from sessions and from other entities that may be under way to one entity.
 pub const ENTITY_EVENTS_MAX: u32 = 4_096;
 /// The number of panics after which an entity is not loaded again, as long as it has sessions. They would send it the

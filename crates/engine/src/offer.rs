@@ -4,7 +4,7 @@
 //! recipient that takes it *follows* the sender's: it is committed in the same batch or a later one, and refused if the
 //! sender's is. An offer may be dropped anywhere on its way. The forward then leaves after the commit, like any effect.
 
-use crate::{Batch, Forward, Key, WriteSet};
+use crate::{EntityKey, ForwardedStanza, WriteBatch, WriteSet};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -12,26 +12,26 @@ use std::sync::atomic::{AtomicU8, Ordering};
 const OPEN: u8 = 0;
 const TAKEN: u8 = 1;
 const CLOSED: u8 = 2;
-const REFUSED: u8 = 4;
+const REJECTED: u8 = 4;
 
 /// A forward whose sender's write set is not on disk yet.
 #[derive(Debug)]
-pub struct Offer {
+pub struct CommitOffer {
     /// The entity that may take it.
-    pub recipient: Key,
+    pub recipient: EntityKey,
     /// The message.
-    pub forward: Forward,
+    pub forward: ForwardedStanza,
     state: AtomicU8,
 }
 
-impl Offer {
+impl CommitOffer {
     /// An open offer.
-    pub fn new(recipient: Key, forward: Forward) -> Arc<Self> {
-        Arc::new(Self { recipient, forward, state: AtomicU8::new(OPEN) })
+    pub fn new(recipient: EntityKey, stanza: ForwardedStanza) -> Arc<Self> {
+        Arc::new(Self { recipient, forward: stanza, state: AtomicU8::new(OPEN) })
     }
 
     /// The entity that made it.
-    pub fn sender(&self) -> &Key {
+    pub fn sender(&self) -> &EntityKey {
         &self.forward.name.sender
     }
 
@@ -46,56 +46,56 @@ impl Offer {
     }
 
     /// Ends the offer, because the store has refused the sender's set.
-    pub(crate) fn refuse(&self) {
-        self.state.fetch_or(REFUSED, Ordering::AcqRel);
+    pub(crate) fn reject(&self) {
+        self.state.fetch_or(REJECTED, Ordering::AcqRel);
     }
 
-    fn is_refused(&self) -> bool {
-        self.state.load(Ordering::Acquire) & REFUSED != 0
+    fn is_rejected(&self) -> bool {
+        self.state.load(Ordering::Acquire) & REJECTED != 0
     }
 }
 
 /// An offer equals only itself.
-impl PartialEq for Offer {
+impl PartialEq for CommitOffer {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)
     }
 }
 
-impl Eq for Offer {}
+impl Eq for CommitOffer {}
 
 /// The part of a write set in an offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Tie {
+pub enum OfferRole {
     /// It is the sender's set. The store must have it before the offer is sent.
-    Leads(Arc<Offer>),
+    Leader(Arc<CommitOffer>),
     /// It is the recipient's set.
-    Follows(Arc<Offer>),
+    Follower(Arc<CommitOffer>),
 }
 
 impl WriteSet {
     /// The offer that its owner has made.
-    pub fn leads(&self) -> Option<&Arc<Offer>> {
-        if let Some(Tie::Leads(offer)) = &self.tie { Some(offer) } else { None }
+    pub fn offer_made(&self) -> Option<&Arc<CommitOffer>> {
+        if let Some(OfferRole::Leader(offer)) = &self.offer_role { Some(offer) } else { None }
     }
 
     /// The offer that its owner has taken.
-    pub fn follows(&self) -> Option<&Arc<Offer>> {
-        if let Some(Tie::Follows(offer)) = &self.tie { Some(offer) } else { None }
+    pub fn offer_taken(&self) -> Option<&Arc<CommitOffer>> {
+        if let Some(OfferRole::Follower(offer)) = &self.offer_role { Some(offer) } else { None }
     }
 }
 
-impl Batch {
-    /// The owners that an engine must refuse beside those for which `is_refused` holds.
+impl WriteBatch {
+    /// The owners that an engine must refuse beside those for which `is_rejected` holds.
     ///
     /// If one sender is refused, these are all owners that have taken an offer. Refusals are rare, and this rule needs
     /// no search along chains of offers.
-    pub fn orphans(&self, is_refused: impl Fn(&Key) -> bool) -> BTreeSet<&Key> {
-        let mut offers = self.sets.iter().filter_map(WriteSet::follows);
-        if !offers.any(|offer| offer.is_refused() || is_refused(offer.sender())) {
+    pub fn orphans(&self, is_rejected: impl Fn(&EntityKey) -> bool) -> BTreeSet<&EntityKey> {
+        let mut offers = self.sets.iter().filter_map(WriteSet::offer_taken);
+        if !offers.any(|offer| offer.is_rejected() || is_rejected(offer.sender())) {
             return BTreeSet::new();
         }
-        let followers = self.sets.iter().filter(|set| set.follows().is_some());
-        followers.map(|set| &set.owner).filter(|owner| !is_refused(owner)).collect()
+        let followers = self.sets.iter().filter(|set| set.offer_taken().is_some());
+        followers.map(|set| &set.owner).filter(|owner| !is_rejected(owner)).collect()
     }
 }

@@ -6,9 +6,9 @@ use stentor_xmpp::{Stanza, StanzaError};
 
 /// A connection to another server. The entity chooses the number, and never uses it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct PeerLink(pub u64);
+pub struct PeerConnectionId(pub u64);
 
-impl fmt::Display for PeerLink {
+impl fmt::Display for PeerConnectionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
@@ -16,46 +16,46 @@ impl fmt::Display for PeerLink {
 
 /// An order of a remote domain for a connection.
 #[derive(Debug)]
-pub enum PeerOrder {
+pub enum PeerCommand {
     /// Find the domain's servers, connect to one, and prove to it the name of this served domain. Answered by
-    /// [`PeerNews::Ready`] or [`PeerNews::Lost`].
-    Connect(PeerLink, Box<str>),
+    /// [`PeerEvent::Ready`] or [`PeerEvent::Disconnected`].
+    Connect(PeerConnectionId, Box<str>),
     /// Send this stanza after all earlier ones.
-    Send(PeerLink, Stanza),
+    Send(PeerConnectionId, Stanza),
     /// Close the stream after everything is written.
-    Close(PeerLink),
+    Close(PeerConnectionId),
 }
 
 /// News about a connection to another server.
 #[derive(Clone, Debug)]
-pub enum PeerNews {
+pub enum PeerEvent {
     /// The peer accepts stanzas.
     Ready {
         /// The connection.
-        link: PeerLink,
+        link: PeerConnectionId,
         /// True if the peer acknowledges stanzas by itself (XEP-0198).
         is_managed: bool,
         /// The largest stanza in bytes that the peer accepts, if it has a limit (XEP-0478).
         stanza_bytes_max: Option<u32>,
     },
     /// The peer has handled this many stanzas of the connection.
-    Handled(PeerLink, u64),
+    Handled(PeerConnectionId, u64),
     /// The connection has ended, or could not be made.
-    Lost(PeerLink, Lost),
+    Disconnected(PeerConnectionId, PeerDisconnect),
 }
 
 /// Why a connection to another server has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lost {
+pub enum PeerDisconnect {
     /// It was unused, or the peer closed it normally.
     Closed,
     /// It broke without being closed. The peer may have failed at a stanza, or the network. This is the error for a
     /// stanza at which it breaks each time.
-    Cut(StanzaError),
+    Interrupted(StanzaError),
     /// The problem may be temporary. This is the error for everybody who waits for the domain.
     Failed(StanzaError),
     /// The peer refused the last stanza that it was sent.
-    Offended(StanzaError),
+    StanzaRejected(StanzaError),
     /// Waiting would not help. The domain does not exist, or nothing may be sent there.
-    Hopeless(StanzaError),
+    PermanentFailure(StanzaError),
 }

@@ -1,54 +1,54 @@
 //! The rule of the engine: nothing leaves before the writes on which it depends are on disk.
 
 use crate::{
-    Effects, Entity, Epoch, Event, Key, Now, Offer, PeerOrder, Planted, Query, Reply, Retirement, Rows, Sent,
-    SessionKey, Tie, ToSession, WriteSet,
+    CommandReply, CommitOffer, Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, OfferRole,
+    OutgoingEffect, PeerCommand, QueryResult, RetireReason, SessionKey, StoreQuery, ToSession, WriteSet,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_xmpp::{Kind, PresenceType, Stanza, StreamCondition, StreamError};
+use stentor_xmpp::{PresenceType, Stanza, StanzaKind, StreamCondition, StreamError};
 
 /// The instructions of a shell to its caller, in order.
 #[derive(Debug)]
-pub enum Output {
-    /// Commit this. Then call [`Shell::committed`] with its ticket, or [`Shell::reload`] if it was refused.
+pub enum ShellOutput {
+    /// Commit this. Then call [`Shell::on_committed`] with its ticket, or [`Shell::reload`] if it was refused.
     Write(WriteSet),
     /// Deliver this.
-    Sent(Sent),
+    Send(OutgoingEffect),
     /// Return the token as an event after this many milliseconds.
     Timer(u64, u64),
-    /// Answer these questions by [`Shell::loaded`].
-    Load(Vec<Query>),
+    /// Answer these questions by [`Shell::on_loaded`].
+    Load(Vec<StoreQuery>),
 }
 
 /// An entity with the rule around it. It has no clock and no store, and knows no other entity.
 #[derive(Debug)]
 pub struct Shell<E> {
-    key: Key,
+    key: EntityKey,
     epoch: Epoch,
     entity: E,
     /// Events that arrived before the entity was loaded. `None` once it is.
-    loading: Option<VecDeque<Event>>,
+    loading: Option<VecDeque<EntityEvent>>,
     issued: u64,
     durable: u64,
-    held: VecDeque<(u64, Sent)>,
+    held: VecDeque<(u64, OutgoingEffect)>,
     /// The offer of the first event in `held`.
-    offer: Option<Arc<Offer>>,
+    offer: Option<Arc<CommitOffer>>,
     /// A refusal also costs others in the batch a reload. So after one, the entity neither makes nor takes offers.
     is_reloaded: bool,
     /// Stanzas that were handled, but whose effects still wait for a write. Nobody else would repeat them.
     relayed: VecDeque<(u64, Stanza)>,
-    asked: Asked,
+    queries: QueryTokens,
     /// Set when the entity was told to finish. An entity that is still being loaded must be informed too.
-    retires: Option<Retirement>,
+    retire_reason: Option<RetireReason>,
 }
 
 impl<E: Entity> Shell<E> {
     /// A shell around an entity that is not loaded yet. `epoch` is that of its slot. The questions that load it are
     /// added to `out`.
-    pub fn new(key: Key, epoch: Epoch, context: &E::Context, out: &mut Vec<Output>) -> Self {
+    pub fn new(key: EntityKey, epoch: Epoch, context: &E::Context, out: &mut Vec<ShellOutput>) -> Self {
         let (entity, queries) = E::new(key.clone(), epoch, context);
-        out.push(Output::Load(queries));
+        out.push(ShellOutput::Load(queries));
         Self {
             key,
             epoch,
@@ -60,13 +60,13 @@ impl<E: Entity> Shell<E> {
             offer: None,
             is_reloaded: false,
             relayed: VecDeque::new(),
-            asked: Asked::default(),
-            retires: None,
+            queries: QueryTokens::default(),
+            retire_reason: None,
         }
     }
 
     /// The key of the entity.
-    pub fn key(&self) -> &Key {
+    pub fn key(&self) -> &EntityKey {
         &self.key
     }
 
@@ -75,53 +75,53 @@ impl<E: Entity> Shell<E> {
         &self.entity
     }
 
-    /// Handles the answers to [`Output::Load`]. The entity restores its state, and handles the events that waited.
-    pub fn loaded(&mut self, now: Now, rows: Vec<Rows>, out: &mut Vec<Output>) {
+    /// Handles the answers to [`ShellOutput::Load`]. The entity restores its state, and handles the events that waited.
+    pub fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, out: &mut Vec<ShellOutput>) {
         let Some(waiting) = self.loading.take() else { return };
         let mut effects = Effects::new();
-        self.entity.loaded(now, rows, &mut effects);
-        self.carry_out(effects, None, out);
-        let retires = self.retires.take();
+        self.entity.on_loaded(now, query_result, &mut effects);
+        self.apply_effects(effects, None, out);
+        let retire_reason = self.retire_reason.take();
         for event in waiting {
             self.handle(now, event, out);
         }
-        if let Some(why) = retires {
+        if let Some(why) = retire_reason {
             self.retire(now, why, out);
         }
     }
 
     /// Handles one event. The entity does so at once, even while commits are under way.
-    pub fn handle(&mut self, now: Now, event: Event, out: &mut Vec<Output>) {
+    pub fn handle(&mut self, now: Now, event: EntityEvent, out: &mut Vec<ShellOutput>) {
         if let Some(waiting) = &mut self.loading {
             waiting.push_back(event);
             return;
         }
-        let Some(event) = self.asked.answered(event) else { return };
+        let Some(event) = self.queries.resolve(event) else { return };
         let relayed = match &event {
-            Event::Relay(stanza) => Some(stanza.clone()),
+            EntityEvent::Relay(stanza) => Some(stanza.clone()),
             _ => None,
         };
         let mut effects = Effects::new();
         self.entity.handle(now, event, &mut effects);
-        if let Some(why) = self.retires {
+        if let Some(why) = self.retire_reason {
             // Nobody would do later what the entity has left to do after this event.
             self.entity.retire(now, why, &mut effects);
         }
-        self.carry_out(effects, None, out);
+        self.apply_effects(effects, None, out);
         if let Some(stanza) = relayed.filter(|_| !self.is_durable()) {
             self.relayed.push_back((self.issued, stanza));
         }
     }
 
     /// Takes an offer, if it is still open and the entity can handle it at once.
-    pub fn offered(&mut self, now: Now, offer: Arc<Offer>, out: &mut Vec<Output>) {
-        if self.loading.is_some() || self.retires.is_some() || self.is_reloaded || !offer.take() {
+    pub fn on_offer(&mut self, now: Now, offer: Arc<CommitOffer>, out: &mut Vec<ShellOutput>) {
+        if self.loading.is_some() || self.retire_reason.is_some() || self.is_reloaded || !offer.take() {
             return;
         }
         let mut effects = Effects::new();
-        self.entity.handle(now, Event::Forward(offer.forward.clone()), &mut effects);
-        let is_tied = !self.entity.planted().is_on(Planted::COMMIT_THE_RECIPIENT_ALONE);
-        self.carry_out(effects, is_tied.then_some(Tie::Follows(offer)), out);
+        self.entity.handle(now, EntityEvent::Forward(offer.forward.clone()), &mut effects);
+        let is_tied = !self.entity.injected_bugs().is_enabled(InjectedBugs::COMMIT_THE_RECIPIENT_ALONE);
+        self.apply_effects(effects, is_tied.then_some(OfferRole::Follower(offer)), out);
     }
 
     /// Replaces the settings of the entity.
@@ -130,14 +130,14 @@ impl<E: Entity> Shell<E> {
     }
 
     /// All write sets up to `ticket` are on disk. The effects that waited for them leave.
-    pub fn committed(&mut self, ticket: u64, out: &mut Vec<Output>) {
+    pub fn on_committed(&mut self, ticket: u64, out: &mut Vec<ShellOutput>) {
         self.durable = self.durable.max(ticket);
         let free = self.held.partition_point(|(after, _)| *after <= self.durable);
         out.reserve(free);
-        for (_, sent) in self.held.drain(..free) {
-            let offer = self.offer.take_if(|_| matches!(sent, Sent::Event(..)));
+        for (_, effect) in self.held.drain(..free) {
+            let offer = self.offer.take_if(|_| matches!(effect, OutgoingEffect::Event(..)));
             if !offer.is_some_and(|offer| offer.close()) {
-                out.push(Output::Sent(sent));
+                out.push(ShellOutput::Send(effect));
             }
         }
         while self.relayed.pop_front_if(|(after, _)| *after <= self.durable).is_some() {}
@@ -149,57 +149,57 @@ impl<E: Entity> Shell<E> {
     }
 
     /// The entity finishes what is under way. If it is not loaded yet, it does so after that.
-    pub fn retire(&mut self, now: Now, why: Retirement, out: &mut Vec<Output>) {
-        self.retires = Some(why);
+    pub fn retire(&mut self, now: Now, why: RetireReason, out: &mut Vec<ShellOutput>) {
+        self.retire_reason = Some(why);
         if self.loading.is_none() {
             let mut effects = Effects::new();
             self.entity.retire(now, why, &mut effects);
-            self.carry_out(effects, None, out);
+            self.apply_effects(effects, None, out);
         }
     }
 
     /// Drops the entity with all effects that still wait. No other replaces it at once.
-    pub fn abandon(self, out: &mut Vec<Output>) {
-        let mut lost = Lost::default();
-        lost.held(self.held, out);
-        lost.events(self.loading.unwrap_or_default(), out);
+    pub fn abandon(self, out: &mut Vec<ShellOutput>) {
+        let mut lost = LostEntityCleanup::default();
+        lost.drop_held(self.held, out);
+        lost.drop_events(self.loading.unwrap_or_default(), out);
         let mut effects = Effects::new();
         self.entity.abandon(&mut effects);
-        lost.effects(effects, out);
+        lost.apply_effects(effects, out);
         let error = || StreamError::new(StreamCondition::InternalServerError);
-        lost.tell(|| ToSession::End(error()), out);
+        lost.notify_sessions(|| ToSession::End(error()), out);
     }
 
     /// Loads the entity again, after a write set was refused, or a bug stopped it. All effects that still wait are
     /// dropped. Sessions attach to the next entity, and repeat their open questions.
-    pub fn reload(&mut self, context: &E::Context, out: &mut Vec<Output>) {
+    pub fn reload(&mut self, context: &E::Context, out: &mut Vec<ShellOutput>) {
         let mut load = Vec::new();
         let mut fresh = Self::new(self.key.clone(), self.epoch, context, &mut load);
-        fresh.retires = self.retires;
+        fresh.retire_reason = self.retire_reason;
         fresh.is_reloaded = true;
-        fresh.asked.last = self.asked.last;
+        fresh.queries.last = self.queries.last;
         let Self { held, relayed, loading, entity, .. } = std::mem::replace(self, fresh);
-        let mut lost = Lost::default();
-        lost.held(held, out);
+        let mut lost = LostEntityCleanup::default();
+        lost.drop_held(held, out);
         let mut effects = Effects::new();
         let mut events = VecDeque::from(entity.hand_over(&mut effects));
-        events.extend(relayed.into_iter().map(|(_, stanza)| Event::Relay(stanza)));
+        events.extend(relayed.into_iter().map(|(_, stanza)| EntityEvent::Relay(stanza)));
         events.extend(loading.into_iter().flatten());
-        lost.effects(effects, out);
-        lost.tell(|| ToSession::Reattach, out);
+        lost.apply_effects(effects, out);
+        lost.notify_sessions(|| ToSession::Reattach, out);
         self.loading = Some(events);
         out.append(&mut load);
     }
 
     /// True if the entity may be dropped. Nothing may be under way, and nothing would be lost.
     pub fn may_stop(&self) -> bool {
-        self.is_quiet() && self.entity.is_idle()
+        self.is_drained() && self.entity.is_idle()
     }
 
     /// True if nothing is under way. The entity is loaded, no effect waits, no question is open, and all writes are
     /// on disk.
-    pub fn is_quiet(&self) -> bool {
-        self.loading.is_none() && self.held.is_empty() && self.is_durable() && self.asked.open.is_empty()
+    pub fn is_drained(&self) -> bool {
+        self.loading.is_none() && self.held.is_empty() && self.is_durable() && self.queries.open.is_empty()
     }
 
     /// The number of write sets that it has issued.
@@ -218,60 +218,68 @@ impl<E: Entity> Shell<E> {
 
     /// Offers a lone forward from one account to another. It must overtake no event that waits. Bursts share their
     /// commits anyway.
-    fn make_offer(&mut self, sent: &[Sent]) -> Option<Tie> {
-        if self.is_reloaded || !self.held.is_empty() || !matches!(self.key, Key::User(_)) {
+    fn make_offer(&mut self, effect: &[OutgoingEffect]) -> Option<OfferRole> {
+        if self.is_reloaded || !self.held.is_empty() || !matches!(self.key, EntityKey::User(_)) {
             return None;
         }
-        let mut events = sent.iter().filter_map(|sent| match sent {
-            Sent::Event(to, event) => Some((to, event)),
+        let mut events = effect.iter().filter_map(|effect| match effect {
+            OutgoingEffect::Event(to, event) => Some((to, event)),
             _ => None,
         });
-        let (to @ Key::User(_), Event::Forward(forward)) = events.next()? else { return None };
+        let (to @ EntityKey::User(_), EntityEvent::Forward(forward)) = events.next()? else { return None };
         if *to == self.key || events.any(|(other, _)| other == to) {
             return None;
         }
-        Some(Tie::Leads(Arc::clone(self.offer.insert(Offer::new(to.clone(), forward.clone())))))
+        Some(OfferRole::Leader(Arc::clone(self.offer.insert(CommitOffer::new(to.clone(), forward.clone())))))
     }
 
     /// With a tie, there is a write set even without writes. The effects then wait for the sender's set.
-    fn carry_out(&mut self, effects: Effects, tie: Option<Tie>, out: &mut Vec<Output>) {
-        if !effects.writes.is_empty() || tie.is_some() {
-            let tie = tie.or_else(|| self.make_offer(&effects.sent));
+    fn apply_effects(&mut self, effects: Effects, offer_role: Option<OfferRole>, out: &mut Vec<ShellOutput>) {
+        if !effects.writes.is_empty() || offer_role.is_some() {
+            let offer_role = offer_role.or_else(|| self.make_offer(&effects.outgoing));
             self.issued += 1;
             let (owner, epoch, ticket) = (self.key.clone(), self.epoch, self.issued);
-            out.push(Output::Write(WriteSet { owner, epoch, ticket, writes: effects.writes, tie }));
+            out.push(ShellOutput::Write(WriteSet {
+                owner,
+                epoch,
+                ticket,
+                writes: effects.writes,
+                offer_role,
+            }));
         }
         // One event can have an effect for each of thousands of people.
         match self.is_durable() {
-            true => out.reserve(effects.sent.len()),
-            false => self.held.reserve(effects.sent.len()),
+            true => out.reserve(effects.outgoing.len()),
+            false => self.held.reserve(effects.outgoing.len()),
         }
-        for mut sent in effects.sent {
-            if let Sent::Query(token, _) | Sent::Derive(token, _) = &mut sent {
-                *token = self.asked.number(*token);
+        for mut outgoing in effects.outgoing {
+            if let OutgoingEffect::Query(token, _) | OutgoingEffect::DeriveKeys(token, _) = &mut outgoing {
+                *token = self.queries.register(*token);
             }
-            if self.is_durable() || self.entity.planted().is_on(Planted::ACKNOWLEDGE_BEFORE_COMMIT) {
-                out.push(Output::Sent(sent));
+            if self.is_durable()
+                || self.entity.injected_bugs().is_enabled(InjectedBugs::ACKNOWLEDGE_BEFORE_COMMIT)
+            {
+                out.push(ShellOutput::Send(outgoing));
             } else {
-                self.held.push_back((self.issued, sent));
+                self.held.push_back((self.issued, outgoing));
             }
         }
-        out.extend(effects.timers.into_iter().map(|(after, token)| Output::Timer(after, token)));
+        out.extend(effects.timers.into_iter().map(|(after, token)| ShellOutput::Timer(after, token)));
     }
 }
 
 /// Queries that have no answer yet. Each has a number that no entity in this shell uses twice. This is because a
 /// reloaded entity starts its tokens again, and must not get the answer to a query of the lost entity.
 #[derive(Debug, Default)]
-struct Asked {
+struct QueryTokens {
     last: u64,
     /// The entity's token for each query number.
     open: BTreeMap<u64, u64>,
 }
 
-impl Asked {
+impl QueryTokens {
     /// The number that the query gets outside the shell.
-    fn number(&mut self, token: u64) -> u64 {
+    fn register(&mut self, token: u64) -> u64 {
         self.last += 1;
         self.open.insert(self.last, token);
         self.last
@@ -279,10 +287,12 @@ impl Asked {
 
     /// Replaces the query number in an event by the entity's token. `None` if the query came from an entity that was
     /// lost.
-    fn answered(&mut self, event: Event) -> Option<Event> {
+    fn resolve(&mut self, event: EntityEvent) -> Option<EntityEvent> {
         match event {
-            Event::Rows(number, rows) => Some(Event::Rows(self.open.remove(&number)?, rows)),
-            Event::Derived(number, keys) => Some(Event::Derived(self.open.remove(&number)?, keys)),
+            EntityEvent::Rows(number, rows) => Some(EntityEvent::Rows(self.open.remove(&number)?, rows)),
+            EntityEvent::KeysDerived(number, keys) => {
+                Some(EntityEvent::KeysDerived(self.open.remove(&number)?, keys))
+            }
             event => Some(event),
         }
     }
@@ -290,75 +300,79 @@ impl Asked {
 
 /// Handles the messages of a lost entity that were not sent.
 #[derive(Default)]
-struct Lost {
+struct LostEntityCleanup {
     /// Sessions that are attached, or for which a message was waiting.
     sessions: BTreeSet<SessionKey>,
     /// The sessions that were asked to end.
     ended: BTreeSet<SessionKey>,
 }
 
-impl Lost {
-    fn held(&mut self, held: VecDeque<(u64, Sent)>, out: &mut Vec<Output>) {
-        held.into_iter().for_each(|(_, sent)| self.sent(sent, out));
+impl LostEntityCleanup {
+    fn drop_held(&mut self, held: VecDeque<(u64, OutgoingEffect)>, out: &mut Vec<ShellOutput>) {
+        held.into_iter().for_each(|(_, effect)| self.handle_outgoing(effect, out));
     }
 
-    fn effects(&mut self, effects: Effects, out: &mut Vec<Output>) {
-        effects.sent.into_iter().for_each(|sent| self.sent(sent, out));
+    fn apply_effects(&mut self, effects: Effects, out: &mut Vec<ShellOutput>) {
+        effects.outgoing.into_iter().for_each(|outgoing| self.handle_outgoing(outgoing, out));
     }
 
-    fn sent(&mut self, sent: Sent, out: &mut Vec<Output>) {
-        match sent {
+    fn handle_outgoing(&mut self, effect: OutgoingEffect, out: &mut Vec<ShellOutput>) {
+        match effect {
             // A resource is offline, whatever the store says, and nobody would repeat this notice.
-            Sent::Event(_, Event::Relay(ref stanza)) if is_unavailable(stanza) => {
-                out.push(Output::Sent(sent))
+            OutgoingEffect::Event(_, EntityEvent::Relay(ref stanza)) if is_unavailable(stanza) => {
+                out.push(ShellOutput::Send(effect))
             }
-            Sent::Broadcast(ref broadcast) if is_unavailable(broadcast.stanza()) => {
-                out.push(Output::Sent(sent))
+            OutgoingEffect::Broadcast(ref broadcast) if is_unavailable(broadcast.stanza()) => {
+                out.push(ShellOutput::Send(effect))
             }
-            Sent::Session(session, ToSession::End(_)) => {
+            OutgoingEffect::Session(session, ToSession::End(_)) => {
                 self.ended.insert(session);
-                out.push(Output::Sent(sent));
+                out.push(ShellOutput::Send(effect));
             }
             // The session never gets this message, so it is notified at the end.
-            Sent::Session(session, _) => {
+            OutgoingEffect::Session(session, _) => {
                 self.sessions.insert(session);
             }
-            Sent::Reply(ask, _) => out.push(Output::Sent(Sent::Reply(ask, Reply::Failed))),
+            OutgoingEffect::Reply(request_id, _) => {
+                out.push(ShellOutput::Send(OutgoingEffect::Reply(request_id, CommandReply::Failed)))
+            }
             // Nobody else would close the connection.
-            Sent::Peer(PeerOrder::Close(_)) => out.push(Output::Sent(sent)),
-            Sent::Event(..)
-            | Sent::Broadcast(_)
-            | Sent::Query(..)
-            | Sent::Derive(..)
-            | Sent::Call(_)
-            | Sent::Peer(_)
-            | Sent::Reported(_)
-            | Sent::LimitReached(_)
-            | Sent::Unreadable(_) => {}
+            OutgoingEffect::Peer(PeerCommand::Close(_)) => out.push(ShellOutput::Send(effect)),
+            OutgoingEffect::Event(..)
+            | OutgoingEffect::Broadcast(_)
+            | OutgoingEffect::Query(..)
+            | OutgoingEffect::DeriveKeys(..)
+            | OutgoingEffect::Call(_)
+            | OutgoingEffect::Peer(_)
+            | OutgoingEffect::AbuseReport(_)
+            | OutgoingEffect::LimitReached(_)
+            | OutgoingEffect::Unreadable(_) => {}
         }
     }
 
     /// Handles events that the entity never gets.
-    fn events(&mut self, events: VecDeque<Event>, out: &mut Vec<Output>) {
+    fn drop_events(&mut self, events: VecDeque<EntityEvent>, out: &mut Vec<ShellOutput>) {
         for event in events {
             match event {
-                Event::Session(session, _) => {
+                EntityEvent::Session(session, _) => {
                     self.sessions.insert(session);
                 }
-                Event::Command(ask, _) => out.push(Output::Sent(Sent::Reply(ask, Reply::Failed))),
+                EntityEvent::Command(request_id, _) => {
+                    out.push(ShellOutput::Send(OutgoingEffect::Reply(request_id, CommandReply::Failed)))
+                }
                 _ => {}
             }
         }
     }
 
     /// Sends this message once to each session that was not asked to end.
-    fn tell(&self, message: impl Fn() -> ToSession, out: &mut Vec<Output>) {
+    fn notify_sessions(&self, message: impl Fn() -> ToSession, out: &mut Vec<ShellOutput>) {
         for session in self.sessions.difference(&self.ended) {
-            out.push(Output::Sent(Sent::Session(*session, message())));
+            out.push(ShellOutput::Send(OutgoingEffect::Session(*session, message())));
         }
     }
 }
 
 fn is_unavailable(stanza: &Stanza) -> bool {
-    stanza.kind() == Kind::Presence && stanza.presence_type() == PresenceType::Unavailable
+    stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Unavailable
 }

@@ -1,6 +1,6 @@
 //! The two forms of data in the store, records and logs, with the questions of entities and their answers.
 
-use crate::{Epoch, Key, Tie};
+use crate::{EntityKey, Epoch, OfferRole};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -27,20 +27,20 @@ impl LogId {
     }
 }
 
-/// Records about an owner's log that the store itself reads: [`OPEN`], [`QUIET`] and [`CHECKED`].
+/// Records about an owner's log that the store itself reads: [`OPEN_RECORD`], [`IDLE_RECORD`] and [`CHECKED_RECORD`].
 pub const LOG: Collection = Collection("log");
-/// The record of [`LOG`] that names the entries that are not settled: an [`OpenRuns`]. Without it, all entries count
+/// The record of [`LOG`] that names the entries that are not settled: an [`UnsettledRanges`]. Without it, all entries count
 /// as open.
-pub const OPEN: &str = "open";
+pub const OPEN_RECORD: &str = "open";
 /// The record of [`LOG`] that exists while no entry has to be sent. An owner with this record is not loaded at start.
-pub const QUIET: &str = "quiet";
+pub const IDLE_RECORD: &str = "quiet";
 /// The record of [`LOG`] that says how far old entries were removed: `{"v":1,"before":ID}`. The entries before this id
-/// have to stay for now, so their age does not make the owner due for [`Command::Expire`](crate::Command::Expire).
-pub const CHECKED: &str = "checked";
+/// have to stay for now, so their age does not make the owner due for [`EntityCommand::Expire`](crate::EntityCommand::Expire).
+pub const CHECKED_RECORD: &str = "checked";
 
 /// The entries of a log that are not settled, as they are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpenRuns {
+pub struct UnsettledRanges {
     /// The version of this form, 1.
     pub v: u8,
     /// The first and the last id of each run, in order. The last run may end with [`LogId::END`]. Then all later
@@ -48,7 +48,7 @@ pub struct OpenRuns {
     pub runs: Vec<(u64, u64)>,
 }
 
-impl OpenRuns {
+impl UnsettledRanges {
     /// True if one of the runs has this entry.
     pub fn contains(&self, id: LogId) -> bool {
         self.runs.iter().any(|(first, last)| (*first..=*last).contains(&id.0))
@@ -61,7 +61,7 @@ pub struct Collection(pub &'static str);
 
 /// The condition for a write to a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expect {
+pub enum Precondition {
     /// There is no condition.
     Any,
     /// The record does not exist.
@@ -72,7 +72,7 @@ pub enum Expect {
 
 /// One change to what an owner has stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Write {
+pub enum StoreWrite {
     /// Writes a record. Its version grows by one, starting at 1.
     Put {
         /// The collection.
@@ -82,7 +82,7 @@ pub enum Write {
         /// Versioned XML or JSON.
         value: Bytes,
         /// The condition for the write.
-        expect: Expect,
+        expect: Precondition,
     },
     /// Removes a record. It need not exist.
     Delete {
@@ -92,7 +92,7 @@ pub enum Write {
         key: Box<str>,
     },
     /// Appends to the log.
-    Append(Append),
+    Append(LogAppend),
     /// Replaces the value of a log entry, or removes the entry (`None`). The entry need not exist.
     Amend {
         /// The id of the entry.
@@ -113,10 +113,10 @@ pub enum Write {
 
 /// A log entry to be appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Append {
+pub struct LogAppend {
     /// Its id, greater than any before in this log.
     pub id: LogId,
-    /// The contact by which the entry can be found ([`Query::LogBetween`]). It has at most
+    /// The contact by which the entry can be found ([`StoreQuery::LogBetween`]). It has at most
     /// [`CONTACT_BYTES_MAX`](crate::limits::CONTACT_BYTES_MAX) bytes, and no NUL.
     pub contact: Option<Box<str>>,
     /// Versioned XML.
@@ -127,27 +127,27 @@ pub struct Append {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteSet {
     /// The entity that wrote it.
-    pub owner: Key,
+    pub owner: EntityKey,
     /// The epoch of the owner's slot, as this member knows it.
     pub epoch: Epoch,
     /// The number of this write set since the owner was loaded, from 1.
     pub ticket: u64,
     /// The writes, in order.
-    pub writes: Vec<Write>,
+    pub writes: Vec<StoreWrite>,
     /// Its part in an offer, if it has one.
-    pub tie: Option<Tie>,
+    pub offer_role: Option<OfferRole>,
 }
 
 /// Why an owner's write sets were not committed. None of the owner's sets in the batch was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
-    /// A record did not meet its [`Expect`], or a log id was not greater than the last. So somebody else has written.
+    /// A record did not meet its [`Precondition`], or a log id was not greater than the last. So somebody else has written.
     #[error("another writer was there before")]
     Conflict,
     /// Another member owns the slot, or this member was fenced. These writes are lost.
     #[error("another member owns the slot")]
     Fenced,
-    /// The owner has taken an offer, and is among the [orphans](crate::Batch::orphans) of its batch.
+    /// The owner has taken an offer, and is among the [orphans](crate::WriteBatch::orphans) of its batch.
     #[error("the write of a sender was refused")]
     Orphaned,
     /// The engine failed (disk full, I/O error). Nothing more may be acknowledged until a commit succeeds.
@@ -157,15 +157,15 @@ pub enum CommitError {
 
 /// A question to the store about one owner. The answer includes all earlier writes of the entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Query {
-    /// One record: [`Rows::Record`].
+pub enum StoreQuery {
+    /// One record: [`QueryResult::Record`].
     Record {
         /// The collection.
         collection: Collection,
         /// The name of the record.
         key: Box<str>,
     },
-    /// Records of a collection in the order of their names: [`Rows::Records`].
+    /// Records of a collection in the order of their names: [`QueryResult::Records`].
     Records {
         /// The collection.
         collection: Collection,
@@ -174,7 +174,7 @@ pub enum Query {
         /// At most this many.
         limit: u32,
     },
-    /// Records whose names are greater than `after` and less than `before`: [`Rows::Records`].
+    /// Records whose names are greater than `after` and less than `before`: [`QueryResult::Records`].
     RecordsBetween {
         /// The collection.
         collection: Collection,
@@ -187,28 +187,28 @@ pub enum Query {
         /// At most this many.
         limit: u32,
     },
-    /// Those of the named records that exist, in the order of `keys`: [`Rows::Records`].
-    RecordsNamed {
+    /// Those of the named records that exist, in the order of `keys`: [`QueryResult::Records`].
+    RecordsByKey {
         /// The collection.
         collection: Collection,
         /// The names of the records.
         keys: Vec<Box<str>>,
     },
-    /// Entries of the log with an id greater than `after`, oldest first: [`Rows::Log`].
+    /// Entries of the log with an id greater than `after`, oldest first: [`QueryResult::Log`].
     LogAfter {
         /// The id before the first.
         after: LogId,
         /// At most this many.
         limit: u32,
     },
-    /// Entries of the log with an id less than `before` (all if none), newest first: [`Rows::Log`].
+    /// Entries of the log with an id less than `before` (all if none), newest first: [`QueryResult::Log`].
     LogBefore {
         /// The id after the first.
         before: Option<LogId>,
         /// At most this many.
         limit: u32,
     },
-    /// Entries of the log that are greater than `after` and less than `before`: [`Rows::Log`].
+    /// Entries of the log that are greater than `after` and less than `before`: [`QueryResult::Log`].
     LogBetween {
         /// Only those that were appended with this contact.
         contact: Option<Box<str>>,
@@ -221,22 +221,22 @@ pub enum Query {
         /// At most this many.
         limit: u32,
     },
-    /// The open entries of the log, according to the record [`OPEN`], oldest first: [`Rows::Log`].
+    /// The open entries of the log, according to the record [`OPEN_RECORD`], oldest first: [`QueryResult::Log`].
     LogOpen {
         /// At most this many.
         limit: u32,
     },
-    /// The greatest log id that this owner has ever used, even if its entry was removed: [`Rows::Tail`].
+    /// The greatest log id that this owner has ever used, even if its entry was removed: [`QueryResult::Tail`].
     Tail,
     /// A question about another owner. The answer includes the writes on which that owner's messages have waited.
-    Of(Key, Box<Self>),
+    ForOwner(EntityKey, Box<Self>),
     /// One of many pages that a search for words reads. The store paces these, so that they leave time for other work.
-    Paced(Box<Self>),
+    Throttled(Box<Self>),
 }
 
 /// A record as stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct StoredRecord {
     /// Its name in the collection.
     pub key: Box<str>,
     /// The number of writes since the record was created, from 1.
@@ -254,16 +254,16 @@ pub struct LogRow {
     pub value: Bytes,
 }
 
-/// The answer to a [`Query`].
+/// The answer to a [`StoreQuery`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rows {
-    /// To [`Query::Record`].
-    Record(Option<Record>),
+pub enum QueryResult {
+    /// To [`StoreQuery::Record`].
+    Record(Option<StoredRecord>),
     /// To the queries of several records.
-    Records(Vec<Record>),
+    Records(Vec<StoredRecord>),
     /// To the queries of a log.
     Log(Vec<LogRow>),
-    /// To [`Query::Tail`]; zero if the log was never written.
+    /// To [`StoreQuery::Tail`]; zero if the log was never written.
     Tail(LogId),
     /// The engine failed, so there is no answer.
     Failed(String),

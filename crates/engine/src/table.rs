@@ -1,6 +1,6 @@
 //! The routing table: the members, and the owner of each slot. It grows with members, never with users.
 
-use crate::{Epoch, FormatLevels, MemberId, Slot};
+use crate::{Epoch, FormatLevelRange, MemberId, Slot};
 use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -17,17 +17,19 @@ pub struct MemberInfo {
     /// Its share of the slots, relative to the weights of others.
     pub weight: u16,
     /// The lowest and the highest version of the protocol between members that it supports.
-    pub wire: (u16, u16),
+    #[serde(rename = "wire")]
+    pub wire_versions: (u16, u16),
     /// A digest of the settings that must be equal on all members.
-    pub settings: u64,
+    #[serde(rename = "settings")]
+    pub settings_digest: u64,
     /// The format levels that it reads.
     #[serde(default)]
-    pub levels: FormatLevels,
+    pub levels: FormatLevelRange,
 }
 
 /// A member in the table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct ClusterMember {
     /// The member's data about itself.
     pub info: MemberInfo,
     /// True if the member is leaving. Then it gets no more slots, and gives its own away.
@@ -36,7 +38,7 @@ pub struct Member {
 
 /// The owner of a slot, and the epoch in which it owns the slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Owner {
+pub struct SlotOwner {
     /// `None` until the first member of the cluster has joined.
     pub member: Option<MemberId>,
     /// It grows by one with each change, so that messages from a previous owner can be recognised.
@@ -45,34 +47,34 @@ pub struct Owner {
 
 /// See the module. This is one version of the table. Versions only grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Table {
+pub struct RoutingTable {
     version: u64,
-    members: BTreeMap<MemberId, Member>,
-    slots: Box<[Owner]>,
+    members: BTreeMap<MemberId, ClusterMember>,
+    slots: Box<[SlotOwner]>,
 }
 
-impl Table {
+impl RoutingTable {
     /// Version 0: there are no members, and no slot has an owner.
     pub fn empty() -> Self {
-        let nobody = Owner { member: None, epoch: Epoch(0) };
+        let nobody = SlotOwner { member: None, epoch: Epoch(0) };
         let slots = vec![nobody; usize::from(Slot::COUNT)].into_boxed_slice();
         Self { version: 0, members: BTreeMap::new(), slots }
     }
 
     /// The table of a single server. One member owns every slot in the first epoch, and is not in the list of
     /// members.
-    pub fn alone(member: MemberId) -> Self {
+    pub fn standalone(member: MemberId) -> Self {
         let mut table = Self::empty();
         table.version = 1;
-        table.slots.fill(Owner { member: Some(member), epoch: Epoch(1) });
+        table.slots.fill(SlotOwner { member: Some(member), epoch: Epoch(1) });
         table
     }
 
     /// A table from its stored parts. Slots that are missing have no owner.
     pub fn from_parts(
         version: u64,
-        members: BTreeMap<MemberId, Member>,
-        slots: impl IntoIterator<Item = (Slot, Owner)>,
+        members: BTreeMap<MemberId, ClusterMember>,
+        slots: impl IntoIterator<Item = (Slot, SlotOwner)>,
     ) -> Self {
         let mut table = Self { version, members, ..Self::empty() };
         for (slot, owner) in slots {
@@ -87,9 +89,12 @@ impl Table {
     }
 
     /// The owner of a slot.
-    pub fn owner(&self, slot: Slot) -> Owner {
+    pub fn owner(&self, slot: Slot) -> SlotOwner {
         // `slots` has one for each number that a `Slot` can have.
-        self.slots.get(usize::from(slot.number())).copied().unwrap_or(Owner { member: None, epoch: Epoch(0) })
+        self.slots
+            .get(usize::from(slot.number()))
+            .copied()
+            .unwrap_or(SlotOwner { member: None, epoch: Epoch(0) })
     }
 
     /// The slots of a member, ascending.
@@ -98,28 +103,28 @@ impl Table {
     }
 
     /// The members, by id.
-    pub fn members(&self) -> &BTreeMap<MemberId, Member> {
+    pub fn members(&self) -> &BTreeMap<MemberId, ClusterMember> {
         &self.members
     }
 
     /// One member.
-    pub fn member(&self, id: MemberId) -> Option<&Member> {
+    pub fn member(&self, id: MemberId) -> Option<&ClusterMember> {
         self.members.get(&id)
     }
 
     /// Adds a member. This makes the next version.
     pub fn join(&mut self, id: MemberId, info: MemberInfo) {
         self.version += 1;
-        self.members.insert(id, Member { info, is_draining: false });
+        self.members.insert(id, ClusterMember { info, is_draining: false });
     }
 
     /// Applies a change. The result is the next version.
     ///
     /// # Errors
     /// The change was made from another version, and depends on what has changed since. Nothing was changed.
-    pub fn apply(&mut self, change: &TableChange) -> Result<(), StaleChange> {
+    pub fn apply(&mut self, change: &RoutingTableChange) -> Result<(), StaleChangeError> {
         if !self.accepts(change) {
-            return Err(StaleChange);
+            return Err(StaleChangeError);
         }
         self.version += 1;
         for gone in &change.removed {
@@ -130,16 +135,16 @@ impl Table {
         }
         for (slot, member) in &change.moves {
             let epoch = Epoch(self.owner(*slot).epoch.0 + 1);
-            self.set(*slot, Owner { member: Some(*member), epoch });
+            self.set(*slot, SlotOwner { member: Some(*member), epoch });
         }
         Ok(())
     }
 
-    fn accepts(&self, change: &TableChange) -> bool {
-        if change.given.is_empty() {
-            return change.base == self.version;
+    fn accepts(&self, change: &RoutingTableChange) -> bool {
+        if change.released.is_empty() {
+            return change.base_version == self.version;
         }
-        let is_unmoved = |(slot, owner): &(Slot, Owner)| {
+        let is_unmoved = |(slot, owner): &(Slot, SlotOwner)| {
             self.owner(*slot) == *owner
                 && owner.member.is_some_and(|member| self.members.contains_key(&member))
         };
@@ -147,8 +152,8 @@ impl Table {
             self.member(*to)
                 .is_some_and(|member| !member.is_draining || self.owner(*slot).member == Some(*to))
         };
-        change.base <= self.version
-            && change.given.iter().all(is_unmoved)
+        change.base_version <= self.version
+            && change.released.iter().all(is_unmoved)
             && change.moves.iter().all(may_take)
     }
 
@@ -162,27 +167,33 @@ impl Table {
             let sum = (sum ^ (sum >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
             sum ^ (sum >> 31)
         };
-        let of_slot =
-            |(number, owner): (u64, &Owner)| Some(mix(mix(mix(0, number), owner.member?.0), owner.epoch.0));
+        let of_slot = |(number, owner): (u64, &SlotOwner)| {
+            Some(mix(mix(mix(0, number), owner.member?.0), owner.epoch.0))
+        };
         (0..).zip(&self.slots).filter_map(of_slot).fold(0, |digest, number| digest ^ number)
     }
 
     /// The difference between this table and an older one, after which these slots have moved.
-    pub fn difference(&self, moved: impl IntoIterator<Item = Slot>) -> TableDifference {
+    pub fn diff(&self, moved: impl IntoIterator<Item = Slot>) -> RoutingTableDiff {
         let slots = moved.into_iter().map(|slot| (slot, self.owner(slot))).collect();
-        TableDifference { version: self.version, members: self.members.clone(), slots, digest: self.digest() }
+        RoutingTableDiff {
+            version: self.version,
+            members: self.members.clone(),
+            slots,
+            digest: self.digest(),
+        }
     }
 
     /// The table that the difference leads to. `None` if that table does not follow from this one: the store has lost
     /// changes that this one has.
-    pub fn updated(&self, difference: TableDifference) -> Option<Self> {
-        let TableDifference { version, members, slots, digest } = difference;
+    pub fn with_diff(&self, difference: RoutingTableDiff) -> Option<Self> {
+        let RoutingTableDiff { version, members, slots, digest } = difference;
         let mut table = Self { version, members, slots: self.slots.clone() };
         slots.into_iter().for_each(|(slot, owner)| table.set(slot, owner));
         (table.digest() == digest).then_some(table)
     }
 
-    fn set(&mut self, slot: Slot, owner: Owner) {
+    fn set(&mut self, slot: Slot, owner: SlotOwner) {
         if let Some(place) = self.slots.get_mut(usize::from(slot.number())) {
             *place = owner;
         }
@@ -191,31 +202,31 @@ impl Table {
 
 /// A version of the table, without the slots that have not moved since an older one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TableDifference {
+pub struct RoutingTableDiff {
     /// The version.
     pub version: u64,
     /// All its members.
-    pub members: BTreeMap<MemberId, Member>,
+    pub members: BTreeMap<MemberId, ClusterMember>,
     /// The slots that have moved, ascending.
-    pub slots: Vec<(Slot, Owner)>,
-    /// Its [`Table::digest`].
+    pub slots: Vec<(Slot, SlotOwner)>,
+    /// Its [`RoutingTable::digest`].
     pub digest: u64,
 }
 
 /// The change was made from another version of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the routing table has changed meanwhile")]
-pub struct StaleChange;
+pub struct StaleChangeError;
 
 /// One change of the table. It is committed completely, as the next version, or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TableChange {
+pub struct RoutingTableChange {
     /// The version from which it was made. Any other version refuses it, unless it has `given`.
-    pub base: u64,
+    pub base_version: u64,
     /// If an owner only gives its own slots away: all slots of `moves`, with their present owner. A later version
     /// accepts such a change too, if these slots have not moved, the owner is still a member, and each next owner is a
     /// member that may take slots. So owners do not compete for a version.
-    pub given: Vec<(Slot, Owner)>,
+    pub released: Vec<(Slot, SlotOwner)>,
     /// Members that are removed, with their leases and lanes. A member that leaves also removes itself by this.
     pub removed: Vec<MemberId>,
     /// Counters of leases that must not have changed since they were read. These are the leases of members that are

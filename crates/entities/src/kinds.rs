@@ -1,60 +1,76 @@
-//! The kinds of entity, and how each is created. The runtime and the simulator hold entities as [`Resident`]s,
+//! The kinds of entity, and how each is created. The runtime and the simulator hold entities as [`AnyEntity`]s,
 //! without knowing their kinds.
 
 use crate::administration::ledger::Ledger;
-use crate::catalog::{self, Catalog};
-use crate::groups::{self, Groups};
+use crate::catalog::{self, DomainCatalog};
+use crate::groups::{self, GroupService};
 use crate::keystore::{self, Keystore};
-use crate::pubsub::{model::address, node::Relay};
-use crate::registry::{self, Registry};
-use crate::webhooks::{Queue, webhook_of};
+use crate::pubsub::{model::address, node::NodeRelay};
+use crate::registry::{self, AdminRegistry};
+use crate::webhooks::{WebhookQueue, webhook_name};
 use crate::{Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User, stored};
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{Attach, Effects, Entity, Epoch, Event, Key};
-use stentor_engine::{Now, Planted, Query, Retirement, Rows, SessionKey};
+use stentor_engine::{Effects, Entity, EntityEvent, EntityKey, Epoch, SessionHandover};
+use stentor_engine::{InjectedBugs, Now, QueryResult, RetireReason, SessionKey, StoreQuery};
 
 /// An entity of any kind.
-pub struct Resident(Box<dyn Kind>);
+pub struct AnyEntity(Box<dyn DynEntity>);
 
 /// Creates the entity of a key. Each kind has one line.
-fn make(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
+fn create_entity(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (AnyEntity, Vec<StoreQuery>) {
     match key {
-        Key::User(_) => of::<User>(key, epoch, hosts),
-        Key::Room(_) => of::<Room>(key, epoch, hosts),
-        Key::Service(ref it) if it.local() == Some(groups::LOCALPART) => of::<Groups>(key, epoch, hosts),
-        Key::Node(ref it) if address::node_of_relay(it).is_some() => of::<Relay>(key, epoch, hosts),
-        Key::Node(_) => of::<ServiceNode>(key, epoch, hosts),
-        Key::Service(ref it) if it.as_str() == catalog::ADDRESS => of::<Ledger<Catalog>>(key, epoch, hosts),
-        Key::Service(ref it) if it.as_str() == registry::ADDRESS => of::<Registry>(key, epoch, hosts),
-        Key::Service(ref it) if it.as_str() == keystore::ADDRESS => of::<Ledger<Keystore>>(key, epoch, hosts),
-        Key::Service(ref it) if webhook_of(it).is_some() => of::<Queue>(key, epoch, hosts),
-        Key::Service(ref domain) if hosts.has_nodes(domain.domain()) => of::<NodeService>(key, epoch, hosts),
-        Key::Service(_) => of::<RoomService>(key, epoch, hosts),
-        Key::Domain(_) => of::<RemoteDomain>(key, epoch, hosts),
+        EntityKey::User(_) => boxed::<User>(key, epoch, hosts),
+        EntityKey::Room(_) => boxed::<Room>(key, epoch, hosts),
+        EntityKey::Service(ref it) if it.local() == Some(groups::LOCALPART) => {
+            boxed::<GroupService>(key, epoch, hosts)
+        }
+        EntityKey::Node(ref it) if address::node_of_relay(it).is_some() => {
+            boxed::<NodeRelay>(key, epoch, hosts)
+        }
+        EntityKey::Node(_) => boxed::<ServiceNode>(key, epoch, hosts),
+        EntityKey::Service(ref it) if it.as_str() == catalog::ADDRESS => {
+            boxed::<Ledger<DomainCatalog>>(key, epoch, hosts)
+        }
+        EntityKey::Service(ref it) if it.as_str() == registry::ADDRESS => {
+            boxed::<AdminRegistry>(key, epoch, hosts)
+        }
+        EntityKey::Service(ref it) if it.as_str() == keystore::ADDRESS => {
+            boxed::<Ledger<Keystore>>(key, epoch, hosts)
+        }
+        EntityKey::Service(ref it) if webhook_name(it).is_some() => boxed::<WebhookQueue>(key, epoch, hosts),
+        EntityKey::Service(ref domain) if hosts.is_pubsub_service(domain.domain()) => {
+            boxed::<NodeService>(key, epoch, hosts)
+        }
+        EntityKey::Service(_) => boxed::<RoomService>(key, epoch, hosts),
+        EntityKey::Domain(_) => boxed::<RemoteDomain>(key, epoch, hosts),
     }
 }
 
-fn of<E: Kind + 'static>(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Resident, Vec<Query>) {
+fn boxed<E: DynEntity + 'static>(
+    key: EntityKey,
+    epoch: Epoch,
+    hosts: &Arc<Hosts>,
+) -> (AnyEntity, Vec<StoreQuery>) {
     let (entity, queries) = E::new(key, epoch, hosts);
-    (Resident(Box::new(entity)), queries)
+    (AnyEntity(Box::new(entity)), queries)
 }
 
-impl Entity for Resident {
+impl Entity for AnyEntity {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        make(key, epoch, hosts)
+    fn new(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
+        create_entity(key, epoch, hosts)
     }
 
-    fn loaded(&mut self, now: Now, mut rows: Vec<Rows>, effects: &mut Effects) {
-        stored::screen(&mut rows, effects);
-        self.0.loaded(now, rows, effects);
+    fn on_loaded(&mut self, now: Now, mut query_result: Vec<QueryResult>, effects: &mut Effects) {
+        stored::validate(&mut query_result, effects);
+        self.0.on_loaded(now, query_result, effects);
     }
 
-    fn handle(&mut self, now: Now, mut event: Event, effects: &mut Effects) {
-        if let Event::Rows(_, rows) = &mut event {
-            stored::screen(rows, effects);
+    fn handle(&mut self, now: Now, mut event: EntityEvent, effects: &mut Effects) {
+        if let EntityEvent::Rows(_, rows) = &mut event {
+            stored::validate(rows, effects);
         }
         self.0.handle(now, event, effects);
     }
@@ -67,11 +83,11 @@ impl Entity for Resident {
         self.0.abandon_boxed(effects);
     }
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
+    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent> {
         self.0.hand_over_boxed(effects)
     }
 
-    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects) {
+    fn retire(&mut self, now: Now, why: RetireReason, effects: &mut Effects) {
         self.0.retire(now, why, effects);
     }
 
@@ -87,33 +103,33 @@ impl Entity for Resident {
         self.0.is_vacant()
     }
 
-    fn streams(&self) -> Vec<(Option<SessionKey>, Attach)> {
+    fn streams(&self) -> Vec<(Option<SessionKey>, SessionHandover)> {
         self.0.streams()
     }
 
-    fn planted(&self) -> Planted {
-        self.0.planted()
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.0.injected_bugs()
     }
 }
 
-impl fmt::Debug for Resident {
+impl fmt::Debug for AnyEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
 /// An [`Entity`] whose type is not known. It ends in its box.
-trait Kind: Entity<Context = Arc<Hosts>> + Send + fmt::Debug {
+trait DynEntity: Entity<Context = Arc<Hosts>> + Send + fmt::Debug {
     fn abandon_boxed(self: Box<Self>, effects: &mut Effects);
-    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<Event>;
+    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<EntityEvent>;
 }
 
-impl<E: Entity<Context = Arc<Hosts>> + Send + fmt::Debug> Kind for E {
+impl<E: Entity<Context = Arc<Hosts>> + Send + fmt::Debug> DynEntity for E {
     fn abandon_boxed(self: Box<Self>, effects: &mut Effects) {
         self.abandon(effects);
     }
 
-    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<Event> {
+    fn hand_over_boxed(self: Box<Self>, effects: &mut Effects) -> Vec<EntityEvent> {
         self.hand_over(effects)
     }
 }

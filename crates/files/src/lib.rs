@@ -17,5 +17,5 @@ mod text;
 pub use clock::unix_time;
 pub use durable::{create_folder, sync_folder, sync_name, sync_tree};
 pub use pem::{PemError, certificates, private_key, revocation_lists};
-pub use secret::{SecretLine, secret_line, unquoted};
+pub use secret::{SecretLine, parse_secret_line, unquoted};
 pub use text::{FileText, TextReader, read};

@@ -14,11 +14,11 @@ pub enum PemError {
         /// The kind of data that was looked for.
         wanted: &'static str,
         /// The data that is there instead.
-        found: Found,
+        found: PemContent,
     },
     /// One has no end.
     #[error("is cut off: the {wanted} that begins in line {line} has no end")]
-    CutOff {
+    Truncated {
         /// The kind of data that has no end.
         wanted: &'static str,
         /// Where, from 1.
@@ -42,7 +42,7 @@ pub enum PemError {
 
 /// The content of a file that lacks the wanted data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum PemContent {
     /// Nothing of the kind.
     Nothing,
     /// Binary data that may be it.
@@ -51,7 +51,7 @@ pub enum Found {
     Other(&'static str),
 }
 
-impl Found {
+impl PemContent {
     fn hint(self) -> String {
         match self {
             Self::Nothing => String::new(),
@@ -112,7 +112,7 @@ pub fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
 
 fn all<T: PemObject>(text: &[u8], wanted: &'static str) -> Result<Vec<T>, PemError> {
     let mut items = Vec::new();
-    let mut found = if text.starts_with(&[0x30]) { Found::Der } else { Found::Nothing };
+    let mut pem_content = if text.starts_with(&[0x30]) { PemContent::Der } else { PemContent::Nothing };
     let mut rest = text;
     while let Some((_, behind)) = split(rest, b"-----BEGIN ") {
         let begin = text.len() - behind.len();
@@ -123,11 +123,11 @@ fn all<T: PemObject>(text: &[u8], wanted: &'static str) -> Result<Vec<T>, PemErr
             continue;
         };
         if *name != wanted {
-            found = Found::Other(name);
+            pem_content = PemContent::Other(name);
             continue;
         }
         let Some((body, behind)) = split(behind, format!("-----END {label}-----").as_bytes()) else {
-            return Err(PemError::CutOff { wanted, line: line() });
+            return Err(PemError::Truncated { wanted, line: line() });
         };
         rest = behind;
         // RFC 1421 4.6.1.1, which OpenSSL's older keys still follow.
@@ -137,7 +137,7 @@ fn all<T: PemObject>(text: &[u8], wanted: &'static str) -> Result<Vec<T>, PemErr
         let item = T::from_pem_slice(&clean(label, body));
         items.push(item.map_err(|_| PemError::Damaged { wanted, line: line() })?);
     }
-    if items.is_empty() { Err(PemError::Missing { wanted, found }) } else { Ok(items) }
+    if items.is_empty() { Err(PemError::Missing { wanted, found: pem_content }) } else { Ok(items) }
 }
 
 /// The same on lines of its own, and in them nothing but base64.

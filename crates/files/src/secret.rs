@@ -15,7 +15,7 @@ pub struct SecretLine {
 ///
 /// # Errors
 /// The reason why there is none, as the rest of a sentence about the file.
-pub fn secret_line(text: &[u8]) -> Result<SecretLine, &'static str> {
+pub fn parse_secret_line(text: &[u8]) -> Result<SecretLine, &'static str> {
     let lines = || text.split(|byte| *byte == b'\n');
     let filled = || lines().map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
     let line = filled().find(|line| !is_comment(line)).or_else(|| filled().next());
@@ -60,16 +60,16 @@ mod tests {
             ("# of the bridge\n#abc\n", "#abc", None),
             ("#abc\na note", "#abc", None),
         ] {
-            let read = secret_line(text.as_bytes()).unwrap();
+            let read = parse_secret_line(text.as_bytes()).unwrap();
             assert_eq!(
                 (read.plain.as_str(), read.verbatim.as_deref().map(String::as_str)),
                 (plain, verbatim),
                 "{text:?}"
             );
         }
-        assert_eq!(*secret_line(b"# B\xfcro\nabc").unwrap().plain, "abc");
+        assert_eq!(*parse_secret_line(b"# B\xfcro\nabc").unwrap().plain, "abc");
         for text in [&b""[..], b" \n\n", b"B\xfcro"] {
-            assert!(secret_line(text).is_err(), "{text:?}");
+            assert!(parse_secret_line(text).is_err(), "{text:?}");
         }
     }
 }

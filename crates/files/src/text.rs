@@ -38,18 +38,18 @@ pub fn read(path: &Path, bytes_max: u64) -> io::Result<FileText> {
 /// Reads text from `R`. Leaves out a byte-order mark, makes UTF-8 of UTF-16, and `\n` of `\r\n`. Bytes that are not UTF-8
 /// stay as they are.
 pub struct TextReader<R> {
-    from: R,
-    encoding: Option<Encoding>,
+    inner: R,
+    encoding: Option<TextEncoding>,
     /// Bytes that were read and not yet converted: the beginning of a letter, or a `\r` whose `\n` may follow.
     rest: Zeroizing<Vec<u8>>,
     ready: Zeroizing<Vec<u8>>,
     /// How much of `ready` was given out.
-    given: usize,
+    consumed: usize,
     is_at_end: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Encoding {
+enum TextEncoding {
     /// UTF-8 or an older one, of which ASCII is a part.
     Bytes,
     Utf16Little,
@@ -59,14 +59,14 @@ enum Encoding {
 const CHUNK_BYTES: usize = 16 << 10;
 
 impl<R: Read> TextReader<R> {
-    /// Of all that `from` has.
-    pub fn new(from: R) -> Self {
+    /// Of all that `inner` has.
+    pub fn new(inner: R) -> Self {
         Self {
-            from,
+            inner,
             encoding: None,
             rest: Zeroizing::default(),
             ready: Zeroizing::default(),
-            given: 0,
+            consumed: 0,
             is_at_end: false,
         }
     }
@@ -75,29 +75,29 @@ impl<R: Read> TextReader<R> {
     /// is ready before the next one arrives.
     fn fill(&mut self) -> io::Result<()> {
         self.ready.clear();
-        self.given = 0;
+        self.consumed = 0;
         while self.ready.is_empty() && !self.is_at_end {
             let kept = self.rest.len();
             self.rest.resize(kept + CHUNK_BYTES, 0);
-            let read = self.from.read(self.rest.get_mut(kept..).unwrap_or_default());
+            let read = self.inner.read(self.rest.get_mut(kept..).unwrap_or_default());
             self.rest.truncate(kept + read.as_ref().unwrap_or(&0));
             self.is_at_end = match read {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 read => read? == 0,
             };
             if self.encoding.is_none() {
-                let Some((encoding, mark)) = recognise(&self.rest, self.is_at_end) else { continue };
+                let Some((encoding, mark)) = detect_encoding(&self.rest, self.is_at_end) else { continue };
                 self.encoding = Some(encoding);
                 self.rest.drain(..mark);
             }
             let taken = match self.encoding {
-                Some(Encoding::Utf16Little) => {
-                    convert(&self.rest, u16::from_le_bytes, self.is_at_end, &mut self.ready)
+                Some(TextEncoding::Utf16Little) => {
+                    convert_utf16(&self.rest, u16::from_le_bytes, self.is_at_end, &mut self.ready)
                 }
-                Some(Encoding::Utf16Big) => {
-                    convert(&self.rest, u16::from_be_bytes, self.is_at_end, &mut self.ready)
+                Some(TextEncoding::Utf16Big) => {
+                    convert_utf16(&self.rest, u16::from_be_bytes, self.is_at_end, &mut self.ready)
                 }
-                Some(Encoding::Bytes) | None => copy(&self.rest, self.is_at_end, &mut self.ready),
+                Some(TextEncoding::Bytes) | None => copy(&self.rest, self.is_at_end, &mut self.ready),
             };
             self.rest.drain(..taken);
         }
@@ -107,29 +107,29 @@ impl<R: Read> TextReader<R> {
 
 impl<R: Read> Read for TextReader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.given == self.ready.len() {
+        if self.consumed == self.ready.len() {
             self.fill()?;
         }
-        let mut ready = self.ready.get(self.given..).unwrap_or_default();
+        let mut ready = self.ready.get(self.consumed..).unwrap_or_default();
         let read = ready.read(into)?;
-        self.given += read;
+        self.consumed += read;
         Ok(read)
     }
 }
 
 /// The encoding of a text that begins so, and the length of its mark; `None` if more of it must be known.
-fn recognise(start: &[u8], is_all: bool) -> Option<(Encoding, usize)> {
+fn detect_encoding(start: &[u8], is_all: bool) -> Option<(TextEncoding, usize)> {
     Some(match start {
-        [0xef, 0xbb, 0xbf, ..] => (Encoding::Bytes, 3),
-        [0xff, 0xfe, ..] => (Encoding::Utf16Little, 2),
-        [0xfe, 0xff, ..] => (Encoding::Utf16Big, 2),
+        [0xef, 0xbb, 0xbf, ..] => (TextEncoding::Bytes, 3),
+        [0xff, 0xfe, ..] => (TextEncoding::Utf16Little, 2),
+        [0xfe, 0xff, ..] => (TextEncoding::Utf16Big, 2),
         // Without a mark: each text that is read here begins with letters of ASCII, and none has a NUL.
-        [1..=255, 0, 1..=255, 0, ..] => (Encoding::Utf16Little, 0),
-        [0, 1..=255, 0, 1..=255, ..] => (Encoding::Utf16Big, 0),
-        [_, _, _, _, ..] => (Encoding::Bytes, 0),
-        _ if is_all => (Encoding::Bytes, 0),
+        [1..=255, 0, 1..=255, 0, ..] => (TextEncoding::Utf16Little, 0),
+        [0, 1..=255, 0, 1..=255, ..] => (TextEncoding::Utf16Big, 0),
+        [_, _, _, _, ..] => (TextEncoding::Bytes, 0),
+        _ if is_all => (TextEncoding::Bytes, 0),
         // A short line, behind which nothing may come.
-        [.., b'\n'] if !start.contains(&0) => (Encoding::Bytes, 0),
+        [.., b'\n'] if !start.contains(&0) => (TextEncoding::Bytes, 0),
         _ => return None,
     })
 }
@@ -148,7 +148,7 @@ fn copy(from: &[u8], is_end: bool, into: &mut Vec<u8>) -> usize {
 }
 
 /// The same from UTF-16. Units that are no letter become U+FFFD.
-fn convert(from: &[u8], unit: fn([u8; 2]) -> u16, is_end: bool, into: &mut Vec<u8>) -> usize {
+fn convert_utf16(from: &[u8], unit: fn([u8; 2]) -> u16, is_end: bool, into: &mut Vec<u8>) -> usize {
     let units: Zeroizing<Vec<u16>> =
         Zeroizing::new(from.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect());
     let is_open = |last: &u16| *last == u16::from(b'\r') || (0xd800..0xdc00).contains(last);
@@ -169,9 +169,9 @@ mod tests {
     use super::*;
 
     /// A reader that returns its bytes in pieces of the given size.
-    struct Pieces<'a>(&'a [u8], usize);
+    struct ChunkedReader<'a>(&'a [u8], usize);
 
-    impl Read for Pieces<'_> {
+    impl Read for ChunkedReader<'_> {
         fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
             let length = self.1.min(into.len());
             self.0.read(&mut into[..length])
@@ -199,7 +199,7 @@ mod tests {
         for (number, bytes) in saved.iter().enumerate() {
             for size in [1, 1_000, CHUNK_BYTES, usize::MAX] {
                 let mut read = Vec::new();
-                TextReader::new(Pieces(bytes, size)).read_to_end(&mut read).unwrap();
+                TextReader::new(ChunkedReader(bytes, size)).read_to_end(&mut read).unwrap();
                 assert!(read == clean.as_bytes(), "text {number} in pieces of {size}");
             }
         }
@@ -207,10 +207,10 @@ mod tests {
 
     #[test]
     fn line_is_returned_without_waiting_for_more() {
-        let mut text = TextReader::new(Pieces(b"ab\ncd\n", 3));
+        let mut text = TextReader::new(ChunkedReader(b"ab\ncd\n", 3));
         let mut line = [0; 100];
         assert_eq!(text.read(&mut line).unwrap(), 3);
-        assert_eq!(text.from.0, b"cd\n");
+        assert_eq!(text.inner.0, b"cd\n");
     }
 
     #[test]

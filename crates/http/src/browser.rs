@@ -26,7 +26,7 @@ pub fn html(status: StatusCode, policy: &str) -> HttpResponseBuilder {
 
 /// True if the browser says that a page of another site made the request. Older browsers have only `Origin`. They send
 /// `null` there for our own forms, because of their referrer policy.
-pub fn is_from_another_site(request: &HttpRequest) -> bool {
+pub fn is_cross_site(request: &HttpRequest) -> bool {
     let header = |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
     match (header("sec-fetch-site"), header(ORIGIN.as_str())) {
         (Some(site), _) => !matches!(site, "same-origin" | "none"),

@@ -8,36 +8,39 @@ use std::sync::Arc;
 use actix_web::http::StatusCode;
 use actix_web::{App, HttpResponse, web};
 
-use crate::limits::{CHALLENGE_CONNECTIONS_MAX, LINGER, REQUEST_TIME};
-use crate::server::{TEXT, answer, in_time};
-use crate::{HttpServer, Told};
+use crate::limits::{CHALLENGE_CONNECTIONS_MAX, LINGER_TIMEOUT, REQUEST_HEAD_TIMEOUT};
+use crate::server::{TEXT, uncached_response, with_timeout};
+use crate::{LocalFuture, PlainHttpServer};
 
 /// The challenges that are open. It is called on the thread of this server, and must not block it.
-pub trait Challenges: Send + Sync + 'static {
+pub trait AcmeChallengeSource: Send + Sync + 'static {
     /// The key authorization for a token, if an order waits for it.
-    fn answer<'a>(&'a self, token: &'a str) -> Told<'a, Option<String>>;
+    fn key_authorization<'a>(&'a self, token: &'a str) -> LocalFuture<'a, Option<String>>;
 }
 
-impl HttpServer {
+impl PlainHttpServer {
     /// Starts a server for challenges on these sockets.
     ///
     /// # Errors
     /// The thread could not be started, or a socket cannot be used.
-    pub fn for_challenges(listeners: Vec<TcpListener>, challenges: Arc<dyn Challenges>) -> io::Result<Self> {
+    pub fn for_challenges(
+        listeners: Vec<TcpListener>,
+        source: Arc<dyn AcmeChallengeSource>,
+    ) -> io::Result<Self> {
         Self::spawn("acme", move || {
-            let challenges = web::Data::from(challenges);
+            let source = web::Data::from(source);
             let app = move || {
                 App::new()
-                    .app_data(challenges.clone())
+                    .app_data(source.clone())
                     .route("/.well-known/acme-challenge/{token}", web::get().to(challenge))
             };
             let mut server = actix_web::HttpServer::new(app)
                 .workers(1)
                 .max_connections(CHALLENGE_CONNECTIONS_MAX)
-                .client_request_timeout(REQUEST_TIME)
-                .client_disconnect_timeout(LINGER)
+                .client_request_timeout(REQUEST_HEAD_TIMEOUT)
+                .client_disconnect_timeout(LINGER_TIMEOUT)
                 .keep_alive(None)
-                .shutdown_timeout(LINGER.as_secs())
+                .shutdown_timeout(LINGER_TIMEOUT.as_secs())
                 .disable_signals();
             for listener in listeners {
                 server = server.listen(listener)?;
@@ -47,10 +50,12 @@ impl HttpServer {
     }
 }
 
-async fn challenge(challenges: web::Data<dyn Challenges>, token: web::Path<String>) -> HttpResponse {
-    match in_time(challenges.answer(&token)).await {
-        Ok(Some(authorization)) => answer(StatusCode::OK, TEXT, authorization),
-        Ok(None) => answer(StatusCode::NOT_FOUND, TEXT, "no order waits for this challenge\n".to_owned()),
-        Err(why) => answer(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+async fn challenge(source: web::Data<dyn AcmeChallengeSource>, token: web::Path<String>) -> HttpResponse {
+    match with_timeout(source.key_authorization(&token)).await {
+        Ok(Some(authorization)) => uncached_response(StatusCode::OK, TEXT, authorization),
+        Ok(None) => {
+            uncached_response(StatusCode::NOT_FOUND, TEXT, "no order waits for this challenge\n".to_owned())
+        }
+        Err(why) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
     }
 }

@@ -12,24 +12,24 @@ pub const CHALLENGE_CONNECTIONS_MAX: usize = 256;
 pub const BACKLOG: i32 = 64;
 
 /// The longest time from the connection, or from the last answer, to the complete head of a request.
-pub const REQUEST_TIME: Duration = Duration::from_secs(5);
+pub const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a connection may stay without a request. This is longer than the usual interval between two scrapes.
-pub const IDLE: Duration = Duration::from_secs(30);
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the rest of the server may take to answer. After that, the server counts as not ready.
-pub const SOURCE_TIME: Duration = Duration::from_secs(5);
+pub const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a connection may take to close.
-pub const LINGER: Duration = Duration::from_secs(1);
+pub const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connections of the public port that wait for its thread. Each is counted among the port's connections already. So
 /// this must not be the lower limit when many clients return at once.
-pub const PUBLIC_ARRIVING_MAX: usize = 1 << 20;
+pub const PUBLIC_QUEUE_MAX: usize = 1 << 20;
 
 /// How long a connection of the public port may stay without a byte in either direction. BOSH answers within 50
 /// seconds.
-pub const STALL_TIME: Duration = Duration::from_secs(60);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Bytes of a BOSH request: the largest stanza, and the elements around it.
 pub const BOSH_BYTES_MAX: usize = 320 * 1024;
@@ -38,23 +38,23 @@ pub const BOSH_BYTES_MAX: usize = 320 * 1024;
 pub const FORM_BYTES_MAX: usize = 32 * 1024;
 
 /// The longest time from the head of a request to the end of its form.
-pub const FORM_TIME: Duration = Duration::from_secs(15);
+pub const FORM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// After a count of all files, the next one waits an hour for each so many files. The next limit is the longest wait.
-pub const CENSUS_FILES_AN_HOUR: u64 = 1_000;
+pub const FULL_SCAN_FILES_PER_HOUR: u64 = 1_000;
 
-/// See [`CENSUS_FILES_AN_HOUR`].
-pub const CENSUS_PAUSE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+/// See [`FULL_SCAN_FILES_PER_HOUR`].
+pub const FULL_SCAN_INTERVAL_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// How often the free space of the disk is measured, and the access key of a bucket is read again.
-pub const REFRESH_PAUSE: Duration = Duration::from_secs(10);
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The free space that uploads leave on their disk by default. The store needs it for its journal and to compact its
 /// tables.
 pub const RESERVE_BYTES: u64 = 1 << 30;
 
 /// A small disk keeps one part in this many free, instead of [`RESERVE_BYTES`].
-pub const RESERVE_PARTS: u64 = 4;
+pub const RESERVE_DIVISOR: u64 = 4;
 
 /// Removed accounts whose files wait to be deleted. The next cleaning finds the files of further ones.
 pub const REMOVED_ACCOUNTS_MAX: usize = 10_000;
@@ -67,16 +67,16 @@ pub const OWNER_DOMAINS_MAX: usize = 32;
 
 /// The time after which files are deleted if their account's domain is not served. The domain may be missing in the
 /// configuration by mistake.
-pub const UNSERVED_TIME: Duration = Duration::from_secs(30 * 24 * 3_600);
+pub const UNSERVED_DOMAIN_TTL: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 /// The time without a byte after which an incomplete upload is removed. Only a process that died leaves one behind.
-pub const INCOMPLETE_TIME: Duration = Duration::from_secs(3_600);
+pub const INCOMPLETE_UPLOAD_TTL: Duration = Duration::from_secs(3_600);
 
 /// The longest time that an S3 server may need to answer, to take the next bytes, or to send some.
-pub const BUCKET_TIME: Duration = Duration::from_secs(10);
+pub const BUCKET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pauses before a failed request to an S3 server is sent again. Amazon calls some answers 500 and 503 normal.
-pub const BUCKET_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+pub const BUCKET_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
 /// Bytes of an upload that stay in memory, so that they can be sent to the S3 server again.
 pub const BUCKET_COPY_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -85,7 +85,7 @@ pub const BUCKET_COPY_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub const BUCKET_COPIES_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// Bytes of such a copy that are sent at a time.
-pub const REPLAY_PART_BYTES: usize = 64 * 1024;
+pub const REPLAY_CHUNK_BYTES: usize = 64 * 1024;
 
 /// Bytes of an S3 server's answer, apart from files. A page of a list has at most 1,000 names of 1,024 bytes.
-pub const BUCKET_ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub const BUCKET_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;

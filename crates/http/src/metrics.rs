@@ -7,7 +7,7 @@ pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The kind of a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Kind {
+pub enum MetricKind {
     /// It starts at 0 and only grows.
     Counter,
     /// It can grow and shrink.
@@ -27,7 +27,7 @@ pub struct Metric {
     /// Its description, in one line.
     pub help: &'static str,
     /// Its kind.
-    pub kind: Kind,
+    pub kind: MetricKind,
     /// The values. One with a label has the label's name and value. A label never names a user, because those who can
     /// read metrics must not learn who is online.
     pub samples: Vec<(Option<(&'static str, String)>, f64)>,
@@ -36,7 +36,7 @@ pub struct Metric {
 impl Metric {
     /// A gauge with a single value.
     pub fn gauge(name: &'static str, help: &'static str, value: f64) -> Self {
-        Self { name, help, kind: Kind::Gauge, samples: vec![(None, value)] }
+        Self { name, help, kind: MetricKind::Gauge, samples: vec![(None, value)] }
     }
 
     /// A counter with a sample for each value of a label.
@@ -48,7 +48,7 @@ impl Metric {
     ) -> Self {
         let samples =
             counts.into_iter().map(|(value, count)| (Some((label, value.to_string())), count as f64));
-        Self { name, help, kind: Kind::Counter, samples: samples.collect() }
+        Self { name, help, kind: MetricKind::Counter, samples: samples.collect() }
     }
 
     /// A histogram. Each bucket is a bound, and the number of all values up to it. The last bound must be infinite.
@@ -60,7 +60,7 @@ impl Metric {
     ) -> Self {
         let label = |bound: f64| if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
         let samples = buckets.map(|(bound, count)| (Some(("le", label(bound))), count as f64)).collect();
-        Self { name, help, kind: Kind::Histogram { sum }, samples }
+        Self { name, help, kind: MetricKind::Histogram { sum }, samples }
     }
 }
 
@@ -68,9 +68,9 @@ impl fmt::Display for Metric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, help, kind, samples } = self;
         let (word, suffix) = match kind {
-            Kind::Counter => ("counter", ""),
-            Kind::Gauge => ("gauge", ""),
-            Kind::Histogram { .. } => ("histogram", "_bucket"),
+            MetricKind::Counter => ("counter", ""),
+            MetricKind::Gauge => ("gauge", ""),
+            MetricKind::Histogram { .. } => ("histogram", "_bucket"),
         };
         writeln!(f, "# HELP {name} {help}\n# TYPE {name} {word}")?;
         for (label, value) in samples {
@@ -81,7 +81,7 @@ impl fmt::Display for Metric {
                 }
             }
         }
-        if let (Kind::Histogram { sum }, Some((_, count))) = (kind, samples.last()) {
+        if let (MetricKind::Histogram { sum }, Some((_, count))) = (kind, samples.last()) {
             writeln!(f, "{name}_sum {sum}\n{name}_count {count}")?;
         }
         Ok(())
@@ -114,10 +114,10 @@ mod tests {
             Metric {
                 name: "a_total",
                 help: "What was refused",
-                kind: Kind::Counter,
+                kind: MetricKind::Counter,
                 samples: vec![(label("key"), 3.0), (label("a\"b\\c\nd"), 0.0)],
             },
-            Metric { name: "b_total", help: "Of nothing", kind: Kind::Counter, samples: Vec::new() },
+            Metric { name: "b_total", help: "Of nothing", kind: MetricKind::Counter, samples: Vec::new() },
         ];
         let expected = "# HELP a_seconds Since then\n# TYPE a_seconds gauge\na_seconds 61.25\n\
                         # HELP a_bytes What it takes\n# TYPE a_bytes gauge\na_bytes 9007199254740992\n\

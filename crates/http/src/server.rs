@@ -17,23 +17,23 @@ use actix_web::rt::time::timeout;
 use actix_web::{App, HttpResponse, web};
 use tokio::net::TcpStream;
 
-use crate::limits::{CONNECTIONS_MAX, IDLE, LINGER, REQUEST_TIME, SOURCE_TIME};
-use crate::{Source, metrics};
+use crate::limits::{CONNECTIONS_MAX, IDLE_TIMEOUT, LINGER_TIMEOUT, REQUEST_HEAD_TIMEOUT, SOURCE_TIMEOUT};
+use crate::{OpsSource, metrics};
 
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
 /// A server for plain HTTP: that of the administrators, or that for challenges. It has a thread of its own. End it with
-/// [`HttpServer::stop`]. Dropping it ends it at once.
-pub struct HttpServer {
+/// [`PlainHttpServer::stop`]. Dropping it ends it at once.
+pub struct PlainHttpServer {
     handle: ServerHandle,
 }
 
-impl HttpServer {
+impl PlainHttpServer {
     /// Starts the server on these sockets, with the answers of the source.
     ///
     /// # Errors
     /// The thread could not be started, or a socket cannot be used.
-    pub fn start(listeners: Vec<TcpListener>, source: Arc<dyn Source>) -> io::Result<Self> {
+    pub fn start(listeners: Vec<TcpListener>, source: Arc<dyn OpsSource>) -> io::Result<Self> {
         Self::spawn("http", move || server(listeners, source))
     }
 
@@ -42,7 +42,7 @@ impl HttpServer {
         name: &str,
         build: impl FnOnce() -> io::Result<Server> + Send + 'static,
     ) -> io::Result<Self> {
-        let (tell, told) = sync_channel(1);
+        let (tell, future) = sync_channel(1);
         thread::Builder::new().name(name.to_owned()).spawn(move || {
             let ended = System::new().block_on(async {
                 let server = build()?;
@@ -54,7 +54,7 @@ impl HttpServer {
                 tracing::error!(%error, "the HTTP server failed");
             }
         })?;
-        let handle = told.recv().map_err(|_| io::Error::other("the thread of HTTP ended at once"))?;
+        let handle = future.recv().map_err(|_| io::Error::other("the thread of HTTP ended at once"))?;
         Ok(Self { handle })
     }
 
@@ -64,34 +64,34 @@ impl HttpServer {
     }
 }
 
-impl Drop for HttpServer {
+impl Drop for PlainHttpServer {
     fn drop(&mut self) {
         // The call itself stops the server. The future would only wait for the end.
         drop(self.handle.stop(false));
     }
 }
 
-fn server(listeners: Vec<TcpListener>, source: Arc<dyn Source>) -> io::Result<Server> {
+fn server(listeners: Vec<TcpListener>, source: Arc<dyn OpsSource>) -> io::Result<Server> {
     let source = web::Data::from(source);
     let service = move || {
         let app = App::new().app_data(source.clone()).configure(routes).into_factory();
         let app = app.map_err(|error: actix_web::Error| error.error_response());
         let http = HttpService::build()
-            .client_request_timeout(REQUEST_TIME)
-            .client_disconnect_timeout(LINGER)
-            .keep_alive(IDLE)
+            .client_request_timeout(REQUEST_HEAD_TIMEOUT)
+            .client_disconnect_timeout(LINGER_TIMEOUT)
+            .keep_alive(IDLE_TIMEOUT)
             .h1(map_config(app, |()| AppConfig::default()));
         let source = source.clone();
         let greet = fn_service(move |mut socket: TcpStream| {
             let source = source.clone();
-            async move { source.greet(&mut socket).await.then_some((socket, None)).ok_or(()) }
+            async move { source.read_preamble(&mut socket).await.then_some((socket, None)).ok_or(()) }
         });
         greet.and_then(http.map_err(drop))
     };
     let mut server = Server::build()
         .workers(1)
         .max_concurrent_connections(CONNECTIONS_MAX)
-        .shutdown_timeout(LINGER.as_secs())
+        .shutdown_timeout(LINGER_TIMEOUT.as_secs())
         .disable_signals();
     for listener in listeners {
         server = server.listen("http", listener, service.clone())?;
@@ -107,32 +107,35 @@ fn routes(app: &mut web::ServiceConfig) {
 
 /// Any answer shows that the process runs.
 async fn health() -> HttpResponse {
-    answer(StatusCode::OK, TEXT, "ok\n".to_owned())
+    uncached_response(StatusCode::OK, TEXT, "ok\n".to_owned())
 }
 
-async fn ready(source: web::Data<dyn Source>) -> HttpResponse {
-    match in_time(source.ready()).await.and_then(|ready| ready) {
-        Ok(()) => answer(StatusCode::OK, TEXT, "ready\n".to_owned()),
-        Err(why) => answer(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+async fn ready(source: web::Data<dyn OpsSource>) -> HttpResponse {
+    match with_timeout(source.ready()).await.and_then(|ready| ready) {
+        Ok(()) => uncached_response(StatusCode::OK, TEXT, "ready\n".to_owned()),
+        Err(why) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
     }
 }
 
-async fn metrics(source: web::Data<dyn Source>) -> HttpResponse {
-    match in_time(source.metrics()).await {
-        Ok(metrics) => answer(StatusCode::OK, metrics::MEDIA_TYPE, metrics::text(&metrics)),
-        Err(why) => answer(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+async fn metrics(source: web::Data<dyn OpsSource>) -> HttpResponse {
+    match with_timeout(source.metrics()).await {
+        Ok(metrics) => uncached_response(StatusCode::OK, metrics::MEDIA_TYPE, metrics::text(&metrics)),
+        Err(why) => uncached_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
     }
 }
 
 /// The answer of the rest of the server, unless it takes too long.
-pub(crate) async fn in_time<T>(told: impl Future<Output = T>) -> Result<T, String> {
-    timeout(SOURCE_TIME, told)
+pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> Result<T, String> {
+    timeout(SOURCE_TIMEOUT, future)
         .await
-        .map_err(|_| format!("no answer within {} seconds", SOURCE_TIME.as_secs()))
+        .map_err(|_| format!("no answer within {} seconds", SOURCE_TIMEOUT.as_secs()))
 }
 
 /// The answer describes this moment, so no proxy may cache it.
-pub(crate) fn answer(status: StatusCode, media_type: &str, body: String) -> HttpResponse {
-    let mut answer = HttpResponse::build(status);
-    answer.insert_header((CONTENT_TYPE, media_type)).insert_header((CACHE_CONTROL, "no-store")).body(body)
+pub(crate) fn uncached_response(status: StatusCode, media_type: &str, body: String) -> HttpResponse {
+    let mut uncached_response = HttpResponse::build(status);
+    uncached_response
+        .insert_header((CONTENT_TYPE, media_type))
+        .insert_header((CACHE_CONTROL, "no-store"))
+        .body(body)
 }

@@ -7,13 +7,13 @@ use tokio::net::TcpStream;
 
 use crate::Metric;
 
-/// The future answer of a [`Source`].
-pub type Told<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+/// The future answer of a [`OpsSource`].
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The rest of the server, as this crate uses it. It is called on the HTTP thread, and must not block it.
-pub trait Source: Send + Sync + 'static {
+pub trait OpsSource: Send + Sync + 'static {
     /// Reads what comes before the first request of a connection, such as a PROXY header. False closes the connection.
-    fn greet<'a>(&'a self, _socket: &'a mut TcpStream) -> Told<'a, bool> {
+    fn read_preamble<'a>(&'a self, _socket: &'a mut TcpStream) -> LocalFuture<'a, bool> {
         Box::pin(async { true })
     }
 
@@ -21,8 +21,8 @@ pub trait Source: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason, in a line for administrators.
-    fn ready(&self) -> Told<'_, Result<(), String>>;
+    fn ready(&self) -> LocalFuture<'_, Result<(), String>>;
 
     /// The current metrics. Each name appears once.
-    fn metrics(&self) -> Told<'_, Vec<Metric>>;
+    fn metrics(&self) -> LocalFuture<'_, Vec<Metric>>;
 }

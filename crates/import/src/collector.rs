@@ -1,12 +1,12 @@
 //! Takes the pieces of all readers. It brings older forms of data into the one that the server stores, and notes what
 //! does not come.
 
-use crate::earlier::{Earlier, Memory};
 use crate::error::Result;
+use crate::history::{ImportHistory, ImportHistoryCache};
 use crate::limits::PIECE_BYTES_MAX;
-use crate::report::Report;
-use crate::spool::{Placing, Spool, hash_of, json_of, owner_key, rank};
-use crate::xml::{self, CLIENT, INVALID, STANZA_IDS, text_of};
+use crate::report::MigrationReport;
+use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, stable_hash, to_json};
+use crate::xml::{self, CLIENT, INVALID, STANZA_IDS, serialize};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rusqlite::{OptionalExtension, params};
@@ -17,8 +17,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;
-use stentor_transfer::{Credentials, Item, Keys, Message, Owner, Piece};
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_transfer::{
+    TransferCredentials, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord, TransferScramKeys,
+};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 
 pub(crate) const BOOKMARKS: &str = "urn:xmpp:bookmarks:1";
 const OLD_BOOKMARKS: &str = "storage:bookmarks";
@@ -28,244 +30,271 @@ const VCARD: &str = "vcard-temp";
 /// The private element by which ejabberd marks a banned account.
 const BANNED: &str = "jabber:ejabberd:banned";
 
-pub(crate) struct Collector<'a> {
-    pub spool: Spool,
-    pub report: RefCell<Report>,
+pub(crate) struct ImportCollector<'a> {
+    pub spool: ImportSpool,
+    pub report: RefCell<MigrationReport>,
     /// The owner and the position of the last message that came in the order of its archive.
-    last: RefCell<Option<(Owner, u64)>>,
+    last: RefCell<Option<(TransferOwner, u64)>>,
     progress: &'a dyn Fn(u64),
-    memory: Memory<'a>,
+    previous_import: ImportHistoryCache<'a>,
     /// True if the server cannot take last logouts yet.
     pub skips_logouts: bool,
     /// Set if there is only one source: the time up to which the changes of its files count as finished.
-    pub settled: Option<SystemTime>,
+    pub stable_before: Option<SystemTime>,
 }
 
-impl<'a> Collector<'a> {
+impl<'a> ImportCollector<'a> {
     /// `progress` gets the number of pieces so far.
-    pub(crate) fn new(progress: &'a dyn Fn(u64), earlier: Option<&'a dyn Earlier>) -> Result<Self> {
+    pub(crate) fn new(
+        progress: &'a dyn Fn(u64),
+        import_history: Option<&'a dyn ImportHistory>,
+    ) -> Result<Self> {
         Ok(Self {
-            spool: Spool::new()?,
+            spool: ImportSpool::new()?,
             report: RefCell::default(),
             last: RefCell::default(),
             progress,
-            memory: Memory::new(earlier),
+            previous_import: ImportHistoryCache::new(import_history),
             skips_logouts: false,
-            settled: None,
+            stable_before: None,
         })
     }
 
     /// The time before which an earlier run has brought all archived messages of an owner. Zero for a new owner.
-    pub(crate) fn since(&self, owner: &Owner) -> Result<u64> {
-        self.memory.since(owner, &self.spool)
+    pub(crate) fn since(&self, owner: &TransferOwner) -> Result<u64> {
+        self.previous_import.since(owner, &self.spool)
     }
 
-    /// See [`Memory::skips`].
-    pub(crate) fn skips(&self, owner: &Owner, fingerprint: u64) -> Result<bool> {
-        self.memory.skips(owner, fingerprint, &self.spool)
+    /// See [`ImportHistoryCache::is_unchanged`].
+    pub(crate) fn is_unchanged(&self, owner: &TransferOwner, fingerprint: u64) -> Result<bool> {
+        self.previous_import.is_unchanged(owner, fingerprint, &self.spool)
     }
 
     /// True if an earlier run has brought an owner of the domains so far.
     pub(crate) fn is_second_run(&self) -> bool {
-        self.memory.has_owners.get()
+        self.previous_import.has_owners.get()
     }
 
     /// Notes a thing that does not come. This never fails.
-    pub(crate) fn leave_out(&self, name: impl ToString, reason: &str) -> Result {
-        self.report.borrow_mut().leave_out(name, reason);
+    pub(crate) fn report_omitted(&self, name: impl ToString, reason: &str) -> Result {
+        self.report.borrow_mut().record_omitted(name, reason);
         Ok(())
     }
 
     /// Notes a thing that comes in another form.
-    pub(crate) fn change(&self, name: impl ToString, reason: &str) {
-        self.report.borrow_mut().change(name, reason);
+    pub(crate) fn report_changed(&self, name: impl ToString, reason: &str) {
+        self.report.borrow_mut().record_changed(name, reason);
     }
 
     /// Adds a piece. Items and messages stay in the order in which they come.
-    pub(crate) fn add(&self, owner: &Owner, piece: Piece) -> Result {
-        self.add_at(owner, 0, piece)
+    pub(crate) fn add(&self, owner: &TransferOwner, record: TransferRecord) -> Result {
+        self.add_at(owner, 0, record)
     }
 
     /// The same with a position, which orders items and messages.
-    pub(crate) fn add_at(&self, owner: &Owner, position: u64, piece: Piece) -> Result {
-        let is_account = matches!(owner, Owner::Account(_));
-        match piece {
-            Piece::LastLogout { at: 0, .. } => self.leave_out(owner, "last logouts: its time cannot be read"),
-            Piece::LastLogout { .. } if self.skips_logouts => {
-                self.leave_out(owner, "last logouts: they need `stentor cluster upgrade finish`")
+    pub(crate) fn add_at(&self, owner: &TransferOwner, position: u64, record: TransferRecord) -> Result {
+        let is_account = matches!(owner, TransferOwner::Account(_));
+        match record {
+            TransferRecord::LastLogout { at: 0, .. } => {
+                self.report_omitted(owner, "last logouts: its time cannot be read")
             }
-            Piece::Message(it) if !it.is_waiting && (1..self.since(owner)?).contains(&it.at) => Ok(()),
-            Piece::Private(xml) => self.private(owner, &xml),
-            Piece::Card(xml) if is_account => self.card(owner, &xml),
+            TransferRecord::LastLogout { .. } if self.skips_logouts => {
+                self.report_omitted(owner, "last logouts: they need `stentor cluster upgrade finish`")
+            }
+            TransferRecord::Message(it) if !it.is_waiting && (1..self.since(owner)?).contains(&it.at) => {
+                Ok(())
+            }
+            TransferRecord::Private(xml) => self.derive_bookmarks(owner, &xml),
+            TransferRecord::Card(xml) if is_account => self.derive_avatar(owner, &xml),
             // The server makes this node from the bookmarks.
-            Piece::Item(item) if item.node == OLD_BOOKMARKS => self.private(owner, &item.xml),
-            Piece::Settings { node, .. }
-            | Piece::Affiliation { node, .. }
-            | Piece::Subscription { node, .. }
+            TransferRecord::Item(item) if item.node == OLD_BOOKMARKS => {
+                self.derive_bookmarks(owner, &item.xml)
+            }
+            TransferRecord::Settings { node, .. }
+            | TransferRecord::Affiliation { node, .. }
+            | TransferRecord::Subscription { node, .. }
                 if node == OLD_BOOKMARKS =>
             {
                 Ok(())
             }
-            Piece::Affiliation { jid, .. } if is_account && jid == owner.to_string() => Ok(()),
-            piece => self.put(owner, piece, Placing { position, ..Placing::default() }),
+            TransferRecord::Affiliation { jid, .. } if is_account && jid == owner.to_string() => Ok(()),
+            record => self.put(owner, record, PiecePlacement { position, ..PiecePlacement::default() }),
         }
     }
 
-    fn put(&self, owner: &Owner, piece: Piece, placing: Placing) -> Result {
-        self.memory.meet(owner, &self.spool)?;
-        let (json, kind) = (json_of(&piece), Report::kind(owner, &piece));
-        if matches!(piece, Piece::Message(Message { at: 0, .. })) {
-            self.change(
+    fn put(&self, owner: &TransferOwner, record: TransferRecord, placement: PiecePlacement) -> Result {
+        self.previous_import.load_host(owner, &self.spool)?;
+        let (json, kind) = (to_json(&record), MigrationReport::kind(owner, &record));
+        if matches!(record, TransferRecord::Message(TransferMessage { at: 0, .. })) {
+            self.report_changed(
                 owner,
                 &format!("{kind}: its time is missing or cannot be read, so it gets that of the import"),
             );
         }
         if json.len() > PIECE_BYTES_MAX {
-            return self.leave_out(
-                Report::name(owner, &piece),
+            return self.report_omitted(
+                MigrationReport::name(owner, &record),
                 &format!("{kind}: it has more than {PIECE_BYTES_MAX} bytes"),
             );
         }
-        self.spool.put(owner, (piece, json), placing)?;
+        self.spool.put(owner, (record, json), placement)?;
         (self.progress)(self.spool.added());
         Ok(())
     }
 
     /// Adds the next message of an archive. It stays behind the one before, even if the old server's clock went back.
-    pub(crate) fn archived(&self, owner: &Owner, message: Message) -> Result {
+    pub(crate) fn add_archived(&self, owner: &TransferOwner, message: TransferMessage) -> Result {
         let before = self.last.take().filter(|(last, _)| last == owner).map_or(0, |(_, position)| position);
         let position = before.max(message.at.saturating_mul(1_000));
         self.last.replace(Some((owner.clone(), position)));
-        self.add_at(owner, position, Piece::Message(message))
+        self.add_at(owner, position, TransferRecord::Message(message))
     }
 
     /// Adds a message that waits for its recipient. If its stanza id is in the archive, it is that entry.
-    pub(crate) fn waiting(&self, owner: &Owner, at: Option<u64>, xml: String) -> Result {
+    pub(crate) fn add_offline(&self, owner: &TransferOwner, at: Option<u64>, xml: String) -> Result {
         let Ok(message) = Element::parse(&xml, CLIENT) else {
-            return self.leave_out(owner, &format!("waiting messages: {INVALID}"));
+            return self.report_omitted(owner, &format!("waiting messages: {INVALID}"));
         };
         let account = owner.to_string();
-        let is_own = |id: &Node<'_>| id.is("stanza-id", STANZA_IDS) && id.attribute("by") == Some(&account);
+        let is_own =
+            |id: &ElementRef<'_>| id.is("stanza-id", STANZA_IDS) && id.attribute("by") == Some(&account);
         let id = message.children().find(is_own).and_then(|id| id.attribute("id")).map(Into::into);
         let at = at.or_else(|| xml::delayed_since(&message, owner.domain())).unwrap_or(0);
         // Without a time it gets that of the import, so it comes last.
         let position = if at == 0 { u64::MAX >> 1 } else { at.saturating_mul(1_000) };
-        let piece = Piece::Message(Message { id, at, xml, is_waiting: true, ..Message::default() });
-        self.put(owner, piece, Placing { position, is_derived: false })
+        let record = TransferRecord::Message(TransferMessage {
+            id,
+            at,
+            xml,
+            is_waiting: true,
+            ..TransferMessage::default()
+        });
+        self.put(owner, record, PiecePlacement { position, is_derived: false })
     }
 
     /// Adds keys for SCRAM. Their length tells the hash function, which exports omit or mislabel.
-    pub(crate) fn keys(&self, owner: &Owner, keys: Keys) -> Result {
+    pub(crate) fn add_scram_keys(&self, owner: &TransferOwner, keys: TransferScramKeys) -> Result {
         let hash = match STANDARD.decode(&keys.stored_key).map(|key| key.len()) {
             Ok(20) => "SHA-1",
             Ok(32) => "SHA-256",
             Ok(64) => "SHA-512",
             _ => {
-                self.leave_out(owner, "passwords: its keys are of no known hash function")?;
-                return self.add(owner, Piece::Credentials(Credentials::default()));
+                self.report_omitted(owner, "passwords: its keys are of no known hash function")?;
+                return self.add(owner, TransferRecord::Credentials(TransferCredentials::default()));
             }
         };
         let keys = BTreeMap::from([(hash.to_owned(), keys)]);
-        self.add(owner, Piece::Credentials(Credentials { keys, password: None }))
+        self.add(owner, TransferRecord::Credentials(TransferCredentials { keys, password: None }))
     }
 
     /// Adds a clear password.
-    pub(crate) fn password(&self, owner: &Owner, password: &str) -> Result {
+    pub(crate) fn add_password(&self, owner: &TransferOwner, password: &str) -> Result {
         // Older versions of ejabberd ban an account by such a password.
         let is_ban = password.starts_with("BANNED_ACCOUNT--");
         if is_ban {
-            self.add(owner, Piece::Disabled { reason: password.splitn(3, "--").nth(2).map(Into::into) })?;
+            self.add(
+                owner,
+                TransferRecord::Disabled { reason: password.splitn(3, "--").nth(2).map(Into::into) },
+            )?;
         }
         let password = Some(password.to_owned()).filter(|password| !password.is_empty() && !is_ban);
-        self.add(owner, Piece::Credentials(Credentials { keys: BTreeMap::new(), password }))
+        self.add(owner, TransferRecord::Credentials(TransferCredentials { keys: BTreeMap::new(), password }))
     }
 
     /// Adds an uploaded file, if it exists. A link is not followed, since the file becomes public.
-    pub(crate) fn file(&self, owner: &Owner, slot: &str, path: &Path) -> Result {
+    pub(crate) fn add_file(&self, owner: &TransferOwner, slot: &str, path: &Path) -> Result {
         match path.to_str().filter(|_| path.symlink_metadata().is_ok_and(|about| about.is_file())) {
-            Some(path) => self.add(owner, Piece::File { slot: slot.to_owned(), path: path.to_owned() }),
-            None => {
-                self.leave_out(path.display(), "files: there is no such file; --uploads names their folder")
+            Some(path) => {
+                self.add(owner, TransferRecord::File { slot: slot.to_owned(), path: path.to_owned() })
             }
+            None => self
+                .report_omitted(path.display(), "files: there is no such file; --uploads names their folder"),
         }
     }
 
-    fn derived_item(&self, owner: &Owner, node: &str, id: &str, payload: &Element) -> Result {
-        let xml = text_of(payload.root());
-        let item = Item { node: node.to_owned(), id: id.to_owned(), xml, ..Item::default() };
-        self.put(owner, Piece::Item(item), Placing { is_derived: true, ..Placing::default() })
+    fn add_derived_item(&self, owner: &TransferOwner, node: &str, id: &str, payload: &Element) -> Result {
+        let xml = serialize(payload.root());
+        let item =
+            TransferNodeItem { node: node.to_owned(), id: id.to_owned(), xml, ..TransferNodeItem::default() };
+        self.put(
+            owner,
+            TransferRecord::Item(item),
+            PiecePlacement { is_derived: true, ..PiecePlacement::default() },
+        )
     }
 
     /// The rooms in an old list of bookmarks become items (XEP-0402 5.3).
-    fn private(&self, owner: &Owner, xml: &str) -> Result {
+    fn derive_bookmarks(&self, owner: &TransferOwner, xml: &str) -> Result {
         let Ok(mut element) = Element::parse(xml, "") else {
-            return self.leave_out(owner, &format!("private elements: {INVALID}"));
+            return self.report_omitted(owner, &format!("private elements: {INVALID}"));
         };
         if element.namespace() == BANNED {
-            return self
-                .add(owner, Piece::Disabled { reason: element.child("reason", BANNED).map(Node::text) });
+            return self.add(
+                owner,
+                TransferRecord::Disabled { reason: element.child("reason", BANNED).map(ElementRef::text) },
+            );
         } else if element.is("storage", OLD_BOOKMARKS) {
             let mut rest = ElementBuilder::new("storage", OLD_BOOKMARKS);
             for child in element.children() {
                 match child.attribute("jid").filter(|_| child.is("conference", OLD_BOOKMARKS)) {
-                    Some(room) => self.derived_item(owner, BOOKMARKS, room, &bookmark(child))?,
+                    Some(room) => self.add_derived_item(owner, BOOKMARKS, room, &bookmark(child))?,
                     None => rest = rest.child(child),
                 }
             }
             element = rest.build();
         }
-        self.put(owner, Piece::Private(text_of(element.root())), Placing::default())
+        self.put(owner, TransferRecord::Private(serialize(element.root())), PiecePlacement::default())
     }
 
     /// The picture of a vCard becomes the avatar (XEP-0398).
-    fn card(&self, owner: &Owner, xml: &str) -> Result {
+    fn derive_avatar(&self, owner: &TransferOwner, xml: &str) -> Result {
         let Ok(card) = Element::parse(xml, VCARD) else {
-            return self.leave_out(owner, &format!("vCards: {INVALID}"));
+            return self.report_omitted(owner, &format!("vCards: {INVALID}"));
         };
         let mut rest = ElementBuilder::new("vCard", VCARD);
         for child in card.children() {
-            let text = child.child("BINVAL", VCARD).filter(|_| child.name() == "PHOTO").map(Node::text);
+            let text = child.child("BINVAL", VCARD).filter(|_| child.name() == "PHOTO").map(ElementRef::text);
             let base64: String = text.unwrap_or_default().split_ascii_whitespace().collect();
             let Some(picture) = STANDARD.decode(&base64).ok().filter(|picture| !picture.is_empty()) else {
                 rest = rest.child(child);
                 continue;
             };
             let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(&picture));
-            let kind = child.child("TYPE", VCARD).map_or_else(|| "image/png".to_owned(), Node::text);
+            let kind = child.child("TYPE", VCARD).map_or_else(|| "image/png".to_owned(), ElementRef::text);
             let info = ElementBuilder::new("metadata", AVATAR_METADATA).open("info", AVATAR_METADATA);
             let info = info.attr("bytes", picture.len().to_string()).attr("id", &hash).attr("type", kind);
             let data = ElementBuilder::new("data", AVATAR_DATA).text(&base64).build();
-            self.derived_item(owner, AVATAR_DATA, &hash, &data)?;
-            self.derived_item(owner, AVATAR_METADATA, &hash, &info.build())?;
+            self.add_derived_item(owner, AVATAR_DATA, &hash, &data)?;
+            self.add_derived_item(owner, AVATAR_METADATA, &hash, &info.build())?;
         }
-        self.put(owner, Piece::Card(text_of(rest.build().root())), Placing::default())
+        self.put(owner, TransferRecord::Card(serialize(rest.build().root())), PiecePlacement::default())
     }
 
     /// Remembers a value under a key, for rows that name each other.
-    pub(crate) fn note(&self, key: &str, value: &impl Serialize) -> Result {
+    pub(crate) fn remember(&self, key: &str, value: &impl Serialize) -> Result {
         let mut insert = self.spool.database.prepare_cached("INSERT OR REPLACE INTO notes VALUES (?, ?)")?;
-        insert.execute([key, &json_of(value)])?;
+        insert.execute([key, &to_json(value)])?;
         Ok(())
     }
 
     /// The value that was remembered.
-    pub(crate) fn noted<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
+    pub(crate) fn remembered<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
         let mut select = self.spool.database.prepare_cached("SELECT json FROM notes WHERE key = ?")?;
         let json = select.query_row([key], |row| row.get(0));
         Ok(json.optional()?.and_then(|json: String| serde_json::from_str(&json).ok()))
     }
 
-    /// Keeps a value until [`Collector::each_deferred`], because the row that it names may come later.
+    /// Keeps a value until [`ImportCollector::for_each_deferred`], because the row that it names may come later.
     pub(crate) fn defer(&self, key: &str, value: &impl Serialize) -> Result {
         self.spool
             .database
             .prepare_cached("INSERT INTO later VALUES (?, ?)")?
-            .execute([key, &json_of(value)])?;
+            .execute([key, &to_json(value)])?;
         Ok(())
     }
 
     /// Calls `take` with each deferred value and its key. Then forgets these, and all notes.
-    pub(crate) fn each_deferred<T: DeserializeOwned>(&self, take: impl Fn(&str, T) -> Result) -> Result {
+    pub(crate) fn for_each_deferred<T: DeserializeOwned>(&self, take: impl Fn(&str, T) -> Result) -> Result {
         let mut statement = self.spool.database.prepare("SELECT key, json FROM later")?;
         for row in statement.query_map([], |row| <(String, String)>::try_from(row))? {
             let (key, json) = row?;
@@ -275,20 +304,20 @@ impl<'a> Collector<'a> {
     }
 
     /// Calls `take` with the address of each account so far.
-    pub(crate) fn each_account(&self, mut take: impl FnMut(&str) -> Result) -> Result {
+    pub(crate) fn for_each_account(&self, mut take: impl FnMut(&str) -> Result) -> Result {
         let mut owner = None;
-        while let Some(Owner::Account(jid)) = self.spool.owner_after(owner.as_ref())? {
+        while let Some(TransferOwner::Account(jid)) = self.spool.owner_after(owner.as_ref())? {
             take(&jid)?;
-            owner = Some(Owner::Account(jid));
+            owner = Some(TransferOwner::Account(jid));
         }
         Ok(())
     }
 
     /// Removes what all sources together have shown to be needless or without an owner. `origin` names them.
-    pub(crate) fn finish(mut self, origin: &str) -> Result<(Spool, Report)> {
+    pub(crate) fn finish(mut self, origin: &str) -> Result<(ImportSpool, MigrationReport)> {
         // The rooms of a host may come from a server of their own, whose run must not remove the accounts.
-        let has_accounts = matches!(self.spool.owner_after(None)?, Some(Owner::Account(_)));
-        self.spool.origin = hash_of(&format!("{origin} {has_accounts}"));
+        let has_accounts = matches!(self.spool.owner_after(None)?, Some(TransferOwner::Account(_)));
+        self.spool.origin = stable_hash(&format!("{origin} {has_accounts}"));
         let database = &self.spool.database;
         let [data, files, own_avatar, settings] = [
             format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES),
@@ -306,11 +335,11 @@ impl<'a> Collector<'a> {
             let key = owner_key(&next);
             let has = |sql: &str| database.prepare_cached(sql)?.exists([&key]);
             let reason = match next {
-                Owner::Account(_) if !has(&data)? => match has(&files)? {
+                TransferOwner::Account(_) if !has(&data)? => match has(&files)? {
                     true => "files: their owner has no account",
                     false => "last logouts: there is no such account",
                 },
-                Owner::Account(_) if has(&own_avatar)? => {
+                TransferOwner::Account(_) if has(&own_avatar)? => {
                     let sql =
                         "DELETE FROM pieces WHERE owner = ? AND rank = ? AND node IN (?, ?) AND is_derived";
                     database.prepare_cached(sql)?.execute(params![
@@ -322,24 +351,24 @@ impl<'a> Collector<'a> {
                     ""
                 }
                 // With default settings, everybody could read it.
-                Owner::Room(_) | Owner::Node { .. } if !has(&settings)? => {
+                TransferOwner::Room(_) | TransferOwner::Node { .. } if !has(&settings)? => {
                     "the messages or items of a room or node that does not exist any more"
                 }
                 _ => "",
             };
             if !reason.is_empty() {
                 database.execute("DELETE FROM pieces WHERE owner = ?", [&key])?;
-                self.leave_out(&next, reason)?;
+                self.report_omitted(&next, reason)?;
             }
             owner = Some(next);
         }
-        self.spool.note_absent()?;
+        self.spool.record_absent()?;
         Ok((self.spool, self.report.into_inner()))
     }
 }
 
 /// A room of XEP-0048 in the form of XEP-0402.
-fn bookmark(old: Node<'_>) -> Element {
+fn bookmark(old: ElementRef<'_>) -> Element {
     let attributes = ["name", "autojoin"].into_iter().filter_map(|name| Some((name, old.attribute(name)?)));
     let room = attributes
         .fold(ElementBuilder::new("conference", BOOKMARKS), |room, (name, value)| room.attr(name, value));

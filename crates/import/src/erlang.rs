@@ -1,13 +1,13 @@
 //! Erlang terms as text, as ejabberd writes them into a dump and into columns of its database.
 
-use crate::input::{Input, Parsed};
+use crate::input::{ParserInput, SyntaxResult};
 use std::io::Read;
 
 pub use crate::input::SyntaxError;
 
 /// An Erlang term.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Term {
+pub enum ErlangTerm {
     /// An atom.
     Atom(String),
     /// An integer.
@@ -22,7 +22,7 @@ pub enum Term {
     Other,
 }
 
-impl Term {
+impl ErlangTerm {
     /// The text of an atom, or of bytes in UTF-8.
     pub fn text(&self) -> Option<&str> {
         match self {
@@ -58,109 +58,119 @@ impl Term {
     }
 
     /// True if it is this atom.
-    pub fn is(&self, atom: &str) -> bool {
+    pub fn is_atom(&self, atom: &str) -> bool {
         matches!(self, Self::Atom(name) if name == atom)
     }
 
     /// The term in a column, where it has no dot at its end. `None` if the text is none.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut reader = Reader::new(text.as_bytes());
-        let term = reader.value(0).ok()?;
-        reader.0.accept(b'.').ok()?;
-        reader.0.token().ok()?.is_none().then_some(term)
+        let mut erlang_parser = ErlangParser::new(text.as_bytes());
+        let term = erlang_parser.parse_value(0).ok()?;
+        erlang_parser.0.accept(b'.').ok()?;
+        erlang_parser.0.peek_token().ok()?.is_none().then_some(term)
     }
 }
 
 /// Reads terms that each end in a dot.
-pub struct Reader<R>(Input<R>);
+pub struct ErlangParser<R>(ParserInput<R>);
 
-impl<R: Read> Reader<R> {
+impl<R: Read> ErlangParser<R> {
     /// A reader of these bytes.
     pub fn new(source: R) -> Self {
-        Self(Input::new(source, (b'%', 1)))
+        Self(ParserInput::new(source, (b'%', 1)))
     }
 
     /// The next term. `None` at the end.
     ///
     /// # Errors
     /// The text is cut, damaged or too large.
-    pub fn term(&mut self) -> Parsed<Option<Term>> {
-        self.0.begin();
-        if self.0.token()?.is_none() {
+    pub fn next_term(&mut self) -> SyntaxResult<Option<ErlangTerm>> {
+        self.0.begin_value();
+        if self.0.peek_token()?.is_none() {
             return Ok(None);
         }
-        let term = self.value(0)?;
+        let term = self.parse_value(0)?;
         self.0.expect(b".", "a term lacks its dot")?;
         Ok(Some(term))
     }
 
-    fn value(&mut self, depth: usize) -> Parsed<Term> {
-        self.0.count(depth)?;
-        match (self.0.token()?, self.0.peek(1)?) {
-            (Some(b'{'), _) => self.sequence(b'}', |reader| reader.value(depth + 1)).map(Term::Tuple),
-            (Some(b'['), _) => self.sequence(b']', |reader| reader.value(depth + 1)).map(Term::List),
+    fn parse_value(&mut self, depth: usize) -> SyntaxResult<ErlangTerm> {
+        self.0.count_value(depth)?;
+        match (self.0.peek_token()?, self.0.peek(1)?) {
+            (Some(b'{'), _) => {
+                self.parse_sequence(b'}', |reader| reader.parse_value(depth + 1)).map(ErlangTerm::Tuple)
+            }
+            (Some(b'['), _) => {
+                self.parse_sequence(b']', |reader| reader.parse_value(depth + 1)).map(ErlangTerm::List)
+            }
             (Some(b'#'), Some(b'{')) => {
                 self.0.take()?;
-                self.sequence(b'}', |reader| reader.pair(depth + 1)).map(Term::List)
+                self.parse_sequence(b'}', |reader| reader.parse_pair(depth + 1)).map(ErlangTerm::List)
             }
-            (Some(b'<'), Some(b'<')) => self.binary(),
+            (Some(b'<'), Some(b'<')) => self.parse_binary(),
             (Some(b'<' | b'#'), _) => {
                 self.0.take_while(256, |byte| byte != b'>')?;
-                self.0.expect(b">", "a process or a reference lacks its end").map(|()| Term::Other)
+                self.0.expect(b">", "a process or a reference lacks its end").map(|()| ErlangTerm::Other)
             }
-            (Some(b'"'), _) => self.string().map(Term::Bytes),
-            (Some(b'\''), _) => Ok(Term::Atom(String::from_utf8_lossy(&self.string()?).into_owned())),
-            (Some(b'0'..=b'9' | b'-'), _) => self.number(),
+            (Some(b'"'), _) => self.parse_string().map(ErlangTerm::Bytes),
+            (Some(b'\''), _) => {
+                Ok(ErlangTerm::Atom(String::from_utf8_lossy(&self.parse_string()?).into_owned()))
+            }
+            (Some(b'0'..=b'9' | b'-'), _) => self.parse_number(),
             (Some(b'a'..=b'z' | 0x80..), _) => {
-                let is_letter =
+                let is_name_char =
                     |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'@' | 0x80..);
-                self.0.take_while(usize::MAX, is_letter).map(Term::Atom)
+                self.0.take_while(usize::MAX, is_name_char).map(ErlangTerm::Atom)
             }
-            _ => Err(self.0.damaged("a term is missing")),
+            _ => Err(self.0.syntax_error("a term is missing")),
         }
     }
 
     /// The elements between the next byte and `end`.
-    fn sequence(&mut self, end: u8, element: impl Fn(&mut Self) -> Parsed<Term>) -> Parsed<Vec<Term>> {
+    fn parse_sequence(
+        &mut self,
+        end: u8,
+        element: impl Fn(&mut Self) -> SyntaxResult<ErlangTerm>,
+    ) -> SyntaxResult<Vec<ErlangTerm>> {
         let mut terms = Vec::new();
         self.0.take()?;
         while !self.0.accept(end)? {
             if !terms.is_empty() && !self.0.accept(b',')? && !self.0.accept(b'|')? {
-                return Err(self.0.damaged("a comma is missing"));
+                return Err(self.0.syntax_error("a comma is missing"));
             }
             terms.push(element(self)?);
         }
         Ok(terms)
     }
 
-    fn pair(&mut self, depth: usize) -> Parsed<Term> {
-        let key = self.value(depth + 1)?;
+    fn parse_pair(&mut self, depth: usize) -> SyntaxResult<ErlangTerm> {
+        let key = self.parse_value(depth + 1)?;
         self.0.expect(b"=>", "a key lacks its value")?;
-        Ok(Term::Tuple(vec![key, self.value(depth + 1)?]))
+        Ok(ErlangTerm::Tuple(vec![key, self.parse_value(depth + 1)?]))
     }
 
-    fn number(&mut self) -> Parsed<Term> {
+    fn parse_number(&mut self) -> SyntaxResult<ErlangTerm> {
         let is_negative = self.0.accept(b'-')?;
         let digits = self.0.take_while(usize::MAX, |byte| byte.is_ascii_digit())?;
         if digits.is_empty() {
-            return Err(self.0.damaged("a number has no digits"));
+            return Err(self.0.syntax_error("a number has no digits"));
         } else if self.0.peek(0)? == Some(b'.') && self.0.peek(1)?.is_some_and(|byte| byte.is_ascii_digit()) {
             self.0.take()?;
             self.0.take_while(64, |byte| byte.is_ascii_digit() || b"e+-".contains(&byte))?;
-            return Ok(Term::Other);
+            return Ok(ErlangTerm::Other);
         }
-        Ok(digits
-            .parse()
-            .map_or(Term::Other, |number: i64| Term::Integer(if is_negative { -number } else { number })))
+        Ok(digits.parse().map_or(ErlangTerm::Other, |number: i64| {
+            ErlangTerm::Integer(if is_negative { -number } else { number })
+        }))
     }
 
     /// A binary, whose segments are strings and bytes.
-    fn binary(&mut self) -> Parsed<Term> {
+    fn parse_binary(&mut self) -> SyntaxResult<ErlangTerm> {
         let mut bytes = Vec::new();
         self.0.expect(b"<<", "a binary lacks its start")?;
         while !self.0.accept(b'>')? {
-            if self.0.token()? == Some(b'"') {
-                bytes.extend(self.string()?);
+            if self.0.peek_token()? == Some(b'"') {
+                bytes.extend(self.parse_string()?);
                 if self.0.accept(b'/')? {
                     self.0.expect(b"utf8", "a segment has an unknown type")?;
                 }
@@ -169,21 +179,21 @@ impl<R: Read> Reader<R> {
             }
             self.0.accept(b',')?;
         }
-        self.0.expect(b">", "a binary lacks its end").map(|()| Term::Bytes(bytes))
+        self.0.expect(b">", "a binary lacks its end").map(|()| ErlangTerm::Bytes(bytes))
     }
 
-    fn string(&mut self) -> Parsed<Vec<u8>> {
+    fn parse_string(&mut self) -> SyntaxResult<Vec<u8>> {
         let (quote, mut bytes) = (self.0.take()?, Vec::new());
         loop {
             match self.0.take()? {
-                b'\\' => self.escaped(&mut bytes)?,
+                b'\\' => self.parse_escape(&mut bytes)?,
                 byte if byte == quote => return Ok(bytes),
                 byte => bytes.push(byte),
             }
         }
     }
 
-    fn escaped(&mut self, bytes: &mut Vec<u8>) -> Parsed<()> {
+    fn parse_escape(&mut self, bytes: &mut Vec<u8>) -> SyntaxResult<()> {
         if matches!(self.0.peek(0)?, Some(b'0'..=b'7')) {
             bytes.push(self.0.byte_in_digits(3, 8)?);
             return Ok(());
@@ -203,7 +213,7 @@ impl<R: Read> Reader<R> {
                 self.0.take()?;
                 let digits = self.0.take_while(6, |byte| byte.is_ascii_hexdigit())?;
                 let character = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                let character = character.ok_or_else(|| self.0.damaged("an escape is no character"))?;
+                let character = character.ok_or_else(|| self.0.syntax_error("an escape is no character"))?;
                 bytes.extend(character.encode_utf8(&mut [0; 4]).bytes());
                 return self.0.expect(b"}", "an escape lacks its end");
             }

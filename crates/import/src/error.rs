@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 /// See the module. No message quotes the source, which has passwords and private messages.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum MigrationError {
     /// The source is cut, damaged, or of an unknown kind.
-    #[error("{place}: {reason}")]
+    #[error("{location}: {reason}")]
     Unreadable {
         /// The file or the database.
-        place: String,
+        location: String,
         /// The problem and its remedy.
         reason: String,
     },
@@ -30,16 +30,16 @@ pub enum Error {
     Spool(#[from] rusqlite::Error),
 }
 
-impl Error {
+impl MigrationError {
     /// A source that cannot be read.
-    pub fn unreadable(place: impl Display, reason: impl Display) -> Self {
-        Self::Unreadable { place: place.to_string(), reason: reason.to_string() }
+    pub fn unreadable(location: impl Display, reason: impl Display) -> Self {
+        Self::Unreadable { location: location.to_string(), reason: reason.to_string() }
     }
 
     /// Turns the system's answer about a file into an error.
-    pub(crate) fn of_file(path: &Path) -> impl Fn(io::Error) -> Self {
+    pub(crate) fn for_file(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| Self::File { path: path.to_owned(), error }
     }
 }
 
-pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
+pub(crate) type Result<T = (), E = MigrationError> = std::result::Result<T, E>;

@@ -1,11 +1,11 @@
 //! Shared groups of other servers. Those whose members see each other become groups. Where people see others in another
 //! way, they become ordinary contacts.
 
-use crate::collector::Collector;
+use crate::collector::ImportCollector;
 use crate::error::Result;
 use crate::limits::{GROUP_CONTACTS_MAX, GROUP_MEMBERS_MAX, GROUP_NAME_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_transfer::{Contact, Group, Owner, Piece};
+use stentor_transfer::{TransferContact, TransferGroup, TransferOwner, TransferRecord};
 
 /// The shared groups of a source, by a key of its choice.
 #[derive(Default)]
@@ -33,13 +33,13 @@ fn domain_of(jid: &str) -> &str {
 }
 
 /// True if a roster can show this name.
-fn is_fit(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     !name.trim().is_empty() && name.len() <= GROUP_NAME_BYTES_MAX && !name.contains(char::is_control)
 }
 
 impl SharedGroup {
     /// Adds a member.
-    pub(crate) fn add(&mut self, member: &str, name: Option<&str>) {
+    pub(crate) fn add_member(&mut self, member: &str, name: Option<&str>) {
         if self.members.len() <= GROUP_MEMBERS_MAX {
             self.members.entry(member.to_owned()).or_insert_with(|| name.map(Into::into));
         }
@@ -60,18 +60,18 @@ impl SharedGroups {
     }
 
     /// Adds the groups and contacts, once all accounts are known.
-    pub(crate) fn finish(mut self, collector: &Collector<'_>) -> Result {
+    pub(crate) fn finish(mut self, collector: &ImportCollector<'_>) -> Result {
         if self.0.is_empty() {
             return Ok(());
         }
         let named: BTreeSet<String> =
             self.0.values().flat_map(|group| group.members.keys().cloned()).collect();
         let mut accounts = BTreeSet::new();
-        collector.each_account(|jid| {
+        collector.for_each_account(|jid| {
             let is_in = |group: &&mut SharedGroup| {
                 group.has_everybody && group.host.as_deref() == Some(domain_of(jid))
             };
-            let of_all = self.0.values_mut().filter(is_in).map(|group| group.add(jid, None)).count();
+            let of_all = self.0.values_mut().filter(is_in).map(|group| group.add_member(jid, None)).count();
             if named.contains(jid)
                 || of_all > 0 && self.0.values().any(|group| group.members.contains_key(jid))
             {
@@ -79,20 +79,21 @@ impl SharedGroups {
             }
             Ok(())
         })?;
-        let mut import = Import { collector, accounts, addresses: BTreeSet::new() };
+        let mut group_importer = GroupImporter { collector, accounts, addresses: BTreeSet::new() };
         for (key, group) in &self.0 {
             if group.members.len() > GROUP_MEMBERS_MAX {
-                collector.leave_out(key, &format!("groups: it has more than {GROUP_MEMBERS_MAX} members"))?;
+                collector
+                    .report_omitted(key, &format!("groups: it has more than {GROUP_MEMBERS_MAX} members"))?;
             } else if group.displayed.contains(key) {
-                import.group(key, group)?;
+                group_importer.add_group(key, group)?;
             } else {
-                collector.leave_out(key, "groups: its members do not see each other")?;
+                collector.report_omitted(key, "groups: its members do not see each other")?;
             }
-            for shown in group.displayed.iter().filter(|it| *it != key).filter_map(|it| self.0.get(it)) {
-                import.contacts(key, group, shown, |_, _| true)?;
+            for displayed in group.displayed.iter().filter(|it| *it != key).filter_map(|it| self.0.get(it)) {
+                group_importer.add_contacts(key, group, displayed, |_, _| true)?;
                 // A subscription needs an item on both sides.
-                if !shown.displayed.contains(key) {
-                    import.contacts(key, shown, group, |_, _| true)?;
+                if !displayed.displayed.contains(key) {
+                    group_importer.add_contacts(key, displayed, group, |_, _| true)?;
                 }
             }
         }
@@ -100,84 +101,87 @@ impl SharedGroups {
     }
 }
 
-struct Import<'a> {
-    collector: &'a Collector<'a>,
+struct GroupImporter<'a> {
+    collector: &'a ImportCollector<'a>,
     /// The members that have an account.
     accounts: BTreeSet<String>,
     /// The addresses of the groups so far.
     addresses: BTreeSet<String>,
 }
 
-impl Import<'_> {
+impl GroupImporter<'_> {
     /// Adds a group whose members see each other.
-    fn group(&mut self, key: &str, shared: &SharedGroup) -> Result {
+    fn add_group(&mut self, key: &str, shared: &SharedGroup) -> Result {
         let (collector, host) = (self.collector, shared.host());
-        let id = Some(Group::id_of(&shared.name))
+        let id = Some(TransferGroup::id_from_name(&shared.name))
             .filter(|id| !id.is_empty() && id.len() < GROUP_NAME_BYTES_MAX - 8);
         let id = id.unwrap_or_else(|| "group".to_owned());
         let mut candidates =
             (1..).map(|n: u32| if n == 1 { format!("{id}@{host}") } else { format!("{id}-{n}@{host}") });
         let address = candidates.find(|address| self.addresses.insert(address.clone())).unwrap_or_default();
         let fit = |name: &String| {
-            if !is_fit(name) {
-                collector
-                    .change(key, "groups: a name is too long, or has a control character, and is dropped");
+            if !is_valid_name(name) {
+                collector.report_changed(
+                    key,
+                    "groups: a name is too long, or has a control character, and is dropped",
+                );
             }
-            is_fit(name).then(|| name.clone())
+            is_valid_name(name).then(|| name.clone())
         };
-        let mut group = Group { name: fit(&shared.label).unwrap_or(id), ..Group::default() };
+        let mut group = TransferGroup { name: fit(&shared.label).unwrap_or(id), ..TransferGroup::default() };
         for (member, name) in shared.members.iter().filter(|(member, _)| domain_of(member) == host) {
             match self.accounts.contains(member) {
                 true => drop(group.members.insert(member.clone(), name.as_ref().and_then(fit))),
-                false => {
-                    collector.leave_out(format!("{key} {member}"), "members of groups: it has no account")?
-                }
+                false => collector
+                    .report_omitted(format!("{key} {member}"), "members of groups: it has no account")?,
             }
         }
         if group.members.len() > GROUP_CONTACTS_MAX {
             let reason = format!("groups: with more than {GROUP_CONTACTS_MAX} members, it gives no contacts");
-            collector.change(&address, &reason);
+            collector.report_changed(&address, &reason);
         }
         if shared.has_everybody {
-            collector.change(
+            collector.report_changed(
                 &address,
                 "groups: it has all accounts of today, and later ones do not join by themselves",
             );
         }
         if shared.members.keys().any(|member| domain_of(member) != host) {
-            self.contacts(key, shared, shared, |one, other| {
+            self.add_contacts(key, shared, shared, |one, other| {
                 domain_of(one) != host || domain_of(other) != host
             })?;
         }
         if group.members.is_empty() && shared.host.is_none() {
-            return collector.leave_out(key, "groups: no member has an account in the sources before it");
+            return collector
+                .report_omitted(key, "groups: no member has an account in the sources before it");
         }
-        collector.add(&Owner::Group(address), Piece::Group(group))
+        collector.add(&TransferOwner::Group(address), TransferRecord::Group(group))
     }
 
-    /// Puts the members of `shown` on the rosters of those members of `group` who have an account, for the pairs that
-    /// `is_meant` chooses.
-    fn contacts(
+    /// Puts the members of `displayed` on the rosters of those members of `group` who have an account, for the pairs that
+    /// `is_selected` chooses.
+    fn add_contacts(
         &self,
         key: &str,
         group: &SharedGroup,
-        shown: &SharedGroup,
-        is_meant: impl Fn(&str, &str) -> bool,
+        displayed: &SharedGroup,
+        is_selected: impl Fn(&str, &str) -> bool,
     ) -> Result {
         let what = "groups: those whom it shows from another group or domain";
-        if group.members.len().max(shown.members.len()) > GROUP_CONTACTS_MAX {
+        if group.members.len().max(displayed.members.len()) > GROUP_CONTACTS_MAX {
             return self
                 .collector
-                .leave_out(key, &format!("{what}: a group has more than {GROUP_CONTACTS_MAX} members"));
+                .report_omitted(key, &format!("{what}: a group has more than {GROUP_CONTACTS_MAX} members"));
         }
-        self.collector.change(key, &format!("{what} become ordinary contacts"));
+        self.collector.report_changed(key, &format!("{what} become ordinary contacts"));
         for member in group.members.keys().filter(|member| self.accounts.contains(*member)) {
             for (other, name) in
-                shown.members.iter().filter(|(other, _)| *other != member && is_meant(member, other))
+                displayed.members.iter().filter(|(other, _)| *other != member && is_selected(member, other))
             {
-                let (name, groups) = (name.clone(), vec![shown.label.clone()]);
-                let contact = Contact { name, groups, ..Contact::new(other, "both") };
-                self.collector.add(&Owner::Account(member.clone()), Piece::Contact(contact))?;
+                let (name, groups) = (name.clone(), vec![displayed.label.clone()]);
+                let contact = TransferContact { name, groups, ..TransferContact::new(other, "both") };
+                self.collector
+                    .add(&TransferOwner::Account(member.clone()), TransferRecord::Contact(contact))?;
             }
         }
         Ok(())

@@ -1,18 +1,18 @@
 //! Reads the data of other servers, and reads and writes XEP-0227.
 //!
-//! [`read`] recognises a [`Source`], and puts all its data into a [`Spool`] as the pieces of `stentor_transfer`. The spool
+//! [`read`] recognises a [`ImportSource`], and puts all its data into a [`ImportSpool`] as the pieces of `stentor_transfer`. The spool
 //! is on disk, and sorts them by owner. So a source may have any size and any order, and one that is cut is refused before
-//! anything is imported. Whatever does not come is counted and named in the [`Report`]. Sources are only read.
+//! anything is imported. Whatever does not come is counted and named in the [`MigrationReport`]. Sources are only read.
 //!
-//! A [`Plan`] takes the pieces of one owner out of the spool. A second run skips the messages that came [`Earlier`].
+//! A [`OwnerImportPlan`] takes the pieces of one owner out of the spool. A second run skips the messages that came [`ImportHistory`].
 
 mod archives;
 mod collector;
-mod earlier;
 mod ejabberd;
 pub mod erlang;
 mod error;
 mod groups;
+mod history;
 mod input;
 mod limits;
 pub mod lua;
@@ -25,11 +25,11 @@ mod sql;
 mod xep_0227;
 mod xml;
 
-pub use earlier::Earlier;
-pub use error::Error;
-pub use plan::{Plan, Written};
-pub use report::{Finding, Report};
-pub use source::{Options, Source, read};
-pub use spool::Spool;
-pub use sql::{Database, Row};
-pub use xep_0227::{FILES, Peer, write_export};
+pub use error::MigrationError;
+pub use history::ImportHistory;
+pub use plan::{OwnerImportPlan, SerializedBatch};
+pub use report::{MigrationFinding, MigrationReport};
+pub use source::{ImportOptions, ImportSource, read};
+pub use spool::ImportSpool;
+pub use sql::{SourceDatabase, SqlRow};
+pub use xep_0227::{ExportTarget, FILES, write_export};

@@ -14,11 +14,11 @@ pub(crate) const INCLUDES_MAX: usize = 8;
 /// Bytes of one piece as JSON. Prosody and ejabberd accept stanzas of 512 KiB, unless their operator allows more.
 pub(crate) const PIECE_BYTES_MAX: usize = 2 << 20;
 /// Pieces of one portion. A portion is one commit, during which its entity does nothing else.
-pub(crate) const PORTION_PIECES_MAX: usize = 250;
+pub(crate) const BATCH_PIECES_MAX: usize = 250;
 /// Bytes at which a portion takes no further piece.
-pub(crate) const PORTION_BYTES: usize = 256 << 10;
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
 /// Bytes at which a row of the spool takes no further message.
-pub(crate) const RUN_BYTES: usize = 64 << 10;
+pub(crate) const SPOOL_ROW_BYTES: usize = 64 << 10;
 
 /// Members of a group that are each other's contacts. The cost grows with the square. The server has the same limit.
 pub(crate) const GROUP_CONTACTS_MAX: usize = 500;
@@ -33,7 +33,7 @@ pub(crate) const REASONS_MAX: usize = 500;
 
 /// Milliseconds before an owner's last message from which a second run reads again. Servers store messages a little out
 /// of the order of their times.
-pub(crate) const OVERLAP: u64 = 5 * 60_000;
+pub(crate) const OVERLAP_MILLIS: u64 = 5 * 60_000;
 /// Rounds of PBKDF2 for the digest of a clear password. The server stores it, so it must be as hard to reverse as keys.
 pub(crate) const PASSWORD_ROUNDS: u32 = 4_096;
 /// Owners whose newer messages one statement selects. SQLite allows 500.
@@ -41,6 +41,6 @@ pub(crate) const SELECTS_MAX: usize = 200;
 /// Files of Prosody's folder whose names wait in memory to be read.
 pub(crate) const FILES_LISTED_MAX: usize = 4_000;
 /// Bytes of files whose values pass from the thread that parses them at once. Up to four such batches exist.
-pub(crate) const BATCH_BYTES: usize = 128 << 10;
+pub(crate) const PARSER_BATCH_BYTES: usize = 128 << 10;
 /// The age from which the time of a file shows each further change. Some file systems count in steps of two seconds.
-pub(crate) const SETTLING: Duration = Duration::from_secs(3);
+pub(crate) const STABLE_FILE_AGE: Duration = Duration::from_secs(3);

@@ -1,6 +1,6 @@
 //! The Lua literals in which Prosody stores data. Nothing is run: a name other than a constant is an error.
 
-use crate::input::{Input, Parsed};
+use crate::input::{ParserInput, SyntaxResult};
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::io::Read;
@@ -9,11 +9,11 @@ pub use crate::input::SyntaxError;
 
 /// A Lua value.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Value {
+pub enum LuaValue {
     /// `nil`.
     Nil,
     /// `true` or `false`.
-    Flag(bool),
+    Boolean(bool),
     /// A number.
     Number(f64),
     /// A string, which is bytes. Most are short, and need no allocation.
@@ -22,7 +22,7 @@ pub enum Value {
     Table(Vec<Self>, Vec<(Self, Self)>),
 }
 
-impl Value {
+impl LuaValue {
     /// The string, if it is one in UTF-8.
     pub fn text(&self) -> Option<&str> {
         if let Self::Text(bytes) = self { str::from_utf8(bytes).ok() } else { None }
@@ -35,7 +35,7 @@ impl Value {
 
     /// True unless it is `nil` or `false`, as in Lua.
     pub fn is_true(&self) -> bool {
-        !matches!(self, Self::Nil | Self::Flag(false))
+        !matches!(self, Self::Nil | Self::Boolean(false))
     }
 
     /// The values of a table by position.
@@ -68,38 +68,41 @@ impl Value {
     }
 
     /// The value with the key `false`, where Prosody keeps what is about the whole table.
-    pub fn about(&self) -> &Self {
-        self.pairs().iter().find(|(key, _)| *key == Self::Flag(false)).map_or(&Self::Nil, |(_, value)| value)
+    pub fn metadata(&self) -> &Self {
+        self.pairs()
+            .iter()
+            .find(|(key, _)| *key == Self::Boolean(false))
+            .map_or(&Self::Nil, |(_, value)| value)
     }
 }
 
 /// Reads the statements of a file: one `return VALUE;`, or any number of `item(VALUE);`.
-pub struct Reader<R>(Input<R>);
+pub struct LuaParser<R>(ParserInput<R>);
 
-impl<R: Read> Reader<R> {
+impl<R: Read> LuaParser<R> {
     /// A reader of these bytes.
     pub fn new(source: R) -> Self {
-        Self(Input::new(source, (b'-', 2)))
+        Self(ParserInput::new(source, (b'-', 2)))
     }
 
     /// The value of the next statement. `None` at the end.
     ///
     /// # Errors
     /// The text is cut, damaged or too large.
-    pub fn statement(&mut self) -> Parsed<Option<Value>> {
-        self.0.begin();
-        if self.0.token()?.is_none() {
+    pub fn next_statement(&mut self) -> SyntaxResult<Option<LuaValue>> {
+        self.0.begin_value();
+        if self.0.peek_token()?.is_none() {
             return Ok(None);
         }
-        let value = match &*self.word()? {
-            "return" => self.value(0)?,
+        let value = match &*self.parse_word()? {
+            "return" => self.parse_value(0)?,
             "item" => {
                 self.0.expect(b"(", "item lacks its bracket")?;
-                let value = self.value(0)?;
+                let value = self.parse_value(0)?;
                 self.0.expect(b")", "item lacks its bracket")?;
                 value
             }
-            _ => return Err(self.0.damaged("a statement must be return or item")),
+            _ => return Err(self.0.syntax_error("a statement must be return or item")),
         };
         self.0.accept(b';')?;
         Ok(Some(value))
@@ -110,50 +113,50 @@ impl<R: Read> Reader<R> {
         self.0.bytes
     }
 
-    fn word(&mut self) -> Parsed<String> {
+    fn parse_word(&mut self) -> SyntaxResult<String> {
         self.0.take_while(usize::MAX, |byte| byte.is_ascii_alphanumeric() || byte == b'_')
     }
 
-    fn value(&mut self, depth: usize) -> Parsed<Value> {
-        self.0.count(depth)?;
-        match self.0.token()? {
-            Some(b'{') => self.table(depth),
-            Some(b'"' | b'\'') => self.string(),
-            Some(b'0'..=b'9' | b'-') => self.number().map(Value::Number),
+    fn parse_value(&mut self, depth: usize) -> SyntaxResult<LuaValue> {
+        self.0.count_value(depth)?;
+        match self.0.peek_token()? {
+            Some(b'{') => self.parse_table(depth),
+            Some(b'"' | b'\'') => self.parse_string(),
+            Some(b'0'..=b'9' | b'-') => self.parse_number().map(LuaValue::Number),
             // Prosody writes infinity as `(1/0)`.
             Some(b'(') => {
                 self.0.take()?;
-                let dividend = self.number()?;
+                let dividend = self.parse_number()?;
                 self.0.expect(b"/0)", "only infinity stands in brackets")?;
-                Ok(Value::Number(dividend / 0.0))
+                Ok(LuaValue::Number(dividend / 0.0))
             }
             _ => {
-                let word = self.word()?;
-                self.constant(&word)
+                let word = self.parse_word()?;
+                self.parse_constant(&word)
             }
         }
     }
 
-    fn constant(&mut self, word: &str) -> Parsed<Value> {
+    fn parse_constant(&mut self, word: &str) -> SyntaxResult<LuaValue> {
         match word {
-            "nil" => Ok(Value::Nil),
-            "true" | "false" => Ok(Value::Flag(word == "true")),
-            _ => Err(self.0.damaged("a value is missing")),
+            "nil" => Ok(LuaValue::Nil),
+            "true" | "false" => Ok(LuaValue::Boolean(word == "true")),
+            _ => Err(self.0.syntax_error("a value is missing")),
         }
     }
 
-    fn number(&mut self) -> Parsed<f64> {
+    fn parse_number(&mut self) -> SyntaxResult<f64> {
         let digits = self.0.take_while(64, |byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte))?;
-        digits.parse().map_err(|_| self.0.damaged("a number is malformed"))
+        digits.parse().map_err(|_| self.0.syntax_error("a number is malformed"))
     }
 
-    fn table(&mut self, depth: usize) -> Parsed<Value> {
+    fn parse_table(&mut self, depth: usize) -> SyntaxResult<LuaValue> {
         let (mut list, mut pairs) = (Vec::new(), Vec::new());
         self.0.take()?;
         while !self.0.accept(b'}')? {
-            match self.field(depth + 1)? {
+            match self.parse_field(depth + 1)? {
                 (None, value) => list.push(value),
-                (Some(Value::Number(position)), value) if position == (list.len() + 1) as f64 => {
+                (Some(LuaValue::Number(position)), value) if position == (list.len() + 1) as f64 => {
                     list.push(value)
                 }
                 (Some(key), value) => {
@@ -162,50 +165,50 @@ impl<R: Read> Reader<R> {
                     pairs.push((key, value));
                 }
             }
-            if !self.0.accept(b';')? && !self.0.accept(b',')? && self.0.token()? != Some(b'}') {
-                return Err(self.0.damaged("a table lacks a separator"));
+            if !self.0.accept(b';')? && !self.0.accept(b',')? && self.0.peek_token()? != Some(b'}') {
+                return Err(self.0.syntax_error("a table lacks a separator"));
             }
         }
-        Ok(Value::Table(list, pairs))
+        Ok(LuaValue::Table(list, pairs))
     }
 
     /// A field of a table, with its key if it has one.
-    fn field(&mut self, depth: usize) -> Parsed<(Option<Value>, Value)> {
+    fn parse_field(&mut self, depth: usize) -> SyntaxResult<(Option<LuaValue>, LuaValue)> {
         if let Some(key) = self.0.take_between(b"[\"", b"\"] = ").map(SmallVec::from_slice) {
-            self.0.count(depth)?;
-            return Ok((Some(Value::Text(key)), self.value(depth)?));
+            self.0.count_value(depth)?;
+            return Ok((Some(LuaValue::Text(key)), self.parse_value(depth)?));
         } else if self.0.accept(b'[')? {
-            let key = self.value(depth)?;
+            let key = self.parse_value(depth)?;
             self.0.expect(b"]", "a key lacks its bracket")?;
             self.0.expect(b"=", "a key lacks its value")?;
-            return Ok((Some(key), self.value(depth)?));
-        } else if !self.0.token()?.is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_') {
-            return Ok((None, self.value(depth)?));
+            return Ok((Some(key), self.parse_value(depth)?));
+        } else if !self.0.peek_token()?.is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_') {
+            return Ok((None, self.parse_value(depth)?));
         }
-        self.0.count(depth)?;
-        let word = self.word()?;
+        self.0.count_value(depth)?;
+        let word = self.parse_word()?;
         match self.0.accept(b'=')? {
-            true => Ok((Some(Value::Text(word.into_bytes().into())), self.value(depth)?)),
-            false => Ok((None, self.constant(&word)?)),
+            true => Ok((Some(LuaValue::Text(word.into_bytes().into())), self.parse_value(depth)?)),
+            false => Ok((None, self.parse_constant(&word)?)),
         }
     }
 
-    fn string(&mut self) -> Parsed<Value> {
+    fn parse_string(&mut self) -> SyntaxResult<LuaValue> {
         if let Some(text) = self.0.take_between(b"\"", b"\"") {
-            return Ok(Value::Text(SmallVec::from_slice(text)));
+            return Ok(LuaValue::Text(SmallVec::from_slice(text)));
         }
         let (quote, mut bytes) = (self.0.take()?, SmallVec::new());
         loop {
             bytes.extend_from_slice(self.0.take_run(|byte| byte != quote && byte != b'\\'));
             match self.0.take()? {
-                b'\\' => bytes.push(self.escaped()?),
-                byte if byte == quote => return Ok(Value::Text(bytes)),
+                b'\\' => bytes.push(self.parse_escape()?),
+                byte if byte == quote => return Ok(LuaValue::Text(bytes)),
                 byte => bytes.push(byte),
             }
         }
     }
 
-    fn escaped(&mut self) -> Parsed<u8> {
+    fn parse_escape(&mut self) -> SyntaxResult<u8> {
         if self.0.peek(0)?.is_some_and(|byte| byte.is_ascii_digit()) {
             return self.0.byte_in_digits(3, 10);
         }
@@ -219,7 +222,7 @@ impl<R: Read> Reader<R> {
             b'r' => b'\r',
             b'x' => self.0.byte_in_digits(2, 16)?,
             byte @ (b'\\' | b'"' | b'\'' | b'\n') => byte,
-            _ => return Err(self.0.damaged("an escape is unknown")),
+            _ => return Err(self.0.syntax_error("an escape is unknown")),
         })
     }
 }

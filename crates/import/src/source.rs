@@ -1,10 +1,10 @@
 //! Recognises the kind of a source, and calls its reader.
 
-use crate::collector::Collector;
-use crate::error::{Error, Result};
-use crate::limits::SETTLING;
-use crate::sql::{Database, Sqlite};
-use crate::{Earlier, Report, Spool, ejabberd, prosody, xep_0227};
+use crate::collector::ImportCollector;
+use crate::error::{MigrationError, Result};
+use crate::limits::STABLE_FILE_AGE;
+use crate::sql::{SourceDatabase, SqliteSource};
+use crate::{ImportHistory, ImportSpool, MigrationReport, ejabberd, prosody, xep_0227};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
@@ -12,16 +12,16 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// The data of a server.
-pub enum Source {
+pub enum ImportSource {
     /// A file or a folder.
     Path(PathBuf),
     /// A database.
-    Database(Box<dyn Database>),
+    Database(Box<dyn SourceDatabase>),
 }
 
 /// The facts that are not in the sources.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct ImportOptions {
     /// The folder of the old server's uploaded files.
     pub uploads: Option<PathBuf>,
     /// The domain of the accounts, for the schema of ejabberd that does not store it.
@@ -32,7 +32,7 @@ pub struct Options {
 
 /// The kinds of sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum SourceFormat {
     ProsodyFolder,
     ProsodySql,
     ProsodyGroups,
@@ -42,7 +42,7 @@ enum Kind {
     Export,
 }
 
-impl Kind {
+impl SourceFormat {
     /// The name by which a second run knows a source again. A server's own data is always whole, so a copy will do.
     /// XML may have any part of a domain, so there the path counts. Owners store a hash of these names.
     fn origin(self, path: &Path) -> String {
@@ -88,47 +88,47 @@ impl Kind {
     }
 }
 
-/// Reads all sources into one spool. With `earlier`, it skips the archived messages that the server has. `progress`
+/// Reads all sources into one spool. With `import_history`, it skips the archived messages that the server has. `progress`
 /// gets the number of pieces so far.
 ///
 /// # Errors
 /// A source is of an unknown kind, cut, damaged or empty, or cannot be read. The damaged files of a folder are no error
-/// here, so that one run finds all of them: call [`Report::check_damage`].
+/// here, so that one run finds all of them: call [`MigrationReport::check_damage`].
 pub fn read(
-    sources: Vec<Source>,
-    options: &Options,
-    earlier: Option<&dyn Earlier>,
+    sources: Vec<ImportSource>,
+    options: &ImportOptions,
+    import_history: Option<&dyn ImportHistory>,
     progress: &dyn Fn(u64),
-) -> Result<(Spool, Report)> {
-    let mut collector = Collector::new(progress, earlier)?;
+) -> Result<(ImportSpool, MigrationReport)> {
+    let mut collector = ImportCollector::new(progress, import_history)?;
     collector.skips_logouts = options.skips_logouts;
     // With several sources, each has only a part of an account.
-    collector.settled = SystemTime::now().checked_sub(SETTLING).filter(|_| sources.len() == 1);
+    collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE).filter(|_| sources.len() == 1);
     let (mut has_files, mut origin) = (false, BTreeSet::new());
     for source in sources {
         let before = collector.spool.added();
-        let path = if let Source::Path(path) = &source { path.canonicalize().ok() } else { None };
-        let (place, kind) = match source {
-            Source::Path(path) => (path.display().to_string(), read_path(&path, options, &collector)?),
-            Source::Database(mut database) => {
-                (database.place(), read_database(&mut *database, options, &collector)?)
+        let path = if let ImportSource::Path(path) = &source { path.canonicalize().ok() } else { None };
+        let (place, source_format) = match source {
+            ImportSource::Path(path) => (path.display().to_string(), read_path(&path, options, &collector)?),
+            ImportSource::Database(mut database) => {
+                (database.display_name(), read_database(&mut *database, options, &collector)?)
             }
         };
         if collector.spool.added() == before {
             collector.report.borrow().check_damage()?;
-            let hint = match kind {
-                Kind::EjabberdDump => ". If ejabberd uses SQL, name its database instead",
-                Kind::ProsodyGroups => ". Name a groups file behind the source that has its accounts",
+            let hint = match source_format {
+                SourceFormat::EjabberdDump => ". If ejabberd uses SQL, name its database instead",
+                SourceFormat::ProsodyGroups => ". Name a groups file behind the source that has its accounts",
                 _ => "",
             };
-            return Err(Error::unreadable(
+            return Err(MigrationError::unreadable(
                 place,
                 format!("it is empty: it has no account, room or node{hint}"),
             ));
         }
-        origin.insert(kind.origin(&path.unwrap_or_default()));
-        has_files |= matches!(kind, Kind::ProsodyFolder | Kind::ProsodySql);
-        collector.report.borrow_mut().sources.push(format!("{place}: {}", kind.description()));
+        origin.insert(source_format.origin(&path.unwrap_or_default()));
+        has_files |= matches!(source_format, SourceFormat::ProsodyFolder | SourceFormat::ProsodySql);
+        collector.report.borrow_mut().sources.push(format!("{place}: {}", source_format.description()));
     }
     match options.uploads.as_deref().filter(|_| !has_files) {
         Some(folder) if prosody::is_data_folder(folder)? => prosody::read_uploads(folder, &collector)?,
@@ -142,42 +142,48 @@ pub fn read(
 pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
     let paths =
         std::fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    let mut paths: Vec<PathBuf> = paths.map_err(Error::of_file(folder))?;
+    let mut paths: Vec<PathBuf> = paths.map_err(MigrationError::for_file(folder))?;
     paths.sort_unstable_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     Ok(paths)
 }
 
 const USE_DUMP: &str = "this is Mnesia's binary format. Run `ejabberdctl dump FILE`, and import that file";
 
-fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Result<Kind> {
-    let of_xml = |is_export| if is_export { Kind::Export } else { Kind::Xep0227 };
+fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'_>) -> Result<SourceFormat> {
+    let of_xml = |is_export| if is_export { SourceFormat::Export } else { SourceFormat::Xep0227 };
     if path.is_dir() {
         if path.join("schema.DAT").exists() {
-            return Err(Error::unreadable(path.display(), USE_DUMP));
+            return Err(MigrationError::unreadable(path.display(), USE_DUMP));
         } else if !prosody::is_data_folder(path)? {
             return xep_0227::read_folder(path, collector).map(of_xml);
         } else if path.join("prosody.sqlite").exists() {
-            collector.leave_out(
+            collector.report_omitted(
                 path.join("prosody.sqlite").display(),
                 "a database in the folder: name it as a source too",
             )?;
         }
         prosody::read_folder(path, options.uploads.as_deref().unwrap_or(path), collector)?;
-        return Ok(Kind::ProsodyFolder);
+        return Ok(SourceFormat::ProsodyFolder);
     }
     let mut start = Vec::new();
-    File::open(path).and_then(|file| file.take(512).read_to_end(&mut start)).map_err(Error::of_file(path))?;
-    let refuse = |reason: &str| Err(Error::unreadable(path.display(), reason));
+    File::open(path)
+        .and_then(|file| file.take(512).read_to_end(&mut start))
+        .map_err(MigrationError::for_file(path))?;
+    let refuse = |reason: &str| Err(MigrationError::unreadable(path.display(), reason));
     match start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&start).trim_ascii_start() {
         [] => refuse("it is empty"),
         [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
         [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),
-        [b'[', ..] => prosody::read_groups(path, collector).map(|()| Kind::ProsodyGroups),
-        [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| Kind::EjabberdDump),
+        [b'[', ..] => prosody::read_groups(path, collector).map(|()| SourceFormat::ProsodyGroups),
+        [b'{' | b'%', ..] => ejabberd::read_dump(path, collector).map(|()| SourceFormat::EjabberdDump),
         start if start.starts_with(b"SQLite format 3\0") => {
             let beside = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
             let uploads = Some(options.uploads.clone().unwrap_or_else(|| beside.to_owned()));
-            read_database(&mut Sqlite::open(path)?, &Options { uploads, ..options.clone() }, collector)
+            read_database(
+                &mut SqliteSource::open(path)?,
+                &ImportOptions { uploads, ..options.clone() },
+                collector,
+            )
         }
         _ => refuse(
             "this is no data folder or SQLite file of Prosody, no dump of ejabberd, and no XEP-0227. For a database, \
@@ -187,37 +193,46 @@ fn read_path(path: &Path, options: &Options, collector: &Collector<'_>) -> Resul
 }
 
 /// The servers whose databases have no reader, each with a table that only it has.
-const REFUSED: &[(&str, &str)] =
+const UNSUPPORTED_SERVERS: &[(&str, &str)] =
     &[("mongoose_cluster_id", "MongooseIM"), ("ofUser", "Openfire"), ("tig_users", "Tigase")];
 
-fn read_database(database: &mut dyn Database, options: &Options, collector: &Collector<'_>) -> Result<Kind> {
+fn read_database(
+    database: &mut dyn SourceDatabase,
+    options: &ImportOptions,
+    collector: &ImportCollector<'_>,
+) -> Result<SourceFormat> {
     let mut tables = Vec::new();
-    database.rows(database.tables_statement(), &mut |row| {
+    database.for_each_row(database.tables_statement(), &mut |row| {
         tables.push(row.get("name").to_owned());
         Ok(())
     })?;
     let has = |table: &str| tables.iter().any(|name| name == table);
     let is_there = |table: &str| tables.iter().any(|name| name.eq_ignore_ascii_case(table));
-    let mut refused = REFUSED.iter().find(|(table, _)| is_there(table)).map(|(_, server)| *server);
+    let mut refused =
+        UNSUPPORTED_SERVERS.iter().find(|(table, _)| is_there(table)).map(|(_, server)| *server);
     if has("users") && has("rosterusers") {
         // Older versions of MongooseIM have only tables with the names of ejabberd's.
-        database.rows("SELECT * FROM users LIMIT 1", &mut |row| {
+        database.for_each_row("SELECT * FROM users LIMIT 1", &mut |row| {
             refused = refused.or(row.columns.iter().any(|it| it == "pass_details").then_some("MongooseIM"));
             Ok(())
         })?;
     }
     if has("prosody") {
         let uploads = options.uploads.as_deref().unwrap_or(Path::new(""));
-        prosody::read_database(database, has("prosodyarchive"), uploads, collector).map(|()| Kind::ProsodySql)
+        prosody::read_database(database, has("prosodyarchive"), uploads, collector)
+            .map(|()| SourceFormat::ProsodySql)
     } else if let Some(server) = refused {
-        Err(Error::unreadable(
-            database.place(),
+        Err(MigrationError::unreadable(
+            database.display_name(),
             format!("this is the database of {server}, which cannot be read"),
         ))
     } else if has("users") && has("rosterusers") {
         ejabberd::read_database(database, &tables, options.domain.as_deref(), collector)
-            .map(|()| Kind::EjabberdSql)
+            .map(|()| SourceFormat::EjabberdSql)
     } else {
-        Err(Error::unreadable(database.place(), "it has neither the tables of Prosody nor those of ejabberd"))
+        Err(MigrationError::unreadable(
+            database.display_name(),
+            "it has neither the tables of Prosody nor those of ejabberd",
+        ))
     }
 }

@@ -1,13 +1,13 @@
 //! Pieces in a temporary SQLite database, which sorts them with little memory. Only this process can open its file,
 //! since that has no name.
 
-use crate::archives::{Place, Run, Texts};
-use crate::error::{Error, Result};
+use crate::archives::{MessageBatch, RowCache, SpoolLocation};
+use crate::error::{MigrationError, Result};
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
 use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
-use stentor_transfer::{Kind, Owner, Piece};
+use stentor_transfer::{TransferOwner, TransferRecord, TransferRecordKind};
 
 /// The places of some kinds of pieces within their owner. `Portion` explains the order.
 pub(crate) mod rank {
@@ -37,17 +37,17 @@ const SCHEMA: &str = "
 
 /// See the module.
 #[derive(Debug)]
-pub struct Spool {
+pub struct ImportSpool {
     pub(crate) database: Connection,
     pub(crate) added: Cell<i64>,
-    pub(crate) run: RefCell<Run>,
-    /// See [`stentor_transfer::Contents::origin`].
+    pub(crate) message_batch: RefCell<MessageBatch>,
+    /// See [`stentor_transfer::ImportManifest::origin`].
     pub(crate) origin: u64,
 }
 
 /// How a piece is put into the spool.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Placing {
+pub(crate) struct PiecePlacement {
     /// Orders messages and items. Those with the same position stay in the order of their arrival.
     pub position: u64,
     /// True if the piece was made from an older form of the data. It yields to one that the source has itself.
@@ -55,61 +55,65 @@ pub(crate) struct Placing {
 }
 
 /// The kind, the node, the kind within the node, and the key that make a piece unique within its owner.
-fn place<'a>(owner: &Owner, piece: &'a Piece) -> (u8, &'a str, u8, Option<String>) {
+fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a str, u8, Option<String>) {
     let single = Some(String::new());
-    match piece {
-        Piece::LastLogout { .. } => (rank::LAST_LOGOUT, "", 0, single),
-        Piece::Contact(contact) => (1, "", 0, Some(contact.jid.clone())),
-        Piece::Request { jid, .. } => (2, "", 0, Some(jid.clone())),
-        Piece::Blocked(_) => (3, "", 0, single),
-        Piece::Private(xml) => (4, "", 0, xml.split('>').next().map(Into::into)),
-        Piece::Preferences { .. } => (5, "", 0, single),
-        Piece::Push { service, node, .. } => (6, "", 0, Some(format!("{service} {node}"))),
-        Piece::Settings { node, .. } => (rank::NODES, node, 0, single),
-        Piece::Affiliation { jid, .. } if matches!(owner, Owner::Room(_)) => (12, "", 0, Some(jid.clone())),
-        Piece::Affiliation { node, jid, .. } => (rank::NODES, node, 1, Some(jid.clone())),
-        Piece::Subscription { node, jid, .. } => (rank::NODES, node, 2, Some(jid.clone())),
-        Piece::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
-        Piece::Card(_) => (8, "", 0, single),
-        Piece::CardIsReplaced => (9, "", 0, single),
-        Piece::Message(_) => (rank::MESSAGES, "", 0, None),
-        Piece::Subject { .. } => (11, "", 0, single),
-        Piece::Disabled { .. } => (13, "", 0, single),
-        Piece::RemovedName(name) => (14, "", 0, Some(name.clone())),
-        Piece::Credentials(_) | Piece::OccupantKey(_) | Piece::Group(_) => (rank::LAST, "", 0, single),
-        Piece::File { slot, .. } => (rank::FILES, "", 0, Some(slot.clone())),
+    match record {
+        TransferRecord::LastLogout { .. } => (rank::LAST_LOGOUT, "", 0, single),
+        TransferRecord::Contact(contact) => (1, "", 0, Some(contact.jid.clone())),
+        TransferRecord::Request { jid, .. } => (2, "", 0, Some(jid.clone())),
+        TransferRecord::Blocked(_) => (3, "", 0, single),
+        TransferRecord::Private(xml) => (4, "", 0, xml.split('>').next().map(Into::into)),
+        TransferRecord::Preferences { .. } => (5, "", 0, single),
+        TransferRecord::Push { service, node, .. } => (6, "", 0, Some(format!("{service} {node}"))),
+        TransferRecord::Settings { node, .. } => (rank::NODES, node, 0, single),
+        TransferRecord::Affiliation { jid, .. } if matches!(owner, TransferOwner::Room(_)) => {
+            (12, "", 0, Some(jid.clone()))
+        }
+        TransferRecord::Affiliation { node, jid, .. } => (rank::NODES, node, 1, Some(jid.clone())),
+        TransferRecord::Subscription { node, jid, .. } => (rank::NODES, node, 2, Some(jid.clone())),
+        TransferRecord::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
+        TransferRecord::Card(_) => (8, "", 0, single),
+        TransferRecord::CardIsReplaced => (9, "", 0, single),
+        TransferRecord::Message(_) => (rank::MESSAGES, "", 0, None),
+        TransferRecord::Subject { .. } => (11, "", 0, single),
+        TransferRecord::Disabled { .. } => (13, "", 0, single),
+        TransferRecord::RemovedName(name) => (14, "", 0, Some(name.clone())),
+        TransferRecord::Credentials(_) | TransferRecord::OccupantKey(_) | TransferRecord::Group(_) => {
+            (rank::LAST, "", 0, single)
+        }
+        TransferRecord::File { slot, .. } => (rank::FILES, "", 0, Some(slot.clone())),
     }
 }
 
 /// The kind of the pieces with this rank.
-pub(crate) fn kind_of(rank: u8) -> Kind {
+pub(crate) fn kind_for_rank(rank: u8) -> TransferRecordKind {
     match rank {
-        rank::LAST_LOGOUT => Kind::Logout,
-        1 | 2 => Kind::Contacts,
-        3 => Kind::Blocked,
-        5 => Kind::Preferences,
-        6 => Kind::Push,
-        4 | rank::NODES | 8 | 9 => Kind::Nodes,
-        rank::MESSAGES => Kind::Messages,
-        11 => Kind::Subject,
-        12 => Kind::Affiliations,
-        13 => Kind::Disabled,
-        _ => Kind::Last,
+        rank::LAST_LOGOUT => TransferRecordKind::Logout,
+        1 | 2 => TransferRecordKind::Contacts,
+        3 => TransferRecordKind::Blocked,
+        5 => TransferRecordKind::Preferences,
+        6 => TransferRecordKind::Push,
+        4 | rank::NODES | 8 | 9 => TransferRecordKind::Nodes,
+        rank::MESSAGES => TransferRecordKind::Messages,
+        11 => TransferRecordKind::Subject,
+        12 => TransferRecordKind::Affiliations,
+        13 => TransferRecordKind::Disabled,
+        _ => TransferRecordKind::Last,
     }
 }
 
 /// The rank of a piece.
-pub(crate) fn rank_of(owner: &Owner, piece: &Piece) -> u8 {
-    place(owner, piece).0
+pub(crate) fn piece_rank(owner: &TransferOwner, record: &TransferRecord) -> u8 {
+    piece_key(owner, record).0
 }
 
 /// A hash that is the same in each run.
-pub(crate) fn hash_of(text: &str) -> u64 {
+pub(crate) fn stable_hash(text: &str) -> u64 {
     SipHasher13::new().hash(text.as_bytes())
 }
 
 /// The outcome when two pieces have the same place.
-enum Merged {
+enum MergeWinner {
     /// The second piece has taken in the first, and replaces it.
     Second,
     /// The first has taken in the second, and keeps its position.
@@ -117,9 +121,9 @@ enum Merged {
 }
 
 /// Sources spread one piece over several rows.
-fn merge(first: &mut Piece, second: &mut Piece) -> Merged {
+fn merge(first: &mut TransferRecord, second: &mut TransferRecord) -> MergeWinner {
     match (first, second) {
-        (Piece::Contact(first), Piece::Contact(second)) => {
+        (TransferRecord::Contact(first), TransferRecord::Contact(second)) => {
             second.name = first.name.take().or(second.name.take());
             second.groups.append(&mut first.groups);
             second.groups.sort();
@@ -128,55 +132,61 @@ fn merge(first: &mut Piece, second: &mut Piece) -> Merged {
             (second.asks, second.is_approved) =
                 (first.asks || second.asks, first.is_approved || second.is_approved);
         }
-        (Piece::LastLogout { at: first, .. }, Piece::LastLogout { at: second, .. }) if *first > *second => {
-            return Merged::First;
+        (TransferRecord::LastLogout { at: first, .. }, TransferRecord::LastLogout { at: second, .. })
+            if *first > *second =>
+        {
+            return MergeWinner::First;
         }
-        (Piece::Group(first), Piece::Group(second)) => second.members.append(&mut first.members),
-        (Piece::Blocked(first), Piece::Blocked(second)) => {
+        (TransferRecord::Group(first), TransferRecord::Group(second)) => {
+            second.members.append(&mut first.members)
+        }
+        (TransferRecord::Blocked(first), TransferRecord::Blocked(second)) => {
             second.append(first);
             second.sort();
             second.dedup();
         }
-        (Piece::Settings { fields: first, .. }, Piece::Settings { fields: second, .. }) => {
+        (TransferRecord::Settings { fields: first, .. }, TransferRecord::Settings { fields: second, .. }) => {
             first.append(second);
-            return Merged::First;
+            return MergeWinner::First;
         }
-        (Piece::Credentials(first), Piece::Credentials(second)) => {
+        (TransferRecord::Credentials(first), TransferRecord::Credentials(second)) => {
             second.keys.append(&mut first.keys);
             second.password = second.password.take().or(first.password.take());
         }
         _ => {}
     }
-    Merged::Second
+    MergeWinner::Second
 }
 
 /// The text by which owners are sorted: by kind, and then by address.
-pub(crate) fn owner_key(owner: &Owner) -> String {
+pub(crate) fn owner_key(owner: &TransferOwner) -> String {
     match owner {
-        Owner::Account(jid) => format!("a{jid}"),
-        Owner::Host(domain) => format!("h{domain}"),
-        Owner::Room(jid) => format!("r{jid}"),
-        Owner::Node { service, name } => format!("s{service}/{name}"),
-        Owner::Group(jid) => format!("t{jid}"),
+        TransferOwner::Account(jid) => format!("a{jid}"),
+        TransferOwner::Host(domain) => format!("h{domain}"),
+        TransferOwner::Room(jid) => format!("r{jid}"),
+        TransferOwner::Node { service, name } => format!("s{service}/{name}"),
+        TransferOwner::Group(jid) => format!("t{jid}"),
     }
 }
 
-pub(crate) fn owner_of(key: &str) -> Owner {
+pub(crate) fn parse_owner_key(key: &str) -> TransferOwner {
     let (kind, address) = key.split_at_checked(1).unwrap_or_default();
     match (kind, address.split_once('/')) {
-        ("s", Some((service, name))) => Owner::Node { service: service.to_owned(), name: name.to_owned() },
-        ("r", _) => Owner::Room(address.to_owned()),
-        ("t", _) => Owner::Group(address.to_owned()),
-        ("h", _) => Owner::Host(address.to_owned()),
-        _ => Owner::Account(address.to_owned()),
+        ("s", Some((service, name))) => {
+            TransferOwner::Node { service: service.to_owned(), name: name.to_owned() }
+        }
+        ("r", _) => TransferOwner::Room(address.to_owned()),
+        ("t", _) => TransferOwner::Group(address.to_owned()),
+        ("h", _) => TransferOwner::Host(address.to_owned()),
+        _ => TransferOwner::Account(address.to_owned()),
     }
 }
 
-pub(crate) fn piece_in(json: &str) -> Result<Piece> {
-    serde_json::from_str(json).map_err(|_| Error::unreadable("the temporary file", "it is damaged"))
+pub(crate) fn parse_piece(json: &str) -> Result<TransferRecord> {
+    serde_json::from_str(json).map_err(|_| MigrationError::unreadable("the temporary file", "it is damaged"))
 }
 
-pub(crate) fn json_of(value: &impl serde::Serialize) -> String {
+pub(crate) fn to_json(value: &impl serde::Serialize) -> String {
     // A usual message then needs no second allocation.
     let mut json = Vec::with_capacity(1_024);
     serde_json::to_writer(&mut json, value)
@@ -185,7 +195,7 @@ pub(crate) fn json_of(value: &impl serde::Serialize) -> String {
         .unwrap_or_default()
 }
 
-impl Spool {
+impl ImportSpool {
     /// An empty spool.
     ///
     /// # Errors
@@ -193,7 +203,7 @@ impl Spool {
     pub fn new() -> Result<Self> {
         let database = Connection::open("")?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, added: Cell::new(0), run: RefCell::default(), origin: 0 })
+        Ok(Self { database, added: Cell::new(0), message_batch: RefCell::default(), origin: 0 })
     }
 
     /// The number of pieces that were added, also those that became part of another.
@@ -205,28 +215,33 @@ impl Spool {
     ///
     /// # Errors
     /// The temporary file has failed.
-    pub fn add(&self, owner: &Owner, position: u64, piece: Piece) -> Result {
-        let json = json_of(&piece);
-        self.put(owner, (piece, json), Placing { position, ..Placing::default() })
+    pub fn add(&self, owner: &TransferOwner, position: u64, record: TransferRecord) -> Result {
+        let json = to_json(&record);
+        self.put(owner, (record, json), PiecePlacement { position, ..PiecePlacement::default() })
     }
 
     /// Adds a piece, which comes with its JSON.
-    pub(crate) fn put(&self, owner: &Owner, (mut piece, json): (Piece, String), placing: Placing) -> Result {
+    pub(crate) fn put(
+        &self,
+        owner: &TransferOwner,
+        (mut record, json): (TransferRecord, String),
+        placement: PiecePlacement,
+    ) -> Result {
         self.added.set(self.added.get() + 1);
-        if let Piece::Message(message) = &piece {
-            return self.put_message(owner, message, &json, placing.position);
+        if let TransferRecord::Message(message) = &record {
+            return self.put_message(owner, message, &json, placement.position);
         }
-        let (rank, node, part, key) = place(owner, &piece);
+        let (rank, node, part, key) = piece_key(owner, &record);
         let (owner, node) = (owner_key(owner), node.to_owned());
         let order =
-            if part == rank::ITEMS { (placing.position.cast_signed(), self.added.get()) } else { (0, 0) };
+            if part == rank::ITEMS { (placement.position.cast_signed(), self.added.get()) } else { (0, 0) };
         let insert = |sql, json: &str, (position, tie): (i64, i64)| {
-            let (hash, is_derived) = (hash_of(json).cast_signed(), placing.is_derived);
+            let (hash, is_derived) = (stable_hash(json).cast_signed(), placement.is_derived);
             let values = params![owner, rank, node, part, key, position, tie, is_derived, hash, json];
             self.database.prepare_cached(sql)?.execute(values)
         };
         let sql = "INSERT OR IGNORE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)";
-        if insert(sql, &json, order)? == 1 || placing.is_derived {
+        if insert(sql, &json, order)? == 1 || placement.is_derived {
             return Ok(());
         }
         let sql =
@@ -234,11 +249,11 @@ impl Spool {
         let mut select = self.database.prepare_cached(sql)?;
         let (first, position, tie): (String, _, _) =
             select.query_row(params![owner, rank, node, part, key], |row| row.try_into())?;
-        let mut first = piece_in(&first)?;
+        let mut first = parse_piece(&first)?;
         let sql = "INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, ?)";
-        match merge(&mut first, &mut piece) {
-            Merged::First => insert(sql, &json_of(&first), (position, tie))?,
-            Merged::Second => insert(sql, &json_of(&piece), order)?,
+        match merge(&mut first, &mut record) {
+            MergeWinner::First => insert(sql, &to_json(&first), (position, tie))?,
+            MergeWinner::Second => insert(sql, &to_json(&record), order)?,
         };
         Ok(())
     }
@@ -247,43 +262,51 @@ impl Spool {
     ///
     /// # Errors
     /// The temporary file has failed.
-    pub fn owner_after(&self, owner: Option<&Owner>) -> Result<Option<Owner>> {
-        self.end_run()?;
+    pub fn owner_after(&self, owner: Option<&TransferOwner>) -> Result<Option<TransferOwner>> {
+        self.flush_batch()?;
         let sql = "SELECT owner FROM pieces WHERE owner > ? ORDER BY owner LIMIT 1";
         let after = owner.map(owner_key).unwrap_or_default();
         let next = self.database.prepare_cached(sql)?.query_row([after], |row| row.get(0));
-        Ok(next.optional()?.map(|key: String| owner_of(&key)))
+        Ok(next.optional()?.map(|key: String| parse_owner_key(&key)))
     }
 
     /// Calls `take` with those pieces of an owner that have these ranks, in order.
-    pub(crate) fn each<E: From<Error>>(
+    pub(crate) fn for_each_piece<E: From<MigrationError>>(
         &self,
-        owner: &Owner,
+        owner: &TransferOwner,
         ranks: RangeInclusive<u8>,
-        mut take: impl FnMut(Piece) -> Result<(), E>,
+        mut take: impl FnMut(TransferRecord) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut texts = Texts::default();
-        for (rank, _, place) in self.rows(owner, &ranks)? {
+        let mut row_cache = RowCache::default();
+        for (rank, _, piece_key) in self.rows(owner, &ranks)? {
             if rank != rank::MESSAGES {
-                take(texts.piece(self, place)?)?;
+                take(row_cache.piece(self, piece_key)?)?;
                 continue;
             }
             for head in self.messages(owner)?.0 {
-                take(texts.piece(self, head.place)?)?;
+                take(row_cache.piece(self, head.location)?)?;
             }
         }
         Ok(())
     }
 
     /// The rank, the hash and the place of an owner's pieces with these ranks, in order. One stands for all messages.
-    pub(crate) fn rows(&self, owner: &Owner, ranks: &RangeInclusive<u8>) -> Result<Vec<(u8, u64, Place)>> {
-        self.end_run()?;
+    pub(crate) fn rows(
+        &self,
+        owner: &TransferOwner,
+        ranks: &RangeInclusive<u8>,
+    ) -> Result<Vec<(u8, u64, SpoolLocation)>> {
+        self.flush_batch()?;
         let sql = "SELECT rank, hash, rowid FROM pieces WHERE owner = ? AND rank BETWEEN ? AND ? \
                    ORDER BY rank, node, part, position, tie, key";
         let mut select = self.database.prepare_cached(sql)?;
         let rows = select.query_map(params![owner_key(owner), ranks.start(), ranks.end()], |row| {
             let (rank, hash, row): (u8, i64, i64) = row.try_into()?;
-            Ok((rank, hash.cast_unsigned(), Place { row, part: None, is_plain: false, waits: false }))
+            Ok((
+                rank,
+                hash.cast_unsigned(),
+                SpoolLocation { row, byte_range: None, is_plain: false, is_pending: false },
+            ))
         })?;
         let mut rows = rows.collect::<Result<Vec<_>, _>>()?;
         rows.dedup_by(|second, first| [first.0, second.0] == [rank::MESSAGES; 2]);

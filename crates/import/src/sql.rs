@@ -1,6 +1,6 @@
 //! The databases of other servers, as rows of text.
 
-use crate::error::{Error, Result};
+use crate::error::{MigrationError, Result};
 use crate::limits::SELECTS_MAX;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
@@ -8,14 +8,14 @@ use std::path::Path;
 
 /// A row of an answer.
 #[derive(Clone, Copy, Debug)]
-pub struct Row<'a> {
+pub struct SqlRow<'a> {
     /// The names of the columns.
     pub columns: &'a [String],
     /// The values as text. `None` is NULL.
     pub values: &'a [Option<String>],
 }
 
-impl Row<'_> {
+impl SqlRow<'_> {
     /// The value of a column. Empty if it is NULL, or if this version of the schema lacks the column.
     pub(crate) fn get(&self, column: &str) -> &str {
         let value = self.columns.iter().zip(self.values).find(|(name, _)| *name == column);
@@ -29,15 +29,15 @@ impl Row<'_> {
 }
 
 /// A database that is only read. All answers are from the same moment.
-pub trait Database {
+pub trait SourceDatabase {
     /// Its name for messages, without a password.
-    fn place(&self) -> String;
+    fn display_name(&self) -> String;
 
     /// The statement that lists its tables in the column `name`.
     fn tables_statement(&self) -> &'static str;
 
     /// The expression by which a column of text is sorted and compared byte by byte.
-    fn exactly(&self, column: &str) -> String {
+    fn binary_expression(&self, column: &str) -> String {
         format!("\"{column}\"")
     }
 
@@ -45,11 +45,11 @@ pub trait Database {
     ///
     /// # Errors
     /// The database or `take` has failed.
-    fn rows(&mut self, statement: &str, take: &mut dyn FnMut(Row<'_>) -> Result) -> Result;
+    fn for_each_row(&mut self, statement: &str, take: &mut dyn FnMut(SqlRow<'_>) -> Result) -> Result;
 }
 
 /// A table of archived messages.
-pub(crate) struct Archive<'a> {
+pub(crate) struct ArchiveTable<'a> {
     pub table: &'a str,
     /// The condition for the rows that are meant.
     pub filter: &'a str,
@@ -61,19 +61,19 @@ pub(crate) struct Archive<'a> {
     pub order: &'a str,
 }
 
-impl Archive<'_> {
+impl ArchiveTable<'_> {
     /// The statements that select each owner's rows from its own time on, by the table's index. `since` gets the keys,
     /// and returns that time. `None` if a name would need an escape, in which engines differ.
-    pub(crate) fn newer(
+    pub(crate) fn select_newer(
         &self,
-        database: &mut dyn Database,
-        since: &dyn Fn(Row<'_>) -> Result<u64>,
+        database: &mut dyn SourceDatabase,
+        since: &dyn Fn(SqlRow<'_>) -> Result<u64>,
     ) -> Result<Option<Vec<String>>> {
         let Self { table, filter, keys, time, order } = *self;
-        let exact: Vec<_> = keys.iter().map(|key| (*key, database.exactly(key))).collect();
+        let exact: Vec<_> = keys.iter().map(|key| (*key, database.binary_expression(key))).collect();
         let columns: Vec<_> = exact.iter().map(|(key, exact)| format!("{exact} AS \"{key}\"")).collect();
         let (mut selects, mut is_plain) = (Vec::new(), true);
-        database.rows(
+        database.for_each_row(
             &format!("SELECT DISTINCT {} FROM {table} WHERE {filter}", columns.join(", ")),
             &mut |row| {
                 let mut select = format!("SELECT * FROM {table} WHERE \"{time}\" >= {}", since(row)?);
@@ -93,11 +93,11 @@ impl Archive<'_> {
 }
 
 /// A file of SQLite.
-pub(crate) struct Sqlite(Connection, String);
+pub(crate) struct SqliteSource(Connection, String);
 
-impl Sqlite {
+impl SqliteSource {
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let failed = |error| Error::unreadable(path.display(), error);
+        let failed = |error| MigrationError::unreadable(path.display(), error);
         let connection =
             Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY).map_err(failed)?;
         connection.execute_batch("PRAGMA trusted_schema = OFF; BEGIN").map_err(failed)?;
@@ -105,8 +105,8 @@ impl Sqlite {
     }
 }
 
-impl Database for Sqlite {
-    fn place(&self) -> String {
+impl SourceDatabase for SqliteSource {
+    fn display_name(&self) -> String {
         self.1.clone()
     }
 
@@ -114,8 +114,8 @@ impl Database for Sqlite {
         "SELECT name FROM sqlite_master WHERE type = 'table'"
     }
 
-    fn rows(&mut self, statement: &str, take: &mut dyn FnMut(Row<'_>) -> Result) -> Result {
-        let failed = |error| Error::unreadable(&self.1, error);
+    fn for_each_row(&mut self, statement: &str, take: &mut dyn FnMut(SqlRow<'_>) -> Result) -> Result {
+        let failed = |error| MigrationError::unreadable(&self.1, error);
         let mut statement = self.0.prepare(statement).map_err(failed)?;
         let columns: Vec<String> = statement.column_names().map(Into::into).collect();
         let mut rows = statement.query([]).map_err(failed)?;
@@ -128,7 +128,7 @@ impl Database for Sqlite {
                     Some(String::from_utf8_lossy(bytes).into_owned())
                 }
             };
-            take(Row { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
+            take(SqlRow { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! XML for pieces: written from the trees of other servers, or changed a little.
 
 use jiff::Timestamp;
-use stentor_xml::{Element, Node, escape_attribute, escape_text};
+use stentor_xml::{Element, ElementRef, escape_attribute, escape_text};
 
 pub(crate) const CLIENT: &str = "jabber:client";
 pub(crate) const DELAY: &str = "urn:xmpp:delay";
@@ -43,7 +43,7 @@ pub(crate) fn with_text(name: &str, text: &str) -> String {
 }
 
 /// An element with all namespaces that it needs.
-pub(crate) fn text_of(element: Node<'_>) -> String {
+pub(crate) fn serialize(element: ElementRef<'_>) -> String {
     let mut out = String::new();
     element.write_to("", &mut out);
     out
@@ -63,11 +63,11 @@ pub(crate) fn request(status: &str) -> String {
 
 /// A time of XEP-0082, or of Java, in milliseconds since 1970 UTC.
 pub(crate) fn milliseconds(stamp: &str) -> Option<u64> {
-    u64::try_from(stamp.trim().parse().ok().or_else(|| java_time(stamp))?.as_millisecond()).ok()
+    u64::try_from(stamp.trim().parse().ok().or_else(|| parse_java_time(stamp))?.as_millisecond()).ok()
 }
 
 /// A time as older exports of Openfire have it: `Thu Jan 21 14:17:35 CET 2016`.
-fn java_time(stamp: &str) -> Option<Timestamp> {
+fn parse_java_time(stamp: &str) -> Option<Timestamp> {
     let [_, month, day, time, zone, year] = *stamp.split_whitespace().collect::<Vec<_>>() else {
         return None;
     };

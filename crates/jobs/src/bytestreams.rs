@@ -11,65 +11,67 @@ use std::time::Duration;
 use sha1::{Digest, Sha1};
 use stentor_config::BytestreamsConfig;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, ns};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Connections that are not activated: in all, and from one address.
-const WAITING_MAX: usize = 1_000;
-const WAITING_PER_ADDRESS_MAX: usize = 32;
+const PENDING_MAX: usize = 1_000;
+const PENDING_PER_ADDRESS_MAX: usize = 32;
 /// Transfers of all accounts.
 const TRANSFERS_MAX: usize = 1_000;
 /// The time from a connection to its activation.
-const WAITING_TIME: Duration = Duration::from_secs(60);
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// A transfer ends after this time without a byte.
-const IDLE_TIME: Duration = Duration::from_secs(300);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const CHUNK_BYTES: usize = 32 * 1024;
 
 /// The hash of a transfer, in hexadecimal.
-type Name = [u8; 40];
+type TransferHash = [u8; 40];
 /// Asks a waiting connection for its socket.
-type Waiting = oneshot::Sender<oneshot::Sender<TcpStream>>;
+type PendingSocket = oneshot::Sender<oneshot::Sender<TcpStream>>;
 
 /// The proxy of this member.
-pub struct Proxy {
+pub struct BytestreamProxy {
     settings: BytestreamsConfig,
     port: u16,
-    waiting: Mutex<HashMap<Name, Vec<Waiting>>>,
-    addresses: Places,
-    accounts: Places,
+    pending: Mutex<HashMap<TransferHash, Vec<PendingSocket>>>,
+    addresses: TransferPermits,
+    accounts: TransferPermits,
 }
 
 /// Counts what each holder has.
 #[derive(Clone, Default)]
-struct Places(Arc<Mutex<Vec<String>>>);
+struct TransferPermits(Arc<Mutex<Vec<String>>>);
 
-struct Place(Places, String);
+struct TransferPermit(TransferPermits, String);
 
-impl Places {
-    fn take(&self, holder: String, most: usize, most_of_all: usize) -> Option<Place> {
+impl TransferPermits {
+    fn try_acquire(&self, holder: String, per_holder_max: usize, total_max: usize) -> Option<TransferPermit> {
         let mut all = self.0.lock();
-        (all.len() < most_of_all && all.iter().filter(|it| **it == holder).count() < most).then(|| {
-            all.push(holder.clone());
-            Place(self.clone(), holder)
-        })
+        (all.len() < total_max && all.iter().filter(|it| **it == holder).count() < per_holder_max).then(
+            || {
+                all.push(holder.clone());
+                TransferPermit(self.clone(), holder)
+            },
+        )
     }
 }
 
-impl Drop for Place {
+impl Drop for TransferPermit {
     fn drop(&mut self) {
         let mut all = self.0.0.lock();
         all.iter().position(|it| *it == self.1).map(|at| all.swap_remove(at));
     }
 }
 
-impl Proxy {
+impl BytestreamProxy {
     /// A proxy whose first listener has this port.
     pub fn new(settings: &BytestreamsConfig, port: u16) -> Arc<Self> {
         let (addresses, accounts) = Default::default();
-        Arc::new(Self { settings: settings.clone(), port, waiting: Mutex::default(), addresses, accounts })
+        Arc::new(Self { settings: settings.clone(), port, pending: Mutex::default(), addresses, accounts })
     }
 
     /// Accepts connections, until it is dropped.
@@ -84,21 +86,21 @@ impl Proxy {
                 IpAddr::V4(address) => address.to_string(),
                 IpAddr::V6(address) => (address.to_bits() >> 64).to_string(),
             };
-            if let Some(place) = self.addresses.take(network, WAITING_PER_ADDRESS_MAX, WAITING_MAX) {
-                tokio::spawn(Arc::clone(&self).wait(socket, place));
+            if let Some(permit) = self.addresses.try_acquire(network, PENDING_PER_ADDRESS_MAX, PENDING_MAX) {
+                tokio::spawn(Arc::clone(&self).wait_for_activation(socket, permit));
             }
         }
     }
 
     /// Keeps a connection until it is activated, or its time is over.
-    async fn wait(self: Arc<Self>, mut socket: TcpStream, _: Place) {
-        let end = Instant::now() + WAITING_TIME;
-        let Ok(Ok(name)) = timeout(WAITING_TIME, read_request(&mut socket)).await else { return };
-        let (waiting, asked) = oneshot::channel();
+    async fn wait_for_activation(self: Arc<Self>, mut socket: TcpStream, _: TransferPermit) {
+        let end = Instant::now() + ACTIVATION_TIMEOUT;
+        let Ok(Ok(name)) = timeout(ACTIVATION_TIMEOUT, read_request(&mut socket)).await else { return };
+        let (pending, asked) = oneshot::channel();
         let is_party = {
-            let mut all = self.waiting.lock();
+            let mut all = self.pending.lock();
             let pair = all.entry(name).or_default();
-            (pair.len() < 2).then(|| pair.push(waiting)).is_some()
+            (pair.len() < 2).then(|| pair.push(pending)).is_some()
         };
         // 6.3.2: the answer repeats the address. A third connection is refused.
         let answer = [&[5, if is_party { 0 } else { 2 }, 0, 3, 40][..], &name, &[0, 0]].concat();
@@ -110,7 +112,7 @@ impl Proxy {
         } else {
             drop(asked);
         }
-        let mut all = self.waiting.lock();
+        let mut all = self.pending.lock();
         all.get_mut(&name).into_iter().for_each(|pair| pair.retain(|it| !it.is_closed()));
         if all.get(&name).is_some_and(Vec::is_empty) {
             all.remove(&name);
@@ -118,7 +120,7 @@ impl Proxy {
     }
 
     /// The answer to a client's request: for the address (4), or for the activation (6.3.5).
-    pub async fn answer(&self, request: &Stanza) -> Option<Stanza> {
+    pub async fn handle_request(&self, request: &Stanza) -> Option<Stanza> {
         let (query, from, proxy) = (request.payload()?, request.from()?, request.to()?);
         if request.iq_type() == IqType::Get {
             let (host, port) = self.settings.public();
@@ -136,38 +138,39 @@ impl Proxy {
     async fn activate(&self, from: &Jid, query: &Element) -> Result<(), StanzaError> {
         let target =
             query.child("activate", ns::BYTESTREAMS).and_then(|it| Jid::parse(it.text().trim()).ok());
-        let (id, target) = query.attribute("sid").zip(target).ok_or(Condition::BadRequest)?;
+        let (id, target) = query.attribute("sid").zip(target).ok_or(StanzaCondition::BadRequest)?;
         let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(format!("{id}{from}{target}")));
-        let name = Name::try_from(hash.as_bytes()).map_err(|_| Condition::InternalServerError)?;
-        let most = self.settings.transfers_per_account_max as usize;
-        let place = self.accounts.take(from.bare().to_owned(), most, TRANSFERS_MAX).ok_or_else(|| {
+        let transfer_hash =
+            TransferHash::try_from(hash.as_bytes()).map_err(|_| StanzaCondition::InternalServerError)?;
+        let per_holder_max = self.settings.transfers_per_account_max as usize;
+        let permit = self.accounts.try_acquire(from.bare().to_owned(), per_holder_max, TRANSFERS_MAX).ok_or_else(|| {
             let text = format!(
-                "The limit of transfers at a time is {most} for an account, and {TRANSFERS_MAX} in all."
+                "The limit of transfers at a time is {per_holder_max} for an account, and {TRANSFERS_MAX} in all."
             );
-            StanzaError::new(Condition::ResourceConstraint).with_text(text)
+            StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
         })?;
         let pair = {
-            let mut all = self.waiting.lock();
-            match all.get(&name).map_or(0, Vec::len) {
-                0 => return Err(Condition::ItemNotFound.into()),
-                1 => return Err(Condition::NotAllowed.into()),
-                _ => all.remove(&name).unwrap_or_default(),
+            let mut all = self.pending.lock();
+            match all.get(&transfer_hash).map_or(0, Vec::len) {
+                0 => return Err(StanzaCondition::ItemNotFound.into()),
+                1 => return Err(StanzaCondition::NotAllowed.into()),
+                _ => all.remove(&transfer_hash).unwrap_or_default(),
             }
         };
         let mut sockets = Vec::new();
-        for waiting in pair {
+        for pending in pair {
             let (taker, socket) = oneshot::channel();
-            waiting.send(taker).ok();
+            pending.send(taker).ok();
             sockets.extend(socket.await);
         }
-        let sockets = <[TcpStream; 2]>::try_from(sockets).map_err(|_| Condition::NotAllowed)?;
-        tokio::spawn(relay(sockets, self.settings.bytes_per_second_max, place));
+        let sockets = <[TcpStream; 2]>::try_from(sockets).map_err(|_| StanzaCondition::NotAllowed)?;
+        tokio::spawn(relay(sockets, self.settings.bytes_per_second_max, permit));
         Ok(())
     }
 }
 
 /// Reads the greeting and the request of SOCKS5, and returns the name that it asks for.
-async fn read_request(socket: &mut TcpStream) -> io::Result<Name> {
+async fn read_request(socket: &mut TcpStream) -> io::Result<TransferHash> {
     let expect =
         |is_met: bool| if is_met { Ok(()) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) };
     expect(socket.read_u8().await? == 5)?;
@@ -176,17 +179,17 @@ async fn read_request(socket: &mut TcpStream) -> io::Result<Name> {
     // Only the method without a login is offered.
     socket.write_all(&[5, if methods.contains(&0) { 0 } else { 0xff }]).await?;
     expect(methods.contains(&0))?;
-    let (mut head, mut name) = ([0; 5], [0; 40]);
+    let (mut head, mut transfer_hash) = ([0; 5], [0; 40]);
     socket.read_exact(&mut head).await?;
     expect(head == [5, 1, 0, 3, 40])?;
-    socket.read_exact(&mut name).await?;
+    socket.read_exact(&mut transfer_hash).await?;
     socket.read_u16().await?;
-    name.make_ascii_lowercase();
-    Ok(name)
+    transfer_hash.make_ascii_lowercase();
+    Ok(transfer_hash)
 }
 
 /// Copies both ways, until both sides have ended or are silent.
-async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: Place) {
+async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: TransferPermit) {
     let ((from_one, to_one), (from_other, to_other)) = (one.split(), other.split());
     // The time at which the last bytes were paid for.
     let paid = Mutex::new(Instant::now());
@@ -206,7 +209,7 @@ async fn relay([mut one, mut other]: [TcpStream; 2], bytes_per_second: u64, _: P
         to.shutdown().await
     };
     let silence = async {
-        while let Some(end) = { Some(*paid.lock() + IDLE_TIME).filter(|end| *end > Instant::now()) } {
+        while let Some(end) = { Some(*paid.lock() + IDLE_TIMEOUT).filter(|end| *end > Instant::now()) } {
             sleep_until(end).await;
         }
     };

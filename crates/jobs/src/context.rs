@@ -2,43 +2,43 @@
 
 use std::sync::Arc;
 
-use stentor_entities::{Hosts, State};
-use stentor_runtime::Administration;
+use stentor_entities::{DomainState, Hosts};
+use stentor_runtime::RuntimeHandle;
 
-use crate::block_lists::BlockLists;
-use crate::bytestreams::Proxy;
+use crate::block_lists::BlockListSources;
+use crate::bytestreams::BytestreamProxy;
 use crate::certificates::Keystore;
-use crate::domains::{Keeper, state_name};
-use crate::job::Statuses;
-use crate::providers::Providers;
+use crate::domains::{CatalogSync, state_name};
+use crate::job::JobStatuses;
+use crate::providers::ProviderRegistry;
 use crate::push::PushApps;
-use crate::webhooks::Webhooks;
-use crate::{Answer, ControlError};
+use crate::webhooks::WebhookDispatcher;
+use crate::{ControlError, ControlResult};
 
 /// The parts of the server that jobs and operations share. A clone is cheap.
 #[derive(Clone)]
-pub struct Context {
+pub struct JobContext {
     /// Asks entities, and reads the store.
-    pub administration: Administration,
+    pub administration: RuntimeHandle,
     /// Changes the stored domains.
-    pub keeper: Arc<Keeper>,
+    pub catalog_sync: Arc<CatalogSync>,
     /// The stored certificates.
     pub keystore: Arc<Keystore>,
     /// Sends events to their receivers.
-    pub webhooks: Arc<Webhooks>,
+    pub webhooks: Arc<WebhookDispatcher>,
     /// The sources of block lists.
-    pub block_lists: Arc<BlockLists>,
+    pub block_lists: Arc<BlockListSources>,
     /// The services that check logins.
-    pub providers: Arc<Providers>,
+    pub providers: Arc<ProviderRegistry>,
     /// The apps that get push notifications.
     pub push_apps: Arc<PushApps>,
     /// The proxy for file transfers.
-    pub proxy: Arc<Proxy>,
+    pub proxy: Arc<BytestreamProxy>,
     /// The state of each job.
-    pub statuses: Arc<Statuses>,
+    pub job_statuses: Arc<JobStatuses>,
 }
 
-impl Context {
+impl JobContext {
     /// The table of domains, with the settings of the entities.
     pub fn hosts(&self) -> Arc<Hosts> {
         self.administration.hosts()
@@ -48,7 +48,7 @@ impl Context {
     ///
     /// # Errors
     /// It is not.
-    pub fn expect_served(&self, domain: &str) -> Answer<()> {
+    pub fn require_served(&self, domain: &str) -> ControlResult<()> {
         if self.hosts().get(domain).is_some() {
             return Ok(());
         }
@@ -58,9 +58,9 @@ impl Context {
     }
 
     /// Refuses to create something at a served domain whose host is not open.
-    pub fn expect_open(&self, domain: &str) -> Answer<()> {
+    pub fn require_open(&self, domain: &str) -> ControlResult<()> {
         let hosts = self.hosts();
-        let Some(served) = hosts.domains.find(domain).filter(|it| it.host.state != State::Open) else {
+        let Some(served) = hosts.domains.find(domain).filter(|it| it.host.state != DomainState::Open) else {
             return Ok(());
         };
         let (host, state) = (&served.host.domain, state_name(served.host.state));

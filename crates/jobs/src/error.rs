@@ -6,7 +6,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 /// The result of a request.
-pub type Answer<T> = Result<T, ControlError>;
+pub type ControlResult<T> = Result<T, ControlError>;
 
 /// Why a request was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -18,10 +18,11 @@ pub struct ControlError {
     pub message: String,
     /// The mistakes of the configuration, if they are the reason, as in `stentor check --json`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mistakes: Vec<serde_json::Value>,
+    #[serde(rename = "mistakes")]
+    pub diagnostics: Vec<serde_json::Value>,
     /// True if it is unavailable until the operator changes the server, so that trying again is of no use.
     #[serde(skip)]
-    pub is_lasting: bool,
+    pub is_permanent: bool,
 }
 
 /// The kinds of refusals. Only after `Fault` and `TimedOut`, something may have been done.
@@ -51,7 +52,7 @@ pub enum ControlErrorKind {
 impl ControlError {
     /// An error of this kind.
     pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), mistakes: Vec::new(), is_lasting: false }
+        Self { kind, message: message.into(), diagnostics: Vec::new(), is_permanent: false }
     }
 
     /// The input cannot be understood.
@@ -85,7 +86,7 @@ impl ControlError {
     }
 
     /// The caller has used up its share, and may try again soon.
-    pub fn too_many(message: impl Display) -> Self {
+    pub fn too_many_requests(message: impl Display) -> Self {
         Self::new(ControlErrorKind::TooManyRequests, message.to_string())
     }
 
@@ -95,29 +96,29 @@ impl ControlError {
     }
 
     /// The server or its disk has failed.
-    pub fn fault(message: impl Display) -> Self {
+    pub fn internal(message: impl Display) -> Self {
         Self::new(ControlErrorKind::Fault, message.to_string())
     }
 
     /// It is unavailable until the operator changes the server.
     pub fn not_configured(message: impl Display) -> Self {
-        Self { is_lasting: true, ..Self::unavailable(message) }
+        Self { is_permanent: true, ..Self::unavailable(message) }
     }
 
     /// An entity has not answered, or could not read the store.
     pub fn failed() -> Self {
-        Self::fault("the server could not carry it out; its log says why")
+        Self::internal("the server could not carry it out; its log says why")
     }
 
     /// Its status code in HTTP.
-    pub fn status(&self) -> u16 {
+    pub fn http_status(&self) -> u16 {
         match self.kind {
             ControlErrorKind::BadRequest => 400,
             ControlErrorKind::Forbidden => 403,
             ControlErrorKind::NotFound => 404,
             ControlErrorKind::Conflict => 409,
             ControlErrorKind::Refused => 422,
-            ControlErrorKind::Unavailable if self.is_lasting => 409,
+            ControlErrorKind::Unavailable if self.is_permanent => 409,
             ControlErrorKind::Unavailable => 503,
             ControlErrorKind::TooManyRequests => 429,
             ControlErrorKind::TimedOut => 504,
@@ -128,7 +129,7 @@ impl ControlError {
 
 impl ControlErrorKind {
     /// The kind of an error from the system.
-    pub fn of(error: &io::Error) -> Self {
+    pub fn from_io_error(error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::AlreadyExists | io::ErrorKind::AddrInUse => Self::Conflict,
             io::ErrorKind::NotFound => Self::NotFound,

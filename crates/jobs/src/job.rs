@@ -6,34 +6,35 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_http::Files;
-use stentor_runtime::Administration;
+use stentor_http::UploadAdmin;
+use stentor_runtime::RuntimeHandle;
 use tokio::time::sleep;
 
-use crate::{Answer, Context, ControlError};
+use crate::{ControlError, ControlResult, JobContext};
 
 /// Work that is done in rounds. Two members can be in charge for a while, so a round must be safe to repeat.
 pub(crate) trait Job {
     /// Does the next piece of work. Returns the pause until more is due.
-    async fn round(&mut self) -> Answer<Duration>;
+    async fn run_round(&mut self) -> ControlResult<Duration>;
 
     /// Takes the place of a round at a member that is not in charge.
-    async fn stand_by(&mut self) -> Answer<Duration> {
+    async fn run_standby(&mut self) -> ControlResult<Duration> {
         Ok(Duration::MAX)
     }
 
     /// Logs a failure, and returns the pause after it. `is_first` is false if the round before has failed too.
-    fn failed(&self, error: &ControlError, is_first: bool) -> Duration;
+    fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration;
 
     /// Resolves if the pause has to end early.
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         std::future::pending().await
     }
 }
 
 /// The state of a background job at one member.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Status {
+#[schemars(rename = "Status")]
+pub struct JobStatus {
     /// The job's name.
     pub name: String,
     /// False if another member does the work.
@@ -46,51 +47,51 @@ pub struct Status {
 
 /// The statuses of a member's jobs. The loop of each job owns its status.
 #[derive(Default)]
-pub struct Statuses(Mutex<Vec<Weak<Mutex<Status>>>>);
+pub struct JobStatuses(Mutex<Vec<Weak<Mutex<JobStatus>>>>);
 
-impl Statuses {
+impl JobStatuses {
     /// The status of each job that runs.
-    pub fn all(&self) -> Vec<Status> {
+    pub fn all(&self) -> Vec<JobStatus> {
         self.0.lock().iter().filter_map(Weak::upgrade).map(|status| status.lock().clone()).collect()
     }
 }
 
-impl Context {
-    /// Runs all jobs, until the future is dropped. `files` are the uploads, if there are any.
-    pub async fn run_jobs(self, files: Option<Files>) {
+impl JobContext {
+    /// Runs all jobs, until the future is dropped. `upload_admin` are the uploads, if there are any.
+    pub async fn run_jobs(self, upload_admin: Option<UploadAdmin>) {
         tokio::join!(
-            self.keep_certificates(),
-            self.keep_domains(),
+            self.run_certificate_jobs(),
+            self.run_domain_worker(),
             self.send_webhooks(),
-            self.follow_block_lists(),
+            self.run_block_list_fetcher(),
             self.recheck_logins(),
             self.expire_messages(),
-            self.clean_uploads(files),
+            self.clean_uploads(upload_admin),
         );
     }
 
     /// Runs one job. The member that owns the address is in charge. Without an address, each member does its own part.
-    pub(crate) async fn run(&self, name: &str, address: Option<&str>, mut job: impl Job) {
-        let status = Arc::new(Mutex::new(Status { name: name.to_owned(), ..Status::default() }));
-        self.statuses.0.lock().retain(|status| status.strong_count() > 0);
-        self.statuses.0.lock().push(Arc::downgrade(&status));
+    pub(crate) async fn run_job(&self, name: &str, address: Option<&str>, mut job: impl Job) {
+        let status = Arc::new(Mutex::new(JobStatus { name: name.to_owned(), ..JobStatus::default() }));
+        self.job_statuses.0.lock().retain(|status| status.strong_count() > 0);
+        self.job_statuses.0.lock().push(Arc::downgrade(&status));
         loop {
             let is_in_charge = match address {
                 Some(address) => is_in_charge(&self.administration, address).await,
                 None => true,
             };
             status.lock().is_in_charge = is_in_charge;
-            let round = if is_in_charge { job.round().await } else { job.stand_by().await };
+            let round = if is_in_charge { job.run_round().await } else { job.run_standby().await };
             let is_first = {
                 let mut status = status.lock();
                 status.ended = Some(Self::timestamp(Self::now()));
                 std::mem::replace(&mut status.error, round.as_ref().err().map(ToString::to_string)).is_none()
             };
-            let pause = round.unwrap_or_else(|error| job.failed(&error, is_first));
+            let pause = round.unwrap_or_else(|error| job.on_failure(&error, is_first));
             if !pause.is_zero() {
                 tokio::select! {
                     () = sleep(pause) => {}
-                    () = job.woken() => {}
+                    () = job.wait_for_wakeup() => {}
                 }
             }
         }
@@ -99,6 +100,6 @@ impl Context {
 
 /// True if this member does the work for an address. A long round asks again between its steps, and a round through
 /// several domains asks for each.
-pub(crate) async fn is_in_charge(administration: &Administration, address: &str) -> bool {
-    administration.is_in_charge_of(address).await
+pub(crate) async fn is_in_charge(runtime_handle: &RuntimeHandle, address: &str) -> bool {
+    runtime_handle.is_in_charge_of(address).await
 }

@@ -1,6 +1,6 @@
 //! The work that a server does in the background, and the state that this work shares with the operations of `admin`.
 //!
-//! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`Status`] of each.
+//! Each kind of work is a `Job`. One loop in `job.rs` runs them all, and keeps the [`JobStatus`] of each.
 
 pub mod block_lists;
 pub mod bytestreams;
@@ -21,6 +21,6 @@ mod uploads;
 pub mod walk;
 pub mod webhooks;
 
-pub use context::Context;
-pub use error::{Answer, ControlError, ControlErrorKind};
-pub use job::{Status, Statuses};
+pub use context::JobContext;
+pub use error::{ControlError, ControlErrorKind, ControlResult};
+pub use job::{JobStatus, JobStatuses};

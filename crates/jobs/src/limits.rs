@@ -8,7 +8,7 @@ use stentor_engine::Backoff;
 pub const CONTROL_PAGE_ENTRIES_MAX: usize = 500;
 
 /// Users whose sessions are read at once for a page.
-pub const LOADED_PAGE: usize = 500;
+pub const LOADED_USERS_PAGE_SIZE: usize = 500;
 
 /// Bytes of a group's id, of its name, and of the name of a member.
 pub const GROUP_NAME_BYTES_MAX: usize = 256;
@@ -17,27 +17,27 @@ pub const GROUP_NAME_BYTES_MAX: usize = 256;
 pub const GROUP_CHANGE_BYTES_MAX: usize = 2 << 20;
 
 /// New members of a group whose accounts are read at a time.
-pub const GROUP_ACCOUNTS_READ_AT_ONCE: usize = 32;
+pub const GROUP_ACCOUNT_READ_BATCH_SIZE: usize = 32;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 
 /// Logins that wait for one provider, or are being checked. Further ones are told to try again.
-pub const PROVIDER_QUESTIONS_MAX: usize = 4_096;
+pub const PROVIDER_REQUESTS_MAX: usize = 4_096;
 
 /// While a provider is down, the token of a device works if that has logged in within this time.
-pub const TRUSTED_IN_OUTAGE: Duration = Duration::from_secs(24 * 3_600);
+pub const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 
 /// Bytes of a provider's id for a person.
-pub const PERSON_ID_BYTES_MAX: usize = 1_024;
+pub const EXTERNAL_ID_BYTES_MAX: usize = 1_024;
 
 /// Loaded accounts that are listed at once for a round that checks them with their provider.
-pub const RECHECK_PAGE: usize = 2_000;
+pub const RECHECK_PAGE_SIZE: usize = 2_000;
 
 /// How long the providers that are due together may share such a listing.
-pub const RECHECK_LISTING_TIME: Duration = Duration::from_secs(1);
+pub const RECHECK_LISTING_TTL: Duration = Duration::from_secs(1);
 
 /// Accounts of one provider that are checked again at the same time.
-pub const RECHECKED_AT_ONCE: usize = 16;
+pub const CONCURRENT_RECHECKS_MAX: usize = 16;
 
 /// Calls in a row without an answer, after which such a round gives up.
 pub const RECHECK_FAILURES_MAX: usize = 32;
@@ -46,13 +46,13 @@ pub const RECHECK_FAILURES_MAX: usize = 32;
 pub const ALL_DISABLED_MIN: usize = 10;
 
 /// Accounts or rooms that a walk through all has under way at a time.
-pub const WALK_PAGE: usize = 100;
+pub const WALK_PAGE_SIZE: usize = 100;
 
 /// Attempts at one step of a walk. With their pauses, they last longer than a takeover.
 pub const WALK_ATTEMPTS_MAX: u32 = 20;
 
 /// The pause between them, and the longest rest between two pages.
-pub const WALK_RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub const WALK_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Accounts and rooms that may fail before a walk gives up.
 pub const WALK_FAILURES_MAX: u64 = 100;
@@ -64,59 +64,59 @@ pub const RULES_BYTES_MAX: usize = 100_000;
 pub const STORED_DOMAINS_MAX: usize = 1_000_000;
 
 /// Domains in one request, and in one change of the catalog. A domain has at most 1,023 bytes.
-pub const DOMAINS_AT_ONCE_MAX: usize = 50;
+pub const DOMAINS_PER_CHANGE_MAX: usize = 50;
 
 /// Records of the catalog of domains that are read at once.
-pub const CATALOG_PAGE: u32 = 1_000;
+pub const CATALOG_PAGE_SIZE: u32 = 1_000;
 
 /// The same for its changes.
-pub const CATALOG_CHANGES_PAGE: u32 = 20;
+pub const CATALOG_CHANGES_PAGE_SIZE: u32 = 20;
 
 /// The time limit for storing a change of domains, and again for all members to learn of it. It is longer than the
 /// others need to remove a dead member.
-pub const DOMAIN_CHANGE_TIME: Duration = Duration::from_secs(12);
+pub const DOMAIN_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The pause before such a change is tried again, or a member is asked again.
-pub const DOMAIN_RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub const DOMAIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The pause before a member continues a change of domains that had to wait.
-pub const DOMAIN_WORK_PAUSE: Duration = Duration::from_secs(5);
+pub const DOMAIN_WORK_DELAY: Duration = Duration::from_secs(5);
 
 /// Accounts, rooms, nodes or records of a removed domain that are listed at once.
-pub const ERASED_PAGE: u32 = 128;
+pub const ERASE_PAGE_SIZE: u32 = 128;
 
 /// Entities of a removed domain that erase themselves at the same time.
-pub const ERASING_MAX: usize = 32;
+pub const CONCURRENT_ERASURES_MAX: usize = 32;
 
 /// The pauses in which such an entity sends its mail.
-pub const ERASING_PAUSES: Backoff = Backoff::from_millis(10, 1_280);
+pub const ERASE_BACKOFF: Backoff = Backoff::from_millis(10, 1_280);
 
 /// Attempts for an entity in one pass. They take up to 2.5 seconds.
-pub const ERASING_ATTEMPTS_MAX: u32 = 8;
+pub const ERASE_ATTEMPTS_MAX: u32 = 8;
 
 /// The time between two searches for owners of old messages. With nothing due, a search reads no row.
-pub const RETENTION_PAUSE: Duration = Duration::from_secs(3_600);
+pub const RETENTION_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Accounts and rooms that remove old messages at the same time. The next limit is the pause after each. So a member
 /// visits up to 17 million a day, and keeps at most 12,000 loaded for it.
-pub const EXPIRING_MAX: usize = 8;
+pub const CONCURRENT_EXPIRIES_MAX: usize = 8;
 
-/// See [`EXPIRING_MAX`].
-pub const EXPIRING_PAUSE: Duration = Duration::from_millis(40);
+/// See [`CONCURRENT_EXPIRIES_MAX`].
+pub const EXPIRY_DELAY: Duration = Duration::from_millis(40);
 
 /// How often expired files are removed.
-pub const CLEANING_PAUSE: Duration = Duration::from_secs(3_600);
+pub const UPLOAD_CLEANUP_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// The same after a failure. Members also tell each other this often how much they have stored.
-pub const CLEANING_PAUSE_SHORT: Duration = Duration::from_secs(300);
+pub const UPLOAD_CLEANUP_SHORT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Entries of all block lists together. Each change stores and sends all of them, with 21 bytes each.
 pub const BLOCK_LIST_ENTRIES_MAX: usize = 100_000;
 /// Items of a block list that one request asks for.
-pub(crate) const BLOCK_LIST_PAGE: usize = 500;
+pub(crate) const BLOCK_LIST_PAGE_SIZE: usize = 500;
 /// The time for its answer.
-pub(crate) const BLOCK_LIST_ANSWER_TIME: Duration = Duration::from_secs(60);
+pub(crate) const BLOCK_LIST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause after a fetch that has failed.
-pub(crate) const BLOCK_LIST_RETRY: Duration = Duration::from_secs(60);
+pub(crate) const BLOCK_LIST_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The time between two looks at whether a list is due, and whether this member is in charge.
-pub(crate) const BLOCK_LIST_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const BLOCK_LIST_POLL_INTERVAL: Duration = Duration::from_secs(10);

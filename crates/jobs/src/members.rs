@@ -6,21 +6,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key, Member, MemberId, Reply};
-use stentor_runtime::Administration;
+use stentor_engine::{ClusterMember, CommandReply, EntityCommand, EntityKey, MemberId};
+use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
-use crate::{Answer, Context, ControlError};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_USERS_PAGE_SIZE};
+use crate::{ControlError, ControlResult, JobContext};
 
 /// A question. A member of an older version does not answer one that it does not know.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are the arguments of the functions that are named")]
-pub enum Question {
-    /// See [`Administration::loaded`]; the answer is a list of addresses.
+pub enum MemberAdminRequest {
+    /// See [`RuntimeHandle::loaded_users`]; the answer is a list of addresses.
     Loaded { after: Option<String>, limit: usize },
     /// Asks for the number of sessions of each account; the answer is a list of numbers and nulls.
     Sessions { accounts: Vec<String> },
@@ -28,39 +28,43 @@ pub enum Question {
     Domains,
     /// Asks for the member's part of the overview.
     Report,
-    /// See [`Administration::follow_level`]; the answer is the level.
+    /// See [`RuntimeHandle::refresh_level`]; the answer is the level.
     Level,
     /// Makes the member apply the changes of the keystore.
     Certificates,
 }
 
-impl Question {
+impl MemberAdminRequest {
     /// The question as it is sent.
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 }
 
-impl Context {
+impl JobContext {
     /// Answers another member. `report` makes this member's part of the overview. An empty answer is none.
-    pub async fn answer_member(&self, question: Bytes, report: impl Future<Output: Serialize>) -> Bytes {
-        let Ok(question) = serde_json::from_slice(&question) else { return Bytes::new() };
+    pub async fn handle_member_request(
+        &self,
+        request: Bytes,
+        report: impl Future<Output: Serialize>,
+    ) -> Bytes {
+        let Ok(request) = serde_json::from_slice(&request) else { return Bytes::new() };
         let administration = &self.administration;
-        let answer = match question {
-            Question::Loaded { after, limit } => {
+        let answer = match request {
+            MemberAdminRequest::Loaded { after, limit } => {
                 let after = after.and_then(|after| BareJid::parse(&after).ok());
-                let users = administration.loaded(after, limit.min(LOADED_PAGE)).await;
+                let users = administration.loaded_users(after, limit.min(LOADED_USERS_PAGE_SIZE)).await;
                 serde_json::to_vec(&users.iter().map(BareJid::as_str).collect::<Vec<_>>())
             }
-            Question::Sessions { accounts } => {
+            MemberAdminRequest::Sessions { accounts } => {
                 let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
-                serde_json::to_vec(&count_here(administration, &accounts.unwrap_or_default()).await)
+                serde_json::to_vec(&count_local_sessions(administration, &accounts.unwrap_or_default()).await)
             }
-            Question::Report => serde_json::to_vec(&report.await),
-            Question::Domains => return self.keeper.answer_member().await,
-            Question::Level => serde_json::to_vec(&administration.follow_level().await.ok()),
-            Question::Certificates => return self.keystore.answer_member().await,
+            MemberAdminRequest::Report => serde_json::to_vec(&report.await),
+            MemberAdminRequest::Domains => return self.catalog_sync.handle_sync_request().await,
+            MemberAdminRequest::Level => serde_json::to_vec(&administration.refresh_level().await.ok()),
+            MemberAdminRequest::Certificates => return self.keystore.handle_sync_request().await,
         };
         answer.unwrap_or_default().into()
     }
@@ -70,12 +74,12 @@ impl Context {
 ///
 /// # Errors
 /// Names who did not answer within `time`, and is still a member.
-pub async fn ask_all<T: DeserializeOwned>(
-    administration: &Administration,
+pub async fn request_from_all_members<T: DeserializeOwned>(
+    runtime_handle: &RuntimeHandle,
     cluster: &ClusterHandle,
-    is_other: impl Fn(&(&MemberId, &Member)) -> bool,
-    question: Question,
-    fits: fn(&T) -> bool,
+    is_other: impl Fn(&(&MemberId, &ClusterMember)) -> bool,
+    request: MemberAdminRequest,
+    is_acceptable: fn(&T) -> bool,
     (pause, time): (Duration, Duration),
 ) -> Result<Vec<(Box<str>, T)>, String> {
     let ask_once = || async {
@@ -83,10 +87,10 @@ pub async fn ask_all<T: DeserializeOwned>(
         let table = cluster.fresh_table().await.ok_or("the store")?;
         let others = || table.members().iter().filter(&is_other);
         let answers =
-            administration.ask_each(others().map(|(id, _)| (*id, question.encode())).collect()).await;
+            runtime_handle.request_each(others().map(|(id, _)| (*id, request.encode())).collect()).await;
         let named = others().zip(answers).map(|((_, other), answer)| {
             let (name, answer) = (&other.info.name, answer.and_then(|it| serde_json::from_slice(&it).ok()));
-            Ok((name.clone(), answer.filter(fits).ok_or_else(|| format!("the member {name}"))?))
+            Ok((name.clone(), answer.filter(is_acceptable).ok_or_else(|| format!("the member {name}"))?))
         });
         named.collect::<Result<_, String>>()
     };
@@ -104,14 +108,14 @@ pub async fn ask_all<T: DeserializeOwned>(
 
 /// The number of sessions of each account. `None` if its member does not answer. Each member is asked only for its own
 /// accounts, and no account is loaded.
-pub async fn count_sessions(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
-    let shares = administration.by_other_member(accounts).await;
-    let question = |accounts: &[BareJid]| {
-        Question::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }.encode()
+pub async fn count_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
+    let shares = runtime_handle.group_by_remote_member(accounts).await;
+    let request = |accounts: &[BareJid]| {
+        MemberAdminRequest::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }.encode()
     };
-    let questions = shares.iter().map(|(member, accounts)| (*member, question(accounts))).collect();
+    let requests = shares.iter().map(|(member, accounts)| (*member, request(accounts))).collect();
     let (here, answers) =
-        tokio::join!(count_here(administration, accounts), administration.ask_each(questions));
+        tokio::join!(count_local_sessions(runtime_handle, accounts), runtime_handle.request_each(requests));
     let mut there = BTreeMap::new();
     for (accounts, answer) in shares.values().zip(answers) {
         let counts: Option<Vec<Option<u64>>> = answer.and_then(|answer| serde_json::from_slice(&answer).ok());
@@ -122,37 +126,40 @@ pub async fn count_sessions(administration: &Administration, accounts: &[BareJid
 }
 
 /// The number of sessions of each account at this member. An account that is not loaded has none.
-async fn count_here(administration: &Administration, accounts: &[BareJid]) -> Vec<Option<u64>> {
-    let loaded = administration.loaded_among(accounts).await;
+async fn count_local_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
+    let loaded = runtime_handle.loaded_among(accounts).await;
     let mut counts = Vec::with_capacity(accounts.len());
     for account in accounts {
         let reply = match loaded.contains(account) {
-            true => administration.ask(Key::User(account.clone()), Command::Sessions).await,
-            false => Some(Reply::NotFound),
+            true => {
+                runtime_handle.request(EntityKey::User(account.clone()), EntityCommand::ListSessions).await
+            }
+            false => Some(CommandReply::NotFound),
         };
         counts.push(match reply {
-            Some(Reply::Sessions(sessions)) => Some(sessions.len() as u64),
-            Some(Reply::NotFound) => Some(0),
+            Some(CommandReply::Sessions(sessions)) => Some(sessions.len() as u64),
+            Some(CommandReply::NotFound) => Some(0),
             _ => None,
         });
     }
     counts
 }
 
-/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most [`LOADED_PAGE`].
+/// Users that any member has loaded, after `after`. There are at most `limit` of them, and at most [`LOADED_USERS_PAGE_SIZE`].
 /// If there are fewer, no more follow. Every user with a session is included, unless the user's slot is moving.
 ///
 /// # Errors
 /// A member does not answer, so its users are unknown.
 pub async fn loaded(
-    administration: &Administration,
+    runtime_handle: &RuntimeHandle,
     after: Option<BareJid>,
     limit: usize,
-) -> Answer<Vec<BareJid>> {
-    let question = Question::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
-    let mut users: BTreeSet<_> = administration.loaded(after, limit).await.into_iter().collect();
-    for (name, answer) in administration.ask_members(question.encode()).await {
-        let there = answer.and_then(|answer| serde_json::from_slice::<Vec<String>>(&answer).ok());
+) -> ControlResult<Vec<BareJid>> {
+    let request = MemberAdminRequest::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
+    let mut users: BTreeSet<_> = runtime_handle.loaded_users(after, limit).await.into_iter().collect();
+    for (name, control_result) in runtime_handle.request_all_members(request.encode()).await {
+        let there = control_result
+            .and_then(|control_result| serde_json::from_slice::<Vec<String>>(&control_result).ok());
         let silent = || format!("the member {name} does not answer; try again when it does or has left");
         let there = there.ok_or_else(|| ControlError::unavailable(silent()))?;
         users.extend(there.iter().filter_map(|user| BareJid::parse(user).ok()));

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stentor_config::Config;
-use stentor_entities::protocol::Internal;
-use stentor_entities::protocol::push::{Notified, Notify, Verdict};
-use stentor_push::{App, Outcome};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::push::{PushRequest, PushResponse, PushVerdict};
+use stentor_push::{PushApp, PushCallResult};
 use stentor_xmpp::{IqType, Stanza};
 
-use crate::Context;
+use crate::JobContext;
 
 /// The apps of one configuration, by their names.
-pub struct AppTable(BTreeMap<String, Arc<App>>);
+pub struct PushAppTable(BTreeMap<String, Arc<PushApp>>);
 
-impl AppTable {
+impl PushAppTable {
     /// Reads the apps' keys.
     ///
     /// # Errors
@@ -23,7 +23,7 @@ impl AppTable {
     pub fn new(config: &Config) -> Result<Self, String> {
         let apps = config.push_apps.iter().map(|it| {
             let app =
-                App::new(&it.calls).map_err(|(key, why)| format!("push_app.{}.{key}: {why}", it.name))?;
+                PushApp::new(&it.calls).map_err(|(key, why)| format!("push_app.{}.{key}: {why}", it.name))?;
             Ok((it.name.clone(), Arc::new(app)))
         });
         apps.collect::<Result<_, _>>().map(Self)
@@ -32,23 +32,23 @@ impl AppTable {
 
 /// The apps in force.
 pub struct PushApps {
-    table: RwLock<AppTable>,
+    table: RwLock<PushAppTable>,
     /// The last refusal for each app, until its service accepts a notification.
-    refusals: RwLock<BTreeMap<String, String>>,
+    rejections: RwLock<BTreeMap<String, String>>,
 }
 
 impl PushApps {
     /// Begins with these apps.
-    pub fn new(table: AppTable) -> Arc<Self> {
-        Arc::new(Self { table: RwLock::new(table), refusals: RwLock::default() })
+    pub fn new(table: PushAppTable) -> Arc<Self> {
+        Arc::new(Self { table: RwLock::new(table), rejections: RwLock::default() })
     }
 
     /// Puts the apps of a reload in force.
-    pub fn replace(&self, table: AppTable) {
+    pub fn replace(&self, table: PushAppTable) {
         *self.table.write() = table;
     }
 
-    fn app(&self, name: &str) -> Option<Arc<App>> {
+    fn app(&self, name: &str) -> Option<Arc<PushApp>> {
         self.table.read().0.get(name).cloned()
     }
 
@@ -58,37 +58,38 @@ impl PushApps {
     }
 
     /// The service's answer, if it has not accepted this member's last notification for the app.
-    pub fn refusal(&self, name: &str) -> Option<String> {
-        self.refusals.read().get(name).cloned()
+    pub fn last_rejection(&self, name: &str) -> Option<String> {
+        self.rejections.read().get(name).cloned()
     }
 
     /// Makes one call. Returns the meaning of the answer, and the answer in words.
-    pub async fn send(&self, Notify { to, notification }: &Notify) -> (Verdict, String) {
+    pub async fn send(&self, PushRequest { to, notification }: &PushRequest) -> (PushVerdict, String) {
         let Some(app) = self.app(&to.app) else {
-            return (Verdict::Later(0), "a reload has removed the app".to_owned());
+            return (PushVerdict::Later(0), "a reload has removed the app".to_owned());
         };
-        let Outcome { verdict, answer } = app.send(to, notification).await;
-        let mut refusals = self.refusals.write();
-        if matches!(verdict, Verdict::Accepted | Verdict::Gone) {
-            refusals.remove(&to.app);
-        } else if refusals.insert(to.app.clone(), answer.clone()).is_none() {
+        let PushCallResult { verdict, response } = app.send(to, notification).await;
+        let mut rejections = self.rejections.write();
+        if matches!(verdict, PushVerdict::Accepted | PushVerdict::Gone) {
+            rejections.remove(&to.app);
+        } else if rejections.insert(to.app.clone(), response.clone()).is_none() {
             tracing::warn!(
                 app = to.app,
-                answer,
+                answer = response,
                 "a push service has not accepted a notification; trying again"
             );
         }
-        (verdict, answer)
+        (verdict, response)
     }
 }
 
-impl Context {
+impl JobContext {
     /// Makes the call that an account has asked for, and tells it the answer.
     pub async fn notify_app(self, call: Stanza) {
-        let Some((mut request, account)) = Notify::within(&call).zip(call.from()) else { return };
+        let Some((mut request, account)) = PushRequest::from_stanza(&call).zip(call.from()) else { return };
         let (verdict, answer) = self.push_apps.send(&request).await;
         request.notification.last_message_body = None;
-        let notified = Notified { request, verdict, answer }.to_element();
-        self.administration.answer_call(Stanza::iq(IqType::Result, "push").with_to(account).with(&notified));
+        let push_response = PushResponse { request, verdict, answer }.to_element();
+        self.administration
+            .respond_to_call(Stanza::iq(IqType::Result, "push").with_to(account).with(&push_response));
     }
 }

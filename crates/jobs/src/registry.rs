@@ -2,10 +2,10 @@
 //! at once, and do not wait for a takeover.
 
 use serde::de::DeserializeOwned;
-use stentor_engine::{Key, Query, Record, Reply, Rows};
-use stentor_entities::registry::{self, Change, RECORDS};
+use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
+use stentor_entities::registry::{self, RECORDS, RegistryRequest};
 
-use crate::{Answer, Context, ControlError};
+use crate::{ControlError, ControlResult, JobContext};
 
 /// The version of the records and of the audit log's entries.
 pub const VERSION: u8 = 1;
@@ -21,32 +21,39 @@ pub fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     decoded
 }
 
-impl Context {
-    /// The store's answers about an entity. None of them is [`Rows::Failed`].
+impl JobContext {
+    /// The store's answers about an entity. None of them is [`QueryResult::Failed`].
     ///
     /// # Errors
     /// The store has not answered.
-    pub async fn read(&self, owner: Key, queries: Vec<Query>) -> Answer<Vec<Rows>> {
-        let rows = self.administration.read(owner, queries).await;
-        if rows.is_empty() || rows.iter().any(|rows| matches!(rows, Rows::Failed(_))) {
+    pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> ControlResult<Vec<QueryResult>> {
+        let query_result = self.administration.read(owner, queries).await;
+        if query_result.is_empty()
+            || query_result.iter().any(|query_result| matches!(query_result, QueryResult::Failed(_)))
+        {
             return Err(ControlError::unavailable("the store did not answer; try again"));
         }
-        Ok(rows)
+        Ok(query_result)
     }
 
     /// A record of the registry.
-    pub async fn record<T: DeserializeOwned>(&self, name: &str) -> Answer<Option<T>> {
-        let query = Query::Record { collection: RECORDS, key: name.into() };
+    pub async fn registry_record<T: DeserializeOwned>(&self, name: &str) -> ControlResult<Option<T>> {
+        let query = StoreQuery::Record { collection: RECORDS, key: name.into() };
         match self.read(registry::key(), vec![query]).await?.pop() {
-            Some(Rows::Record(Some(record))) => Ok(decode(name, &record.value)),
+            Some(QueryResult::Record(Some(record))) => Ok(decode(name, &record.value)),
             _ => Ok(None),
         }
     }
 
     /// The records whose names are `prefix`, a space, and something greater than `after`.
-    pub async fn records(&self, prefix: &str, after: &str, limit: usize) -> Answer<Vec<Record>> {
+    pub async fn registry_records(
+        &self,
+        prefix: &str,
+        after: &str,
+        limit: usize,
+    ) -> ControlResult<Vec<StoredRecord>> {
         let (after, before) = (Some(format!("{prefix} {after}").into()), Some(format!("{prefix}!").into()));
-        let query = Query::RecordsBetween {
+        let query = StoreQuery::RecordsBetween {
             collection: RECORDS,
             after,
             before,
@@ -54,15 +61,15 @@ impl Context {
             limit: limit as u32,
         };
         match self.read(registry::key(), vec![query]).await?.pop() {
-            Some(Rows::Records(records)) => Ok(records),
+            Some(QueryResult::Records(records)) => Ok(records),
             _ => Ok(Vec::new()),
         }
     }
 
     /// Changes the registry. The answer comes when the change is on disk.
-    pub async fn register(&self, change: Change) -> Answer<Reply> {
-        match self.administration.ask(registry::key(), change.command()).await {
-            None | Some(Reply::Failed) => {
+    pub async fn update_registry(&self, request: RegistryRequest) -> ControlResult<CommandReply> {
+        match self.administration.request(registry::key(), request.command()).await {
+            None | Some(CommandReply::Failed) => {
                 Err(ControlError::unavailable("the store did not confirm a write; try again"))
             }
             Some(reply) => Ok(reply),
@@ -71,7 +78,7 @@ impl Context {
 
     /// The time before which everything about a domain belongs to a removed one with the same name. Another tenant may
     /// have had it.
-    pub async fn start_of(&self, domain: Option<&str>) -> Answer<u64> {
+    pub async fn domain_start_time(&self, domain: Option<&str>) -> ControlResult<u64> {
         let Some(domain) = domain else { return Ok(0) };
         Ok(crate::domains::last_removal(&self.administration, domain)
             .await?
@@ -79,8 +86,8 @@ impl Context {
     }
 
     /// True if rights for `domain` that were given at this time are still for the same domain.
-    pub async fn has_kept(&self, domain: Option<&str>, since: u64) -> Answer<bool> {
+    pub async fn is_same_domain_since(&self, domain: Option<&str>, since: u64) -> ControlResult<bool> {
         let is_served = domain.is_none_or(|domain| self.hosts().domains.host(domain).is_some());
-        Ok(is_served && self.start_of(domain).await? <= since)
+        Ok(is_served && self.domain_start_time(domain).await? <= since)
     }
 }

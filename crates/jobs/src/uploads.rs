@@ -2,52 +2,57 @@
 
 use std::time::{Duration, Instant};
 
-use stentor_http::{Files, FilesError};
+use stentor_http::{UploadAdmin, UploadAdminError};
 
 use crate::job::Job;
-use crate::limits::{CLEANING_PAUSE, CLEANING_PAUSE_SHORT};
-use crate::{Answer, Context, ControlError};
+use crate::limits::{UPLOAD_CLEANUP_INTERVAL, UPLOAD_CLEANUP_SHORT_INTERVAL};
+use crate::{ControlError, ControlResult, JobContext};
 
-struct Cleaning {
-    files: Files,
+struct UploadCleanupJob {
+    files: UploadAdmin,
     /// The beginning of the last cleaning that has succeeded.
-    cleaned: Option<Instant>,
+    last_cleanup: Option<Instant>,
 }
 
-impl Context {
-    pub(crate) async fn clean_uploads(&self, files: Option<Files>) {
-        let Some(files) = files else { return };
-        self.run("uploads", Some("uploads"), Cleaning { files, cleaned: None }).await;
+impl JobContext {
+    pub(crate) async fn clean_uploads(&self, upload_admin: Option<UploadAdmin>) {
+        let Some(upload_admin) = upload_admin else { return };
+        self.run_job(
+            "uploads",
+            Some("uploads"),
+            UploadCleanupJob { files: upload_admin, last_cleanup: None },
+        )
+        .await;
     }
 }
 
-impl Job for Cleaning {
-    async fn round(&mut self) -> Answer<Duration> {
+impl Job for UploadCleanupJob {
+    async fn run_round(&mut self) -> ControlResult<Duration> {
         // Old files are deleted even if the count fails. A full disk may be the reason.
-        let (counted, begun) = (self.stand_by().await, Instant::now());
-        if self.cleaned.is_none_or(|cleaned| cleaned.elapsed() >= CLEANING_PAUSE) {
+        let (counted, begun) = (self.run_standby().await, Instant::now());
+        if self.last_cleanup.is_none_or(|last_cleanup| last_cleanup.elapsed() >= UPLOAD_CLEANUP_INTERVAL) {
             self.files.clean().await?;
-            self.cleaned = Some(begun);
+            self.last_cleanup = Some(begun);
         }
         counted
     }
 
-    async fn stand_by(&mut self) -> Answer<Duration> {
-        Ok(self.files.count().await.map(|()| CLEANING_PAUSE_SHORT)?)
+    async fn run_standby(&mut self) -> ControlResult<Duration> {
+        Ok(self.files.sync_usage().await.map(|()| UPLOAD_CLEANUP_SHORT_INTERVAL)?)
     }
 
-    fn failed(&self, error: &ControlError, _: bool) -> Duration {
+    fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         tracing::error!(%error, "could not look for old uploads");
-        CLEANING_PAUSE_SHORT
+        UPLOAD_CLEANUP_SHORT_INTERVAL
     }
 }
 
-impl From<FilesError> for ControlError {
-    fn from(error: FilesError) -> Self {
+impl From<UploadAdminError> for ControlError {
+    fn from(error: UploadAdminError) -> Self {
         match error {
-            FilesError::Off => Self::not_configured(error),
-            FilesError::Busy => Self::unavailable(error),
-            FilesError::Storage(_) => Self::fault(error),
+            UploadAdminError::Disabled => Self::not_configured(error),
+            UploadAdminError::Busy => Self::unavailable(error),
+            UploadAdminError::Storage(_) => Self::internal(error),
         }
     }
 }

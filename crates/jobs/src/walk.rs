@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use serde::de::DeserializeOwned;
-use stentor_engine::{Key, Query, Reply, Rows};
-use stentor_entities::chores::{Order, answer_in, purge::has_rows};
+use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery};
+use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge::has_rows};
 use stentor_entities::{Hosts, erasure};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use crate::limits::{WALK_ATTEMPTS_MAX, WALK_FAILURES_MAX, WALK_PAGE, WALK_RETRY_PAUSE};
-use crate::{Answer, Context, ControlError, members};
+use crate::limits::{WALK_ATTEMPTS_MAX, WALK_FAILURES_MAX, WALK_PAGE_SIZE, WALK_RETRY_DELAY};
+use crate::{ControlError, ControlResult, JobContext, members};
 
 /// What a walk visits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owners {
+pub enum WalkTarget {
     /// All stored accounts.
     Accounts,
     /// The users that some member has loaded. All who have a session are among them.
@@ -29,24 +29,32 @@ pub enum Owners {
 }
 
 /// A position in the list of all accounts, rooms or hosts.
-pub struct Walk<'a> {
-    context: &'a Context,
-    owners: Owners,
+pub struct EntityWalk<'a> {
+    context: &'a JobContext,
+    owners: WalkTarget,
     /// The only host that it visits.
     scope: Option<&'a str>,
     /// The last host that it has finished.
     host: String,
     /// The last account or room that it has listed.
     after: Option<String>,
-    is_over: bool,
+    is_finished: bool,
     /// When it returned its last page.
     since: Option<Instant>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> EntityWalk<'a> {
     /// A walk through one host, or through all.
-    pub fn new(context: &'a Context, owners: Owners, scope: Option<&'a str>) -> Self {
-        Self { context, owners, scope, host: String::new(), after: None, is_over: false, since: None }
+    pub fn new(context: &'a JobContext, walk_target: WalkTarget, scope: Option<&'a str>) -> Self {
+        Self {
+            context,
+            owners: walk_target,
+            scope,
+            host: String::new(),
+            after: None,
+            is_finished: false,
+            since: None,
+        }
     }
 
     /// It skips the hosts up to this one.
@@ -55,76 +63,81 @@ impl<'a> Walk<'a> {
     }
 
     /// The next page. It may be empty. `None` at the end.
-    pub async fn next(&mut self) -> Answer<Option<Vec<Key>>> {
-        if self.is_over {
+    pub async fn next_page(&mut self) -> ControlResult<Option<Vec<EntityKey>>> {
+        if self.is_finished {
             return Ok(None);
         }
-        sleep(self.since.map_or(Duration::ZERO, |since| since.elapsed().min(WALK_RETRY_PAUSE))).await;
+        sleep(self.since.map_or(Duration::ZERO, |since| since.elapsed().min(WALK_RETRY_DELAY))).await;
         self.since = Some(Instant::now());
         let page = match self.owners {
-            Owners::Accounts | Owners::Loaded => self.users().await?,
-            Owners::Rooms => self.rooms().await?,
-            Owners::Hosts => self.hosts(),
+            WalkTarget::Accounts | WalkTarget::Loaded => self.users().await?,
+            WalkTarget::Rooms => self.rooms().await?,
+            WalkTarget::Hosts => self.hosts(),
         };
         Ok(Some(page))
     }
 
-    async fn users(&mut self) -> Answer<Vec<Key>> {
+    async fn users(&mut self) -> ControlResult<Vec<EntityKey>> {
         let (administration, after) = (&self.context.administration, self.after.as_deref().and_then(address));
-        let mut attempts = Attempts::default();
+        let mut attempts = RetryAttempts::default();
         let listed = loop {
             let listed = match self.owners {
-                Owners::Loaded => members::loaded(administration, after.clone(), WALK_PAGE)
+                WalkTarget::Loaded => members::loaded(administration, after.clone(), WALK_PAGE_SIZE)
                     .await
                     .map(|users| users.iter().map(BareJid::to_string).collect::<Vec<_>>()),
                 _ => administration
-                    .accounts(self.scope, after.clone(), WALK_PAGE)
+                    .accounts(self.scope, after.clone(), WALK_PAGE_SIZE)
                     .await
-                    .map(|owners| owners.iter().map(|owner| owner.address.to_string()).collect())
-                    .map_err(ControlError::fault),
+                    .map(|walk_target| walk_target.iter().map(|owner| owner.address.to_string()).collect())
+                    .map_err(ControlError::internal),
             };
             match listed {
                 Ok(listed) => break listed,
-                Err(error) => attempts.failed(error).await?,
+                Err(error) => attempts.wait_or_fail(error).await?,
             }
         };
-        (self.is_over, self.after) = (listed.len() < WALK_PAGE, listed.last().cloned());
+        (self.is_finished, self.after) = (listed.len() < WALK_PAGE_SIZE, listed.last().cloned());
         let is_meant =
             |user: &BareJid| user.local().is_some() && self.scope.is_none_or(|it| it == user.domain());
-        Ok(listed.iter().filter_map(|user| address(user)).filter(is_meant).map(Key::User).collect())
+        Ok(listed.iter().filter_map(|user| address(user)).filter(is_meant).map(EntityKey::User).collect())
     }
 
-    async fn rooms(&mut self) -> Answer<Vec<Key>> {
+    async fn rooms(&mut self) -> ControlResult<Vec<EntityKey>> {
         let hosts = self.context.hosts();
         let mut rooms = Vec::new();
         while rooms.is_empty() {
             let Some(host) = self.next_host(&hosts) else { break };
-            if let Some(service) = hosts.rooms_of(&host).and_then(address) {
+            if let Some(service) = hosts.muc_domain(&host).and_then(address) {
                 let after = self.after.take().map(Into::into);
-                let page = Query::Records { collection: erasure::DIRECTORY, after, limit: WALK_PAGE as u32 };
-                if let Some(Rows::Records(listed)) =
-                    self.context.rows(&Key::Service(service), vec![page]).await?.pop()
+                let page = StoreQuery::Records {
+                    collection: erasure::DIRECTORY,
+                    after,
+                    limit: WALK_PAGE_SIZE as u32,
+                };
+                if let Some(QueryResult::Records(listed)) =
+                    self.context.read_with_retry(&EntityKey::Service(service), vec![page]).await?.pop()
                 {
-                    rooms.extend(listed.iter().filter_map(|record| address(&record.key)).map(Key::Room));
-                    self.after = listed.get(WALK_PAGE - 1).map(|last| last.key.to_string());
+                    rooms
+                        .extend(listed.iter().filter_map(|record| address(&record.key)).map(EntityKey::Room));
+                    self.after = listed.get(WALK_PAGE_SIZE - 1).map(|last| last.key.to_string());
                 }
             }
             if self.after.is_none() {
                 self.host = host;
             }
         }
-        self.is_over = self.next_host(&hosts).is_none();
+        self.is_finished = self.next_host(&hosts).is_none();
         Ok(rooms)
     }
 
-    fn hosts(&mut self) -> Vec<Key> {
+    fn hosts(&mut self) -> Vec<EntityKey> {
         let hosts = self.context.hosts();
         let mut page = Vec::new();
-        while let Some(host) = self.next_host(&hosts).filter(|_| page.len() < WALK_PAGE) {
-            page.extend(address(&host).map(Key::User));
+        while let Some(host) = self.next_host(&hosts).filter(|_| page.len() < WALK_PAGE_SIZE) {
+            page.extend(address(&host).map(EntityKey::User));
             self.host = host;
         }
-        self.is_over = self.next_host(&hosts).is_none();
+        self.is_finished = self.next_host(&hosts).is_none();
         page
     }
 
@@ -133,7 +146,7 @@ impl<'a> Walk<'a> {
             return (*only > *self.host).then(|| only.to_owned());
         }
         let listed =
-            hosts.domains.listed().map(|served| served.host).filter(|host| *host.domain > *self.host);
+            hosts.domains.configured().map(|served| served.host).filter(|host| *host.domain > *self.host);
         let stored = hosts.domains.stored_after(&self.host).next().map(Arc::as_ref);
         listed.chain(stored).map(|host| &*host.domain).min().map(str::to_owned)
     }
@@ -145,16 +158,16 @@ fn address(text: &str) -> Option<BareJid> {
 
 /// The attempts at one step. A member may be taking over its owner, or the store may be busy.
 #[derive(Default)]
-struct Attempts(u32);
+struct RetryAttempts(u32);
 
-impl Attempts {
+impl RetryAttempts {
     /// Waits for the next attempt, or returns the error of the last.
-    async fn failed(&mut self, error: ControlError) -> Answer<()> {
+    async fn wait_or_fail(&mut self, error: ControlError) -> ControlResult<()> {
         self.0 += 1;
         if self.0 >= WALK_ATTEMPTS_MAX {
             return Err(error);
         }
-        sleep(WALK_RETRY_PAUSE).await;
+        sleep(WALK_RETRY_DELAY).await;
         Ok(())
     }
 }
@@ -163,32 +176,41 @@ impl Attempts {
 ///
 /// # Errors
 /// Too many have failed.
-pub fn note_failure(failed: &mut u64, owner: &Key, error: &ControlError) -> Answer<()> {
+pub fn record_failure(failed: &mut u64, owner: &EntityKey, error: &ControlError) -> ControlResult<()> {
     tracing::warn!(owner = %owner.jid(), %error, "a command had to leave out an account or a room");
     *failed += 1;
     if *failed < WALK_FAILURES_MAX {
         return Ok(());
     }
-    Err(ControlError::fault(format!(
+    Err(ControlError::internal(format!(
         "gave up after {failed} accounts or rooms had failed; repeat the command: {error}"
     )))
 }
 
-impl Context {
+impl JobContext {
     /// As [`Self::read`], with several attempts.
-    pub async fn rows(&self, owner: &Key, queries: Vec<Query>) -> Answer<Vec<Rows>> {
-        let mut attempts = Attempts::default();
+    pub async fn read_with_retry(
+        &self,
+        owner: &EntityKey,
+        queries: Vec<StoreQuery>,
+    ) -> ControlResult<Vec<QueryResult>> {
+        let mut attempts = RetryAttempts::default();
         loop {
             match self.read(owner.clone(), queries.clone()).await {
-                Ok(rows) => return Ok(rows),
-                Err(error) => attempts.failed(error).await?,
+                Ok(query_result) => return Ok(query_result),
+                Err(error) => attempts.wait_or_fail(error).await?,
             }
         }
     }
 
     /// Those of these owners for which the store has a row.
-    pub async fn having(&self, owners: Vec<Key>, queries: &[Query]) -> Answer<Vec<Key>> {
-        let answers = try_join_all(owners.iter().map(|owner| self.rows(owner, queries.to_vec()))).await?;
+    pub async fn filter_with_rows(
+        &self,
+        owners: Vec<EntityKey>,
+        queries: &[StoreQuery],
+    ) -> ControlResult<Vec<EntityKey>> {
+        let answers =
+            try_join_all(owners.iter().map(|owner| self.read_with_retry(owner, queries.to_vec()))).await?;
         Ok(owners
             .into_iter()
             .zip(answers)
@@ -198,15 +220,23 @@ impl Context {
     }
 
     /// An entity's answer to an order. `None` if nothing exists at its address.
-    pub async fn order<T: DeserializeOwned>(&self, owner: &Key, order: Order) -> Answer<Option<T>> {
-        let mut attempts = Attempts::default();
+    pub async fn run_task<T: DeserializeOwned>(
+        &self,
+        owner: &EntityKey,
+        admin_command: AdminCommand,
+    ) -> ControlResult<Option<T>> {
+        let mut attempts = RetryAttempts::default();
         loop {
-            match self.administration.ask(owner.clone(), order.command()).await {
-                Some(Reply::NotFound) => return Ok(None),
-                Some(Reply::Answer(answer)) if !answer.is_error() => {
-                    return answer_in(&answer).map(Some).ok_or_else(ControlError::failed);
+            match self.administration.request(owner.clone(), admin_command.to_command()).await {
+                Some(CommandReply::NotFound) => return Ok(None),
+                Some(CommandReply::Response(control_result)) if !control_result.is_error() => {
+                    return parse_response(&control_result).map(Some).ok_or_else(ControlError::failed);
                 }
-                _ => attempts.failed(ControlError::fault(format!("{} does not answer", owner.jid()))).await?,
+                _ => {
+                    attempts
+                        .wait_or_fail(ControlError::internal(format!("{} does not answer", owner.jid())))
+                        .await?
+                }
             }
         }
     }

@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::check::{Arrival, Arrivals};
-use crate::common::Common;
+use crate::check::{ArrivalOrder, SequenceTracker};
+use crate::common::CommonArgs;
 use crate::element::{self, escape};
-use crate::link::{Link, LinkError};
-use crate::resume::Return;
-use crate::room::Room;
-use crate::run::{Group, Run};
-use crate::tally::Tally;
-use crate::target::{Resumption, expect_result};
+use crate::link::{ClientError, ClientLink};
+use crate::resume::ResumeOutcome;
+use crate::room::TargetRoom;
+use crate::run::{ClientGroup, LoadRun};
+use crate::stats::RunStats;
+use crate::target::{ResumptionPolicy, expect_result};
 
 /// The pause between two attempts to come back.
 const BACKOFF: Duration = Duration::from_millis(500);
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct AudienceArgs {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: CommonArgs,
     /// Address of the room, or of the node's service
     #[arg(long, value_name = "ADDRESS")]
     from: String,
@@ -36,95 +36,101 @@ pub(crate) struct Options {
 }
 
 /// One client.
-struct Listener {
-    options: Arc<Options>,
+struct AudienceClient {
+    options: Arc<AudienceArgs>,
     account: u32,
-    links: Vec<Link>,
-    arrivals: Arrivals,
+    links: Vec<ClientLink>,
+    arrivals: SequenceTracker,
     /// Its first stream could not be resumed, so what it had not acknowledged comes again.
-    is_afresh: bool,
+    is_new_stream: bool,
 }
 
-impl Options {
-    pub(crate) async fn play(self) -> Result<bool, String> {
+impl AudienceArgs {
+    pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let options = Arc::new(self);
-        let Common { first, clients, .. } = options.common;
-        let target =
-            options.common.resuming_target(Resumption { seconds: 300, stay_away: 0, away_seconds: 0 })?;
-        let listener = |account| Listener {
+        let CommonArgs { first, clients, .. } = options.common;
+        let target = options.common.resuming_target(ResumptionPolicy {
+            seconds: 300,
+            stay_away: 0,
+            away_seconds: 0,
+        })?;
+        let client = |account| AudienceClient {
             options: Arc::clone(&options),
             account,
             links: Vec::new(),
-            arrivals: Arrivals::default(),
-            is_afresh: false,
+            arrivals: SequenceTracker::default(),
+            is_new_stream: false,
         };
-        let all = (first..first.saturating_add(clients)).map(listener).collect();
+        let all = (first..first.saturating_add(clients)).map(client).collect();
         crate::measure_at("audience", target, &options.common, all, "delivery").await
     }
 }
 
-impl Listener {
+impl AudienceClient {
     /// Connects again after the connection was lost. The client tries the other servers in turn.
-    async fn come_back(&mut self, run: &Run, mut lost: Link) -> Result<Link, LinkError> {
-        Tally::add(&run.tally.lost_connections, 1);
+    async fn reconnect(&mut self, run: &LoadRun, mut lost: ClientLink) -> Result<ClientLink, ClientError> {
+        RunStats::add(&run.stats.lost_connections, 1);
         let (began, mut suspended, mut server) =
-            (Instant::now(), lost.suspend(), run.target.home(self.account));
-        let _turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+            (Instant::now(), lost.suspend(), run.target.home_server(self.account));
+        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         loop {
             server = (server + 1) % run.target.servers.len();
-            match run.target.come_back(server, self.account, "load", &mut suspended).await {
+            match run.target.reconnect(server, self.account, "load", &mut suspended).await {
                 Ok((mut link, how)) => {
-                    Tally::add(&run.tally.came_back, 1);
-                    if matches!(how, Return::Refused { .. }) {
-                        self.is_afresh = true;
-                        link.stanza().extend_from_slice(b"<presence/>");
-                        link.stanza_done();
+                    RunStats::add(&run.stats.reconnects, 1);
+                    if matches!(how, ResumeOutcome::Rejected { .. }) {
+                        self.is_new_stream = true;
+                        link.begin_stanza().extend_from_slice(b"<presence/>");
+                        link.end_stanza();
                     }
                     return Ok(link);
                 }
-                Err(error) if began.elapsed() > run.patience => return Err(error),
+                Err(error) if began.elapsed() > run.idle_timeout => return Err(error),
                 Err(_) => tokio::time::sleep(BACKOFF).await,
             }
         }
     }
 }
 
-impl Group for Listener {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
-        let _turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+impl ClientGroup for AudienceClient {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         let mut link = run.log_in_now(self.account, Some("load")).await?;
-        link.stanza().extend_from_slice(b"<presence/>");
-        link.stanza_done();
-        let Options { from, node, .. } = &*self.options;
+        link.begin_stanza().extend_from_slice(b"<presence/>");
+        link.end_stanza();
+        let AudienceArgs { from, node, .. } = &*self.options;
         if let Some(node) = node {
             let _ = write!(
-                link.stanza(),
+                link.begin_stanza(),
                 "<iq type='set' id='subscribe' to='{from}'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\
                  <subscribe node='{}' jid='{}'/></pubsub></iq>",
                 escape(node),
                 run.target.bare_jid(self.account)
             );
-            link.stanza_done();
+            link.end_stanza();
             expect_result(&mut link, "subscribing", &mut String::new()).await?;
         } else {
-            Room(from.clone()).enter(&mut link, &format!("n{}", self.account), "").await?;
+            TargetRoom(from.clone()).enter(&mut link, &format!("n{}", self.account), "").await?;
         }
         self.links.push(link);
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let (items, mut text) = (self.options.items, String::new());
-        let mut link = self.links.pop().ok_or(LinkError::Closed)?;
-        Tally::add(&run.tally.sent, items);
+        let mut link = self.links.pop().ok_or(ClientError::Closed)?;
+        RunStats::add(&run.stats.sent, items);
         while self.arrivals.lost(items) > 0 {
-            let Ok(read) = tokio::time::timeout(run.patience, link.element(&mut text)).await else { break };
+            let Ok(read) = tokio::time::timeout(run.idle_timeout, link.read_element(&mut text)).await else {
+                break;
+            };
             if read.is_err() {
-                link = self.come_back(run, link).await?;
+                link = self.reconnect(run, link).await?;
             } else if let Some(number) = element::text(&text, "numbered").and_then(|it| it.parse().ok()) {
-                match self.arrivals.note(number, items) {
-                    Arrival::Doubled if self.is_afresh && element::descendant(&text, "delay").is_some() => {}
-                    arrival => run.tally.arrival(arrival),
+                match self.arrivals.record(number, items) {
+                    ArrivalOrder::Duplicate
+                        if self.is_new_stream && element::descendant(&text, "delay").is_some() => {}
+                    arrival => run.stats.record_arrival(arrival),
                 }
             }
         }
@@ -132,11 +138,11 @@ impl Group for Listener {
         Ok(())
     }
 
-    fn settle_accounts(&mut self, run: &Run) {
-        Tally::add(&run.tally.lost, self.arrivals.lost(self.options.items));
+    fn record_final_counts(&mut self, run: &LoadRun) {
+        RunStats::add(&run.stats.lost, self.arrivals.lost(self.options.items));
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.links
     }
 }

@@ -11,14 +11,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 use crate::element::{self, escape};
-use crate::link::LinkError;
-use crate::scan::{Item, Scanner};
+use crate::link::ClientError;
+use crate::scan::{ElementScanner, StreamItemKind};
 use crate::websocket::with_namespace;
 
 /// The bytes that wait between the stream and the task, in each direction.
 const PIPE_BYTES: usize = 4 << 20;
 /// The largest answer.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const NAMESPACES: &str = "xmlns='http://jabber.org/protocol/httpbind' xmlns:xmpp='urn:xmpp:xbosh'";
 
 /// Starts a session on two connections: the server holds a request on one, and the other is free for sending. Returns
@@ -29,55 +29,55 @@ pub(crate) fn open(
     path: &str,
 ) -> io::Result<DuplexStream> {
     let (ours, pipe) = tokio::io::duplex(PIPE_BYTES);
-    let session = Session {
+    let bosh_client = BoshClient {
         pipe,
         domain: domain.to_owned(),
         path: path.to_owned(),
-        idle: connections.map(|stream| Connection { stream, input: BytesMut::new() }).into(),
+        idle: connections.map(|stream| HttpConnection { stream, input: BytesMut::new() }).into(),
         busy: VecDeque::new(),
         sid: None,
         rid: getrandom::u32().map_err(io::Error::other)?.into(),
-        scanner: Scanner::default(),
+        scanner: ElementScanner::default(),
         unsent: BytesMut::new(),
     };
     // The end of the task closes the pipe, which is how the stream learns of a failure.
-    tokio::spawn(session.run());
+    tokio::spawn(bosh_client.run());
     Ok(ours)
 }
 
-struct Session {
+struct BoshClient {
     pipe: DuplexStream,
     domain: String,
     path: String,
-    idle: Vec<Connection>,
+    idle: Vec<HttpConnection>,
     /// The connections with an open request, the oldest first.
-    busy: VecDeque<Connection>,
+    busy: VecDeque<HttpConnection>,
     sid: Option<String>,
     rid: u64,
-    scanner: Scanner,
+    scanner: ElementScanner,
     unsent: BytesMut,
 }
 
-impl Session {
-    async fn run(mut self) -> Result<(), LinkError> {
+impl BoshClient {
+    async fn run(mut self) -> Result<(), ClientError> {
         loop {
-            self.request().await?;
+            self.send_request().await?;
             let oldest = self.busy.front_mut();
-            let answer = async move {
+            let response = async move {
                 match oldest {
-                    Some(connection) => connection.answer().await,
+                    Some(connection) => connection.read_response().await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
-                answer = answer => self.pass_on(&answer?).await?,
+                response = response => self.forward_response(&response?).await?,
                 count = self.pipe.read_buf(&mut self.unsent) => if count? == 0 { return Ok(()) },
             }
         }
     }
 
     /// Sends what the client wrote, or an empty request if the server holds none.
-    async fn request(&mut self) -> Result<(), LinkError> {
+    async fn send_request(&mut self) -> Result<(), ClientError> {
         if self.idle.is_empty() || (self.sid.is_none() && !self.busy.is_empty()) {
             return Ok(());
         }
@@ -103,23 +103,23 @@ impl Session {
     }
 
     /// Takes the whole elements that the client wrote. The start and the end of its stream become attributes.
-    async fn take_unsent(&mut self) -> Result<(String, Vec<u8>), LinkError> {
+    async fn take_unsent(&mut self) -> Result<(String, Vec<u8>), ClientError> {
         if self.unsent.starts_with(b"<?xml") {
-            self.scanner = Scanner::default();
+            self.scanner = ElementScanner::default();
         }
         let (mut attributes, mut payload) = (String::new(), Vec::new());
         while attributes.is_empty()
-            && let Some(found) = self.scanner.next(&self.unsent).map_err(|_| LinkError::Malformed)?
+            && let Some(found) = self.scanner.next_item(&self.unsent).map_err(|_| ClientError::Malformed)?
         {
             let to = escape(&self.domain);
             match found.item {
-                Item::Element => {
+                StreamItemKind::Element => {
                     payload.extend(
                         with_namespace(self.unsent.get(found.start..found.end).unwrap_or_default()).concat(),
                     );
                 }
-                Item::End => attributes = " type='terminate'".to_owned(),
-                Item::Header => {
+                StreamItemKind::End => attributes = " type='terminate'".to_owned(),
+                StreamItemKind::Header => {
                     attributes = match self.sid {
                         Some(_) => format!(" to='{to}' xmpp:restart='true'"),
                         None => format!(" to='{to}' ver='1.11' wait='30' hold='1' xmpp:version='1.0'"),
@@ -133,45 +133,45 @@ impl Session {
     }
 
     /// Gives the content of the oldest request's answer to the client.
-    async fn pass_on(&mut self, body: &str) -> Result<(), LinkError> {
+    async fn forward_response(&mut self, body: &str) -> Result<(), ClientError> {
         self.idle.extend(self.busy.pop_front());
         if self.sid.is_none() {
-            self.sid = Some(element::attribute(body, "sid").ok_or(LinkError::Closed)?.to_owned());
+            self.sid = Some(element::attribute(body, "sid").ok_or(ClientError::Closed)?.to_owned());
         }
         let content = body.split_once('>').and_then(|(_, rest)| rest.trim_end().strip_suffix("</body>"));
         self.pipe.write_all(content.unwrap_or_default().as_bytes()).await?;
-        if element::attribute(body, "type") == Some("terminate") { Err(LinkError::Closed) } else { Ok(()) }
+        if element::attribute(body, "type") == Some("terminate") { Err(ClientError::Closed) } else { Ok(()) }
     }
 }
 
 /// An HTTP connection that is kept alive.
-struct Connection {
+struct HttpConnection {
     stream: TlsStream<TcpStream>,
     input: BytesMut,
 }
 
-impl Connection {
+impl HttpConnection {
     /// Waits for the body of the next answer. It is cancel safe.
-    async fn answer(&mut self) -> Result<String, LinkError> {
+    async fn read_response(&mut self) -> Result<String, ClientError> {
         loop {
             if let Some(body) = take_body(&mut self.input)? {
                 return Ok(body);
             }
             self.input.reserve(4096);
-            if self.input.len() > ANSWER_BYTES_MAX || self.stream.read_buf(&mut self.input).await? == 0 {
-                return Err(LinkError::Closed);
+            if self.input.len() > RESPONSE_BYTES_MAX || self.stream.read_buf(&mut self.input).await? == 0 {
+                return Err(ClientError::Closed);
             }
         }
     }
 }
 
 /// Takes an HTTP answer from the input, and returns its body. `None` if it is not complete yet.
-fn take_body(input: &mut BytesMut) -> Result<Option<String>, LinkError> {
+fn take_body(input: &mut BytesMut) -> Result<Option<String>, ClientError> {
     let Some(start) = memmem::find(input, b"\r\n\r\n").map(|end| end + 4) else { return Ok(None) };
     let head = String::from_utf8_lossy(input.get(..start).unwrap_or_default()).to_ascii_lowercase();
     let length = head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
     let Some(length) = length.filter(|_| head.starts_with("http/1.1 200")) else {
-        return Err(LinkError::Refused { stage: "BOSH", answer: head });
+        return Err(ClientError::Rejected { stage: "BOSH", response: head });
     };
     let end = start.saturating_add(length);
     let Some(body) = input.get(start..end) else { return Ok(None) };
@@ -186,11 +186,11 @@ mod tests {
 
     #[test]
     fn answer_is_taken_once_it_is_whole() {
-        let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n<body/>HTTP";
-        for length in 0..answer.len() - 4 {
-            assert_eq!(take_body(&mut BytesMut::from(&answer[..length])).unwrap(), None);
+        let response = b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n<body/>HTTP";
+        for length in 0..response.len() - 4 {
+            assert_eq!(take_body(&mut BytesMut::from(&response[..length])).unwrap(), None);
         }
-        let mut input = BytesMut::from(&answer[..]);
+        let mut input = BytesMut::from(&response[..]);
         assert_eq!(take_body(&mut input).unwrap().as_deref(), Some("<body/>"));
         assert_eq!(&input[..], b"HTTP");
         assert!(take_body(&mut BytesMut::from("HTTP/1.1 404 No\r\nContent-Length: 0\r\n\r\n")).is_err());

@@ -3,16 +3,16 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use crate::check::{Arrivals, Identity};
-use crate::due::Due;
+use crate::check::{SequenceTracker, StanzaTag};
+use crate::due::DueTimes;
 use crate::element;
-use crate::link::{Link, LinkError};
-use crate::run::{Group, Run, progress};
-use crate::tally::Tally;
+use crate::link::{ClientError, ClientLink};
+use crate::run::{ClientGroup, LoadRun, progress};
+use crate::stats::RunStats;
 
 /// The properties of the messages of a run, and how fast they are sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Style {
+pub(crate) struct ChatParams {
     /// The most messages that may be under way in one direction of one pair.
     pub(crate) window: u64,
     /// The time between two messages of one direction. `None`: as fast as possible.
@@ -31,40 +31,40 @@ const FILLER: &str =
     "the quick brown fox jumps over the lazy dog and then it rests for a while in the shade ";
 
 /// Two clients that send messages to each other.
-pub(crate) struct Pair {
-    style: Style,
+pub(crate) struct ChatPair {
+    params: ChatParams,
     accounts: [u32; 2],
     number: u32,
-    links: Vec<Link>,
-    flows: Vec<Flow>,
+    links: Vec<ClientLink>,
+    flows: Vec<ChatFlow>,
     body: String,
 }
 
 /// One direction of a pair. Its index is that of the sending client.
-struct Flow {
+struct ChatFlow {
     sender: u32,
     to: String,
     quota: u64,
     sent: u64,
-    arrivals: Arrivals,
-    due: Due,
+    arrivals: SequenceTracker,
+    due: DueTimes,
     next_due: Instant,
-    refused: u64,
+    rejected: u64,
 }
 
-impl Pair {
-    pub(crate) fn new(number: u32, first_account: u32, style: Style) -> Self {
+impl ChatPair {
+    pub(crate) fn new(number: u32, first_account: u32, params: ChatParams) -> Self {
         let accounts = [first_account + 2 * number, first_account + 2 * number + 1];
-        let body = FILLER.chars().cycle().take(style.body_bytes).collect();
-        Self { style, accounts, number, links: Vec::new(), flows: Vec::new(), body }
+        let body = FILLER.chars().cycle().take(params.body_bytes).collect();
+        Self { params, accounts, number, links: Vec::new(), flows: Vec::new(), body }
     }
 
     /// Puts the next messages into the output, as many as the window and the rate allow.
-    fn send_due(&mut self, run: &Run, now: Instant) {
+    fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (flow, link) in self.flows.iter_mut().zip(&mut self.links) {
-            while flow.sent < flow.quota && flow.under_way() < self.style.window {
+            while flow.sent < flow.quota && flow.in_flight() < self.params.window {
                 let mut due = now;
-                if let Some(interval) = self.style.interval {
+                if let Some(interval) = self.params.interval {
                     if flow.next_due > now {
                         break;
                     }
@@ -74,19 +74,19 @@ impl Pair {
                 flow.send(link, run, due, &self.body);
             }
             if flow.sent >= flow.quota {
-                link.ask_for_the_rest();
+                link.request_final_ack();
             }
         }
     }
 
     /// The moment at which the rate allows the next message. `None` without a rate.
     fn next_due(&self) -> Option<Instant> {
-        self.style.interval?;
+        self.params.interval?;
         self.flows.iter().filter(|flow| flow.sent < flow.quota).map(|flow| flow.next_due).min()
     }
 
     /// Handles all that was read. Returns whether a message of this pair was among it.
-    fn receive(&mut self, run: &Run, text: &mut String) -> Result<bool, LinkError> {
+    fn receive(&mut self, run: &LoadRun, text: &mut String) -> Result<bool, ClientError> {
         let mut is_progress = false;
         for (index, link) in self.links.iter_mut().enumerate() {
             while link.next_element(text)? {
@@ -98,7 +98,7 @@ impl Pair {
 
     /// Returns whether no message is under way and the server has acknowledged every stanza.
     fn is_idle(&self) -> bool {
-        self.flows.iter().all(|flow| flow.under_way() == 0)
+        self.flows.iter().all(|flow| flow.in_flight() == 0)
             && self.links.iter().all(|link| link.unacknowledged() == 0)
     }
 
@@ -109,93 +109,93 @@ impl Pair {
 
 /// Checks one stanza. `receiver` is the index of the client that read it. Returns whether the stanza belongs to this
 /// run.
-fn receive(flows: &mut [Flow], receiver: usize, text: &str, run: &Run, body: &str) -> bool {
-    Tally::add(&run.tally.stanzas_read, 1);
-    let identity = element::attribute(text, "id").and_then(Identity::parse);
-    let Some(identity) = identity.filter(|identity| identity.run == run.number) else { return false };
-    let Some(index) = flows.iter().position(|flow| flow.sender == identity.sender) else { return false };
+fn receive(flows: &mut [ChatFlow], receiver: usize, text: &str, run: &LoadRun, body: &str) -> bool {
+    RunStats::add(&run.stats.stanzas_read, 1);
+    let stanza_tag = element::attribute(text, "id").and_then(StanzaTag::parse);
+    let Some(stanza_tag) = stanza_tag.filter(|stanza_tag| stanza_tag.run == run.number) else { return false };
+    let Some(index) = flows.iter().position(|flow| flow.sender == stanza_tag.sender) else { return false };
     let Some(flow) = flows.get_mut(index) else { return false };
     if element::attribute(text, "type") == Some("error") {
-        flow.refused += 1;
-        Tally::add(&run.tally.refused, 1);
+        flow.rejected += 1;
+        RunStats::add(&run.stats.rejected, 1);
     } else if index == receiver || element::text(text, "body") != Some(body) {
-        Tally::add(&run.tally.corrupted, 1);
+        RunStats::add(&run.stats.corrupted, 1);
     } else {
-        run.tally.arrival(flow.arrivals.note(identity.n, flow.sent));
-        if let Some(due) = flow.due.take(identity.n) {
-            run.tally.latency(due.elapsed());
+        run.stats.record_arrival(flow.arrivals.record(stanza_tag.n, flow.sent));
+        if let Some(due) = flow.due.take(stanza_tag.n) {
+            run.stats.latency(due.elapsed());
         }
     }
     true
 }
 
-impl Flow {
+impl ChatFlow {
     /// The number of messages that were sent and have neither arrived nor been refused.
-    fn under_way(&self) -> u64 {
-        self.arrivals.lost(self.sent).saturating_sub(self.refused)
+    fn in_flight(&self) -> u64 {
+        self.arrivals.lost(self.sent).saturating_sub(self.rejected)
     }
 
-    fn send(&mut self, link: &mut Link, run: &Run, due: Instant, body: &str) {
-        let identity = Identity { run: run.number, sender: self.sender, stream: 0, n: self.sent };
+    fn send(&mut self, link: &mut ClientLink, run: &LoadRun, due: Instant, body: &str) {
+        let stanza_tag = StanzaTag { run: run.number, sender: self.sender, stream: 0, n: self.sent };
         self.sent += 1;
         self.due.push(due);
-        Tally::add(&run.tally.sent, 1);
+        RunStats::add(&run.stats.sent, 1);
         let to = &self.to;
         // Writing to a Vec cannot fail.
         let _ = write!(
-            link.stanza(),
-            "<message type='chat' to='{to}' id='{identity}'><body>{body}</body>\
+            link.begin_stanza(),
+            "<message type='chat' to='{to}' id='{stanza_tag}'><body>{body}</body>\
              <active xmlns='http://jabber.org/protocol/chatstates'/>\
              <request xmlns='urn:xmpp:receipts'/></message>"
         );
-        link.stanza_done();
+        link.end_stanza();
     }
 }
 
-impl Group for Pair {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+impl ClientGroup for ChatPair {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         for account in self.accounts {
             let mut link = run.log_in(account, Some("load")).await?;
-            link.stanza().extend_from_slice(b"<presence/>");
-            link.stanza_done();
-            link.ask_for_the_rest();
+            link.begin_stanza().extend_from_slice(b"<presence/>");
+            link.end_stanza();
+            link.request_final_ack();
             self.links.push(link);
         }
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let start = Instant::now();
         let deadline = run.deadline(start);
         let (senders, writing) =
-            (u64::from(self.style.senders), if run.target.elsewhere.is_some() { 1 } else { 2 });
+            (u64::from(self.params.senders), if run.target.remote.is_some() { 1 } else { 2 });
         for (index, sender) in (0..).zip(self.accounts) {
             let number = u64::from(self.number) * writing + index;
             let other = 1 - usize::try_from(index).unwrap_or(0);
             let to = match self.links.get(other) {
-                Some(link) if self.style.is_to_full_jid => link.jid.clone(),
+                Some(link) if self.params.is_to_full_jid => link.jid.clone(),
                 _ => run.target.bare_jid(self.accounts.get(other).copied().unwrap_or(sender)),
             };
             // The first messages are spread over the interval, so that the clients do not all send at the same
             // moment.
             let offset = self
-                .style
+                .params
                 .interval
                 .map_or(Duration::ZERO, |interval| interval.mul_f64(number as f64 / senders as f64));
-            self.flows.push(Flow {
+            self.flows.push(ChatFlow {
                 sender,
                 to,
                 quota: if index < writing { run.share(number, senders) } else { 0 },
                 sent: 0,
-                arrivals: Arrivals::default(),
-                due: Due::default(),
+                arrivals: SequenceTracker::default(),
+                due: DueTimes::default(),
                 next_due: start + offset,
-                refused: 0,
+                rejected: 0,
             });
         }
         let mut text = String::new();
         let mut last_progress = start;
-        let timer = tokio::time::sleep(run.patience);
+        let timer = tokio::time::sleep(run.idle_timeout);
         tokio::pin!(timer);
         loop {
             let now = Instant::now();
@@ -206,13 +206,13 @@ impl Group for Pair {
             if self.is_idle() {
                 last_progress = now;
             }
-            if self.is_done() || now > last_progress + run.patience {
+            if self.is_done() || now > last_progress + run.idle_timeout {
                 return Ok(());
             }
             let next = self
                 .next_due()
-                .unwrap_or(last_progress + run.patience)
-                .min(deadline.unwrap_or(now + run.patience));
+                .unwrap_or(last_progress + run.idle_timeout)
+                .min(deadline.unwrap_or(now + run.idle_timeout));
             timer.as_mut().reset((next.max(now) + Duration::from_micros(100)).into());
             tokio::select! {
                 result = progress(&mut self.links) => {
@@ -224,15 +224,15 @@ impl Group for Pair {
         }
     }
 
-    fn settle_accounts(&mut self, run: &Run) {
-        Tally::add(&run.tally.lost, self.flows.iter().map(Flow::under_way).sum());
-        Tally::add(
-            &run.tally.unacknowledged,
+    fn record_final_counts(&mut self, run: &LoadRun) {
+        RunStats::add(&run.stats.lost, self.flows.iter().map(ChatFlow::in_flight).sum());
+        RunStats::add(
+            &run.stats.unacknowledged,
             self.links.iter().map(|link| u64::from(link.unacknowledged())).sum(),
         );
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.links
     }
 }
@@ -243,39 +243,39 @@ mod tests {
 
     use super::*;
 
-    fn flow(sender: u32, sent: u64, now: Instant) -> Flow {
-        let mut due = Due::default();
+    fn flow(sender: u32, sent: u64, now: Instant) -> ChatFlow {
+        let mut due = DueTimes::default();
         (0..sent).for_each(|_| due.push(now));
-        Flow {
+        ChatFlow {
             sender,
             to: String::new(),
             quota: sent,
             sent,
-            arrivals: Arrivals::default(),
+            arrivals: SequenceTracker::default(),
             due,
             next_due: now,
-            refused: 0,
+            rejected: 0,
         }
     }
 
     /// Clients 4 and 5 sent each other three messages. Checks the counts after client 5 reads `texts`: (received,
     /// lost, doubled, out of order, corrupted, refused). RUN in a text stands for the run's number.
     fn check(texts: &[&str], expected: (u64, u64, u64, u64, u64, u64)) {
-        let run = Run::for_tests();
+        let run = LoadRun::for_tests();
         let now = Instant::now();
         let mut flows = [flow(4, 3, now), flow(5, 3, now)];
         for text in texts {
             receive(&mut flows, 1, &text.replace("RUN", &format!("{:08x}", run.number)), &run, "hi");
         }
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let tally = &run.tally;
+        let stats = &run.stats;
         let found = (
-            load(&tally.received),
-            flows[0].under_way(),
-            load(&tally.doubled),
-            load(&tally.out_of_order),
-            load(&tally.corrupted),
-            load(&tally.refused),
+            load(&stats.received),
+            flows[0].in_flight(),
+            load(&stats.duplicates),
+            load(&stats.out_of_order),
+            load(&stats.corrupted),
+            load(&stats.rejected),
         );
         assert_eq!(found, expected, "{texts:?}");
     }
@@ -305,10 +305,10 @@ mod tests {
 
     #[test]
     fn a_refused_message_is_not_lost() {
-        let run = Run::for_tests();
+        let run = LoadRun::for_tests();
         let mut flows = [flow(4, 1, Instant::now()), flow(5, 1, Instant::now())];
         let text = format!("<message id='load-{:08x}-4-0-0' type='error'/>", run.number);
         assert!(receive(&mut flows, 0, &text, &run, "hi"));
-        assert_eq!((flows[0].under_way(), flows[1].under_way()), (0, 1));
+        assert_eq!((flows[0].in_flight(), flows[1].in_flight()), (0, 1));
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The identity of a stanza: the run, the sending client, the number of its stream, and the number of the stanza.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Identity {
+pub(crate) struct StanzaTag {
     /// A random number for each run. So a stanza that an earlier run left in a queue is not counted in this run.
     pub(crate) run: u32,
     pub(crate) sender: u32,
@@ -14,14 +14,14 @@ pub(crate) struct Identity {
     pub(crate) n: u64,
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for StanzaTag {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { run, sender, stream, n } = self;
         write!(out, "load-{run:08x}-{sender}-{stream}-{n}")
     }
 }
 
-impl Identity {
+impl StanzaTag {
     /// Parses the text that `Display` writes. `None` for any other text.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut fields = text.strip_prefix("load-")?.split('-');
@@ -37,38 +37,38 @@ impl Identity {
 
 /// How an arrived stanza fits into its sender's sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Arrival {
+pub(crate) enum ArrivalOrder {
     /// It arrived for the first time, and none with a higher number had arrived. Numbers before it may be missing.
     InOrder,
     /// It arrived for the first time, but after one with a higher number.
     OutOfOrder,
     /// It had already arrived.
-    Doubled,
+    Duplicate,
     /// It was never sent.
     NeverSent,
 }
 
 /// The stanzas of one sender's stream that arrived at one receiver. Only the missing numbers are stored.
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals {
+pub(crate) struct SequenceTracker {
     next: u64,
     missing: BTreeSet<u64>,
     /// The number of stanzas that arrived. A repeated one counts once.
     received: u64,
 }
 
-impl Arrivals {
+impl SequenceTracker {
     /// Records the arrival of stanza number `n`. `sent` is the number of stanzas sent so far.
-    pub(crate) fn note(&mut self, n: u64, sent: u64) -> Arrival {
+    pub(crate) fn record(&mut self, n: u64, sent: u64) -> ArrivalOrder {
         let arrival = match n {
-            n if n >= sent => return Arrival::NeverSent,
+            n if n >= sent => return ArrivalOrder::NeverSent,
             n if n >= self.next => {
                 self.missing.extend(self.next..n);
                 self.next = n + 1;
-                Arrival::InOrder
+                ArrivalOrder::InOrder
             }
-            n if self.missing.remove(&n) => Arrival::OutOfOrder,
-            _ => return Arrival::Doubled,
+            n if self.missing.remove(&n) => ArrivalOrder::OutOfOrder,
+            _ => return ArrivalOrder::Duplicate,
         };
         self.received += 1;
         arrival
@@ -95,21 +95,18 @@ mod tests {
     use super::*;
 
     /// Checks the counts after these arrivals: (lost, doubled, out of order, never sent).
-    fn check(arrivals: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
-        let (mut stream, mut doubled, mut out_of_order, mut never_sent) = (Arrivals::default(), 0, 0, 0);
-        for n in arrivals {
-            match stream.note(*n, sent) {
-                Arrival::InOrder => {}
-                Arrival::OutOfOrder => out_of_order += 1,
-                Arrival::Doubled => doubled += 1,
-                Arrival::NeverSent => never_sent += 1,
+    fn check(tracker: &[u64], sent: u64, expected: (u64, u64, u64, u64)) {
+        let (mut stream, mut doubled, mut out_of_order, mut never_sent) =
+            (SequenceTracker::default(), 0, 0, 0);
+        for n in tracker {
+            match stream.record(*n, sent) {
+                ArrivalOrder::InOrder => {}
+                ArrivalOrder::OutOfOrder => out_of_order += 1,
+                ArrivalOrder::Duplicate => doubled += 1,
+                ArrivalOrder::NeverSent => never_sent += 1,
             }
         }
-        assert_eq!(
-            (stream.lost(sent), doubled, out_of_order, never_sent),
-            expected,
-            "{arrivals:?} of {sent}"
-        );
+        assert_eq!((stream.lost(sent), doubled, out_of_order, never_sent), expected, "{tracker:?} of {sent}");
         assert_eq!(stream.missing(sent).count() as u64, expected.0);
     }
 
@@ -131,13 +128,13 @@ mod tests {
 
     #[test]
     fn identities_round_trip() {
-        let identity = Identity { run: 0xab, sender: 7, stream: 1, n: u64::MAX };
-        assert_eq!(identity.to_string(), "load-000000ab-7-1-18446744073709551615");
-        assert_eq!(Identity::parse(&identity.to_string()), Some(identity));
+        let stanza_tag = StanzaTag { run: 0xab, sender: 7, stream: 1, n: u64::MAX };
+        assert_eq!(stanza_tag.to_string(), "load-000000ab-7-1-18446744073709551615");
+        assert_eq!(StanzaTag::parse(&stanza_tag.to_string()), Some(stanza_tag));
         for text in
             ["", "load-", "load-0-1-2", "load-0-1-2-3-4", "load-g-1-2-3", "x-0-1-2-3", "load-0-1-2--3"]
         {
-            assert_eq!(Identity::parse(text), None, "{text}");
+            assert_eq!(StanzaTag::parse(text), None, "{text}");
         }
     }
 }

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::common::{Common, Seconds, interval};
-use crate::target::Resumption;
+use crate::common::{CommonArgs, SecondsArg, interval};
+use crate::target::ResumptionPolicy;
 use crate::{
-    archive, audience, chaos, delay, directory, failover, joins, letters, nodes, occupants, reconnect, rooms,
-    seed,
+    archive, audience, chaos, delay, directory, failover, joins, nodes, occupants, offline_messages,
+    reconnect, rooms, seed,
 };
 
 /// Puts an XMPP server under load and checks that it loses nothing.
@@ -33,16 +33,16 @@ use crate::{
 /// command.
 #[derive(Debug, Parser)]
 #[command(name = "stentor-load", version, max_term_width = 110)]
-pub(crate) struct Cli {
+pub(crate) struct LoadCli {
     #[command(subcommand)]
-    pub(crate) command: Task,
+    pub(crate) command: LoadCommand,
 }
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Task {
+pub(crate) enum LoadCommand {
     #[command(flatten)]
-    Scenario(Box<Command>),
+    Scenario(Box<ScenarioCommand>),
     /// Mixed traffic while servers, database and network fail, and a verdict on what the clients saw
     ///
     /// Without --domain, it starts a cluster with its database and a second server on this machine, and causes the
@@ -50,7 +50,7 @@ pub(crate) enum Task {
     ///
     /// The exit code is 0 if the promise held, 1 if it did not or the run proves nothing, and 2 if the run could not
     /// be made.
-    Chaos(Box<chaos::Options>),
+    Chaos(Box<chaos::ChaosArgs>),
     /// Writes accounts, contacts, archives, rooms and nodes as a backup of Stentor
     ///
     /// `stentor restore` makes a store of it, with any engine. No server is needed for that:
@@ -58,27 +58,27 @@ pub(crate) enum Task {
     ///   stentor-load seed --domain example.org --accounts 1000000 --active 10000 --rooms 1000 - | stentor restore -
     ///
     /// All accounts have the same password, so use the store only for tests.
-    Seed(seed::Options),
+    Seed(seed::SeedArgs),
     /// The proxy before the database in `scripts/scale`
     #[command(hide = true)]
-    Delay(delay::Options),
+    Delay(delay::DelayProxyArgs),
     /// The proxies of `scripts/cluster partition`
     #[command(hide = true)]
-    Partitions(chaos::Partitions),
+    Partitions(chaos::PartitionProxyArgs),
 }
 
 /// The subcommands that put one kind of load on a running server.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum ScenarioCommand {
     /// Pairs of clients send each other messages
     ///
     /// Client 0 chats with client 1, client 2 with client 3, and so on. Both send. An operation is a delivered
     /// message.
     Chat {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         #[command(flatten)]
-        pace: Pace,
+        pace: RateArgs,
         /// Bytes of text in a message
         #[arg(long, default_value_t = 100)]
         body_bytes: usize,
@@ -86,7 +86,7 @@ pub(crate) enum Command {
         #[arg(long)]
         to_full_jid: bool,
         #[command(flatten)]
-        elsewhere: Elsewhere,
+        elsewhere: RemoteDomainArgs,
     },
     /// Contacts change their presence
     ///
@@ -94,11 +94,11 @@ pub(crate) enum Command {
     /// contact.
     Presence {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         #[command(flatten)]
-        pace: Pace,
+        pace: RateArgs,
         #[command(flatten)]
-        rosters: Rosters,
+        rosters: RosterArgs,
     },
     /// Pairs of clients chat while you stop or cut off a member of the cluster
     ///
@@ -108,9 +108,9 @@ pub(crate) enum Command {
     /// operation is a delivered message.
     Failover {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         #[command(flatten)]
-        coming_back: ComingBack,
+        coming_back: FailoverArgs,
     },
     /// Clients log in and out, again and again
     ///
@@ -118,7 +118,7 @@ pub(crate) enum Command {
     /// accounts do so at the same time. The keys of each password are computed once, before the measurement.
     Login {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// Logins a second, of all clients together [default: as fast as possible]
         #[arg(long)]
         rate: Option<f64>,
@@ -132,71 +132,71 @@ pub(crate) enum Command {
     /// The report shows the server's memory per session. The clients' rosters must be prepared (see prepare-rosters).
     Idle {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         #[command(flatten)]
-        rosters: Rosters,
+        rosters: RosterArgs,
     },
     /// Clients chat in rooms (XEP-0045)
     ///
     /// Each client is in one room, and writes again and again. An operation is a message delivered to an occupant.
     /// The sender also counts as one.
-    Rooms(rooms::Options),
+    Rooms(rooms::RoomLoadArgs),
     /// One client enters and leaves a room again and again, while all others are in it
     ///
     /// An operation is one presence stanza that results from this. The others get the presence of that client, and it
     /// gets theirs.
-    Comings(joins::Options),
+    Comings(joins::JoinLoadArgs),
     /// Clients enter rooms and stay silent, for --seconds
     ///
     /// The report has the server's memory per occupant, which is its growth while they enter. An operation is an
     /// occupant of a room.
-    Occupants(occupants::Options),
+    Occupants(occupants::OccupantLoadArgs),
     /// Clients publish items at nodes, and the subscribers are notified (XEP-0060)
     ///
     /// The first client of each group creates the group's nodes, and all clients of the group subscribe to them. An
     /// operation is a delivered notification.
-    Nodes(nodes::Options),
+    Nodes(nodes::NodeLoadArgs),
     /// Clients enter one room or subscribe to one node, and wait for what somebody else sends there
     ///
     /// Each message or item must have an element `numbered`, whose text counts from 0. A subscriber that loses its
     /// connection comes back at the next server of --connect. An operation is a delivery.
-    Audience(audience::Options),
+    Audience(audience::AudienceArgs),
     /// Clients read their archives (XEP-0313), forwards and backwards
     ///
     /// Pairs of clients fill the archives first: one of them writes to the other. An operation is a page.
-    Archive(archive::Options),
+    Archive(archive::ArchiveLoadArgs),
     /// Clients read the list of a service's rooms or nodes (XEP-0030), page by page
     ///
     /// At the end of the list they begin again. An operation is a full page.
-    Directory(directory::Options),
+    Directory(directory::DirectoryLoadArgs),
     /// Clients lose their connection and resume their stream, again and again
     ///
     /// They use a single request (XEP-0388, XEP-0484) if the server offers that, or else a login and XEP-0198. The
     /// report says how often a client waits for the server from the TLS handshake to the resumed stream. An operation
     /// is a resumption.
-    Reconnect(reconnect::Options),
+    Reconnect(reconnect::ReconnectArgs),
     /// Each client logs in, sends one message, and leaves. Then nothing happens, for --seconds
     ///
     /// This shows the cost of messages that wait for their receiver, such as a server that is down. An operation is
     /// an accepted message. The server's CPU time is measured only while nothing happens.
-    Letters(letters::Options),
+    Letters(offline_messages::OfflineLoadArgs),
     /// Creates the accounts by in-band registration (XEP-0077)
     Prepare {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Makes the accounts contacts of each other, in groups of --contacts + 1
     PrepareRosters {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         #[command(flatten)]
-        rosters: Rosters,
+        rosters: RosterArgs,
     },
 }
 
 /// The options for the speed of sending.
 #[derive(Debug, Args)]
-pub(crate) struct Pace {
+pub(crate) struct RateArgs {
     /// Messages or presence changes a second, of all clients together [default: as fast as the window allows]
     #[arg(long)]
     rate: Option<f64>,
@@ -205,7 +205,7 @@ pub(crate) struct Pace {
     pub(crate) window: u64,
 }
 
-impl Pace {
+impl RateArgs {
     /// The time between two operations of one sender, if `parts` senders share the rate.
     pub(crate) fn interval(&self, parts: u32) -> Option<Duration> {
         interval(self.rate, parts)
@@ -214,7 +214,7 @@ impl Pace {
 
 /// The place of the second client of each pair.
 #[derive(Debug, Args)]
-pub(crate) struct Elsewhere {
+pub(crate) struct RemoteDomainArgs {
     /// Domain of another server for the second client of each pair. Then only the first client writes
     #[arg(long, value_name = "DOMAIN", requires = "to_connect")]
     pub(crate) to_domain: Option<String>,
@@ -225,7 +225,7 @@ pub(crate) struct Elsewhere {
 
 /// The options for clients that lose their connection.
 #[derive(Debug, Args)]
-pub(crate) struct ComingBack {
+pub(crate) struct FailoverArgs {
     /// Messages a second, of all clients together
     #[arg(long, default_value_t = 300.0)]
     rate: f64,
@@ -239,7 +239,7 @@ pub(crate) struct ComingBack {
     stay_away: u32,
     /// Longest time in seconds that these clients stay away
     #[arg(long, default_value = "60", value_name = "SECONDS")]
-    away: Seconds,
+    away: SecondsArg,
     /// Seconds for which the streams of these clients can be resumed. Then the server informs their contacts
     #[arg(long, default_value_t = 5, value_name = "SECONDS")]
     resume_away: u32,
@@ -255,44 +255,44 @@ pub(crate) struct ComingBack {
     no_origin_ids: bool,
     /// Seconds after which an attempt to come back has failed
     #[arg(long, default_value = "10", value_name = "SECONDS")]
-    attempt: Seconds,
+    attempt: SecondsArg,
     /// Seconds of failed attempts after which a client gives up
     #[arg(long, default_value = "60", value_name = "SECONDS")]
-    give_up: Seconds,
+    give_up: SecondsArg,
     /// Seconds without an answer to a request for an acknowledgement after which a client drops its connection
     #[arg(long, default_value = "15", value_name = "SECONDS")]
-    silence: Seconds,
+    silence: SecondsArg,
 }
 
-impl ComingBack {
-    pub(crate) fn plan(&self) -> failover::Plan {
-        failover::Plan {
+impl FailoverArgs {
+    pub(crate) fn reconnect_policy(&self) -> failover::ReconnectPolicy {
+        failover::ReconnectPolicy {
             resumption: self.resumption(),
-            away: self.away.0,
-            attempt: self.attempt.0,
-            give_up: self.give_up.0,
-            silence: self.silence.0,
+            away_max: self.away.0,
+            attempt_timeout: self.attempt.0,
+            give_up_timeout: self.give_up.0,
+            silence_timeout: self.silence.0,
         }
     }
 
-    pub(crate) fn resumption(&self) -> Resumption {
-        Resumption { seconds: self.resume, stay_away: self.stay_away, away_seconds: self.resume_away }
+    pub(crate) fn resumption(&self) -> ResumptionPolicy {
+        ResumptionPolicy { seconds: self.resume, stay_away: self.stay_away, away_seconds: self.resume_away }
     }
 
     /// Returns how `clients` clients chat.
     ///
     /// # Errors
     /// A message if the rate is not above 0.
-    pub(crate) fn style(&self, clients: u32) -> Result<failover::Style, String> {
+    pub(crate) fn chat_params(&self, clients: u32) -> Result<failover::FailoverChatParams, String> {
         let interval = interval(Some(self.rate), clients).ok_or("--rate must be above 0")?;
         let (window, has_origin_ids) = (self.window, !self.no_origin_ids);
-        Ok(failover::Style { window, interval, clients, has_origin_ids })
+        Ok(failover::FailoverChatParams { window, interval, clients, has_origin_ids })
     }
 }
 
 /// The option for the clients' rosters.
 #[derive(Debug, Args)]
-pub(crate) struct Rosters {
+pub(crate) struct RosterArgs {
     /// Contacts of each client
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub(crate) contacts: u32,
@@ -305,15 +305,15 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         use clap::CommandFactory;
-        Cli::command().debug_assert();
+        LoadCli::command().debug_assert();
     }
 
     #[test]
     fn exactly_one_trust_option_is_required() {
-        let error = Cli::try_parse_from(["stentor-load", "chat", "--domain", "localhost"]);
-        let told = error.expect_err("nobody is trusted").to_string();
-        assert!(told.contains("<--insecure|--ca <FILE>>"), "{told}");
+        let error = LoadCli::try_parse_from(["stentor-load", "chat", "--domain", "localhost"]);
+        let output = error.expect_err("nobody is trusted").to_string();
+        assert!(output.contains("<--insecure|--ca <FILE>>"), "{output}");
         let both = ["stentor-load", "chat", "--domain", "localhost", "--insecure", "--ca", "x"];
-        assert!(Cli::try_parse_from(both).is_err());
+        assert!(LoadCli::try_parse_from(both).is_err());
     }
 }

@@ -10,15 +10,15 @@ use clap::Args;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName};
 
-use crate::run::Quota;
-use crate::scram::KeyCache;
-use crate::target::{Mechanism, Resumption, Target};
-use crate::tls::{Trust, connector};
+use crate::run::WorkQuota;
+use crate::scram::ScramKeyCache;
+use crate::target::{LoadTarget, MechanismChoice, ResumptionPolicy};
+use crate::tls::{TrustPolicy, connector};
 
 /// The options of all subcommands.
 #[derive(Debug, Args)]
 #[command(group(clap::ArgGroup::new("trust").required(true).args(["insecure", "ca"])))]
-pub(crate) struct Common {
+pub(crate) struct CommonArgs {
     /// The XMPP domain of the accounts
     #[arg(long)]
     pub(crate) domain: String,
@@ -41,7 +41,7 @@ pub(crate) struct Common {
     ca: Option<PathBuf>,
     /// SASL mechanism
     #[arg(long, value_enum, default_value = "auto")]
-    mechanism: Mechanism,
+    mechanism: MechanismChoice,
     /// Localpart of the accounts; {} stands for the account's number
     #[arg(long, default_value = "load{}")]
     user: String,
@@ -76,13 +76,13 @@ pub(crate) struct Common {
     pub(crate) login_concurrency: usize,
     /// Seconds after which a login has failed
     #[arg(long, default_value = "60", value_name = "SECONDS")]
-    login_timeout: Seconds,
+    login_timeout: SecondsArg,
     /// Seconds without any arrival after which missing messages count as lost
     #[arg(long, default_value = "10", value_name = "SECONDS")]
-    pub(crate) patience: Seconds,
+    pub(crate) patience: SecondsArg,
     /// Seconds without any arrival that must pass before the measurement begins
     #[arg(long, default_value = "1", value_name = "SECONDS")]
-    pub(crate) settle: Seconds,
+    pub(crate) settle: SecondsArg,
     /// Local address to connect from. Several are used in turn, which more than about 28,000 connections need
     #[arg(long, value_name = "ADDRESS")]
     source: Vec<IpAddr>,
@@ -96,9 +96,9 @@ pub(crate) struct Common {
 
 /// A number of seconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seconds(pub(crate) Duration);
+pub(crate) struct SecondsArg(pub(crate) Duration);
 
-impl FromStr for Seconds {
+impl FromStr for SecondsArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -114,12 +114,14 @@ pub(crate) fn interval(rate: Option<f64>, parts: u32) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok().filter(|interval| !interval.is_zero())
 }
 
-impl Common {
-    pub(crate) fn quota(&self) -> Quota {
+impl CommonArgs {
+    pub(crate) fn quota(&self) -> WorkQuota {
         let default = Duration::from_secs(30);
         match self.count {
-            Some(count) => Quota::Operations(count),
-            None => Quota::For(Duration::try_from_secs_f64(self.seconds.unwrap_or(30.0)).unwrap_or(default)),
+            Some(count) => WorkQuota::Operations(count),
+            None => {
+                WorkQuota::For(Duration::try_from_secs_f64(self.seconds.unwrap_or(30.0)).unwrap_or(default))
+            }
         }
     }
 
@@ -127,32 +129,32 @@ impl Common {
     ///
     /// # Errors
     /// Like `target`.
-    pub(crate) fn target_with(&self, domain: String, connect: &str) -> Result<Target, String> {
+    pub(crate) fn target_with(&self, domain: String, connect: &str) -> Result<LoadTarget, String> {
         let (servers, server_name) = (vec![resolve(connect)?], server_name(&domain)?);
-        let there = Target { domain, servers, server_name, ..self.target()? };
-        Ok(Target { elsewhere: Some(Box::new(there)), ..self.target()? })
+        let there = LoadTarget { domain, servers, server_name, ..self.target()? };
+        Ok(LoadTarget { remote: Some(Box::new(there)), ..self.target()? })
     }
 
     /// The target for clients that resume their streams.
     ///
     /// # Errors
     /// The same as `target`.
-    pub(crate) fn resuming_target(&self, resumption: Resumption) -> Result<Target, String> {
+    pub(crate) fn resuming_target(&self, resumption: ResumptionPolicy) -> Result<LoadTarget, String> {
         let (resumption, stream_management) = (Some(resumption), Some(self.ack_every));
-        Ok(Target { resumption, stream_management, ..self.target()? })
+        Ok(LoadTarget { resumption, stream_management, ..self.target()? })
     }
 
-    pub(crate) fn target(&self) -> Result<Target, String> {
+    pub(crate) fn target(&self) -> Result<LoadTarget, String> {
         let port = if self.direct_tls { 5223 } else { 5222 };
         let servers = match self.connect.as_slice() {
             [] => vec![resolve(&format!("{}:{port}", self.domain))?],
             servers => servers.iter().map(|server| resolve(server)).collect::<Result<_, _>>()?,
         };
         let trust = match &self.ca {
-            Some(file) => Trust::Certificates(certificates(file)?),
-            None => Trust::Anyone,
+            Some(file) => TrustPolicy::Certificates(certificates(file)?),
+            None => TrustPolicy::Anyone,
         };
-        Ok(Target {
+        Ok(LoadTarget {
             domain: self.domain.clone(),
             servers,
             is_direct_tls: self.direct_tls,
@@ -163,13 +165,13 @@ impl Common {
             sources: self.source.clone(),
             next_source: AtomicUsize::new(0),
             mechanism: self.mechanism,
-            keys: KeyCache::default(),
+            keys: ScramKeyCache::default(),
             resumption: None,
             stream_management: self.sm.then_some(self.ack_every),
             login_timeout: self.login_timeout.0,
             user: self.user.clone(),
             password: self.password.clone(),
-            elsewhere: None,
+            remote: None,
         })
     }
 }

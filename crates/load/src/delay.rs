@@ -17,14 +17,14 @@ const READS_MAX: usize = 1_024;
 
 /// The command line options of this command.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Options {
+pub(crate) struct DelayProxyArgs {
     /// The server. The proxy prints its own address, which is on loopback
     to: SocketAddr,
     /// The time that is added to a round trip
     milliseconds: u32,
 }
 
-impl Options {
+impl DelayProxyArgs {
     pub(crate) fn run(&self) -> Result<bool, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.and_then(|runtime| runtime.block_on(self.serve())).map_err(|error| error.to_string())
@@ -50,11 +50,11 @@ async fn relay(mut client: TcpStream, to: SocketAddr, delay: Duration) -> io::Re
         tokio::io::copy(&mut from_client, &mut to_server).await?;
         to_server.shutdown().await
     };
-    tokio::try_join!(requests, delayed(from_server, to_client, delay)).map(drop)
+    tokio::try_join!(requests, copy_delayed(from_server, to_client, delay)).map(drop)
 }
 
-async fn delayed(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: Duration) -> io::Result<()> {
-    let (sender, mut under_way) = mpsc::channel(READS_MAX);
+async fn copy_delayed(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: Duration) -> io::Result<()> {
+    let (sender, mut in_flight) = mpsc::channel(READS_MAX);
     let reading = async move {
         let mut buffer = Vec::with_capacity(READ_BYTES);
         while from.read_buf(&mut buffer).await? > 0 {
@@ -64,7 +64,7 @@ async fn delayed(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: Duration)
         Ok(())
     };
     let writing = async {
-        while let Some((due, bytes)) = under_way.recv().await {
+        while let Some((due, bytes)) = in_flight.recv().await {
             tokio::time::sleep_until(due).await;
             to.write_all(&bytes).await?;
         }

@@ -5,18 +5,18 @@ use std::time::Instant;
 
 use clap::Args;
 
-use crate::common::Common;
+use crate::common::CommonArgs;
 use crate::element::{self, escape, unescape};
-use crate::link::{Link, LinkError};
-use crate::run::{Group, Run};
-use crate::tally::Tally;
+use crate::link::{ClientError, ClientLink};
+use crate::run::{ClientGroup, LoadRun};
+use crate::stats::RunStats;
 use crate::target::expect_result;
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct DirectoryLoadArgs {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: CommonArgs,
     /// Domain of the service, such as rooms.example.org
     #[arg(long, value_name = "DOMAIN")]
     service: String,
@@ -29,74 +29,74 @@ pub(crate) struct Options {
 }
 
 /// One client.
-struct Reader {
+struct DirectoryClient {
     account: u32,
-    place: u32,
+    index: u32,
     clients: u32,
     service: String,
     page: u16,
     start: Option<String>,
-    links: Vec<Link>,
+    links: Vec<ClientLink>,
 }
 
-impl Options {
-    pub(crate) async fn play(self) -> Result<bool, String> {
+impl DirectoryLoadArgs {
+    pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common, service, page, after } = self;
-        let reader = |place| Reader {
-            account: common.first + place,
-            place,
+        let client = |index| DirectoryClient {
+            account: common.first + index,
+            index,
             clients: common.clients,
             service: service.clone(),
             page,
             start: after.clone(),
             links: Vec::new(),
         };
-        crate::measure("directory", &common, (0..common.clients).map(reader).collect(), "page").await
+        crate::measure("directory", &common, (0..common.clients).map(client).collect(), "page").await
     }
 }
 
-impl Reader {
+impl DirectoryClient {
     /// Reads one page. Returns the id of its last item, or `None` if the page is not full.
-    async fn read(&mut self, run: &Run, after: Option<&str>) -> Result<Option<String>, LinkError> {
-        let link = self.links.first_mut().ok_or(LinkError::Closed)?;
+    async fn read_page(&mut self, run: &LoadRun, after: Option<&str>) -> Result<Option<String>, ClientError> {
+        let link = self.links.first_mut().ok_or(ClientError::Closed)?;
         let after = after.map(|id| format!("<after>{}</after>", escape(id))).unwrap_or_default();
         let _ = write!(
-            link.stanza(),
+            link.begin_stanza(),
             "<iq type='get' id='page' to='{}'><query xmlns='http://jabber.org/protocol/disco#items'>\
              <set xmlns='http://jabber.org/protocol/rsm'><max>{}</max>{after}</set></query></iq>",
             escape(&self.service),
             self.page,
         );
-        link.stanza_done();
+        link.end_stanza();
         let mut text = String::new();
-        let answer = tokio::time::timeout(run.patience, expect_result(link, "directory", &mut text));
-        answer.await.unwrap_or(Err(LinkError::Silent(run.patience.as_secs())))?;
+        let response = tokio::time::timeout(run.idle_timeout, expect_result(link, "directory", &mut text));
+        response.await.unwrap_or(Err(ClientError::Silent(run.idle_timeout.as_secs())))?;
         let is_full = text.matches("<item ").count() == usize::from(self.page);
         Ok(element::text(&text, "last").filter(|_| is_full).map(|id| unescape(id).into_owned()))
     }
 }
 
-impl Group for Reader {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+impl ClientGroup for DirectoryClient {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         self.links.push(run.log_in(self.account, Some("load")).await?);
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let (deadline, mut after) = (run.deadline(Instant::now()), self.start.clone());
-        let mut quota = run.share(self.place.into(), self.clients.into());
+        let mut quota = run.share(self.index.into(), self.clients.into());
         while quota > 0 && deadline.is_none_or(|deadline| Instant::now() < deadline) {
             let began = Instant::now();
-            match self.read(run, after.as_deref()).await? {
+            match self.read_page(run, after.as_deref()).await? {
                 Some(last) => {
-                    run.tally.latency(began.elapsed());
-                    Tally::add(&run.tally.sent, 1);
-                    Tally::add(&run.tally.received, 1);
+                    run.stats.latency(began.elapsed());
+                    RunStats::add(&run.stats.sent, 1);
+                    RunStats::add(&run.stats.received, 1);
                     (after, quota) = (Some(last), quota - 1);
                 }
                 None if after == self.start => {
-                    let answer = format!("the first page does not have {} items", self.page);
-                    return Err(LinkError::Refused { stage: "directory", answer });
+                    let response = format!("the first page does not have {} items", self.page);
+                    return Err(ClientError::Rejected { stage: "directory", response });
                 }
                 None => after.clone_from(&self.start),
             }
@@ -104,7 +104,7 @@ impl Group for Reader {
         Ok(())
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.links
     }
 }

@@ -5,13 +5,13 @@ use std::time::Instant;
 
 /// The moment at which each message of a flow was due, until the message arrives.
 #[derive(Debug, Default)]
-pub(crate) struct Due {
+pub(crate) struct DueTimes {
     /// One entry for each message, from number `first` on. `None` once the message arrived.
     at: VecDeque<Option<Instant>>,
     first: u64,
 }
 
-impl Due {
+impl DueTimes {
     /// Records when the next message is due.
     pub(crate) fn push(&mut self, due: Instant) {
         self.at.push_back(Some(due));
@@ -20,8 +20,8 @@ impl Due {
     /// Returns when message number `n` was due, and removes the entry. `None` on the second call for the same
     /// message.
     pub(crate) fn take(&mut self, n: u64) -> Option<Instant> {
-        let place = n.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
-        let due = place.and_then(|at| self.at.get_mut(at)).and_then(Option::take);
+        let index = n.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
+        let due = index.and_then(|at| self.at.get_mut(at)).and_then(Option::take);
         while let Some(None) = self.at.front() {
             self.at.pop_front();
             self.first += 1;
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn each_due_time_is_returned_once() {
-        let (mut due, now) = (Due::default(), Instant::now());
+        let (mut due, now) = (DueTimes::default(), Instant::now());
         (0..3).for_each(|_| due.push(now));
         let found = [1, 0, 0, 1, 2, 2, 9].map(|n| due.take(n).is_some());
         assert_eq!(found, [true, true, false, false, true, false, false]);

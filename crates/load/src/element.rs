@@ -43,7 +43,7 @@ pub(crate) fn descendant<'a>(element: &'a str, wanted: &str) -> Option<&'a str> 
 }
 
 /// The value of an attribute of the first descendant with the name `of`.
-pub(crate) fn attribute_of<'a>(element: &'a str, of: &str, wanted: &str) -> Option<&'a str> {
+pub(crate) fn descendant_attribute<'a>(element: &'a str, of: &str, wanted: &str) -> Option<&'a str> {
     attribute(descendant(element, of)?, wanted)
 }
 
@@ -61,11 +61,11 @@ pub(crate) fn texts<'a>(element: &'a str, wanted: &'a str) -> impl Iterator<Item
     let mut rest = element;
     std::iter::from_fn(move || {
         rest = descendant(rest, wanted)?;
-        text_of(rest)
+        leading_text(rest)
     })
 }
 
-fn text_of(element: &str) -> Option<&str> {
+fn leading_text(element: &str) -> Option<&str> {
     element.split_once('>')?.1.split('<').next()
 }
 

@@ -4,29 +4,29 @@
 //! clients were connected.
 
 mod client;
-mod field;
 mod outcome;
+mod tracker;
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::check::Arrivals;
-use crate::due::Due;
-use crate::link::{Link, LinkError};
-use crate::run::{Group, Run};
-use crate::tally::Tally;
+use crate::check::SequenceTracker;
+use crate::due::DueTimes;
+use crate::link::{ClientError, ClientLink};
+use crate::run::{ClientGroup, LoadRun};
+use crate::stats::RunStats;
 
-use client::Client;
-pub(crate) use field::{Field, Plan};
-pub(crate) use outcome::Outcome;
+use client::FailoverClient;
+pub(crate) use outcome::FailoverReport;
+pub(crate) use tracker::{FailoverTracker, ReconnectPolicy};
 
 /// The resource that each client binds.
 const RESOURCE: &str = "load";
 
 /// The properties of the chat.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Style {
+pub(crate) struct FailoverChatParams {
     /// The most messages of one client that may be unacknowledged.
     pub(crate) window: u32,
     /// The time between two messages of one client.
@@ -38,60 +38,65 @@ pub(crate) struct Style {
 }
 
 /// Two clients that chat. Each runs on its own, so one goes on while the other has no connection.
-pub(crate) struct Pair {
+pub(crate) struct FailoverPair {
     number: u32,
     accounts: [u32; 2],
-    style: Style,
-    field: Arc<Field>,
-    links: Vec<Link>,
-    flows: [Mutex<Flow>; 2],
+    params: FailoverChatParams,
+    tracker: Arc<FailoverTracker>,
+    links: Vec<ClientLink>,
+    flows: [Mutex<FailoverFlow>; 2],
 }
 
 /// One direction of a pair: the messages that the sender sent, and those that arrived.
 #[derive(Debug, Default)]
-struct Flow {
+struct FailoverFlow {
     sent: u64,
-    arrivals: Arrivals,
-    due: Due,
+    arrivals: SequenceTracker,
+    due: DueTimes,
     /// The number of messages that came back as errors.
-    refused: u64,
+    rejected: u64,
     /// The sender sends no more messages.
-    is_over: bool,
+    is_finished: bool,
 }
 
-impl Flow {
+impl FailoverFlow {
     /// The number of messages that were sent and have neither arrived nor been refused.
-    fn under_way(&self) -> u64 {
-        self.arrivals.lost(self.sent).saturating_sub(self.refused)
+    fn in_flight(&self) -> u64 {
+        self.arrivals.lost(self.sent).saturating_sub(self.rejected)
     }
 }
 
-impl Pair {
-    pub(crate) fn new(number: u32, first_account: u32, style: Style, field: Arc<Field>) -> Self {
+impl FailoverPair {
+    pub(crate) fn new(
+        number: u32,
+        first_account: u32,
+        params: FailoverChatParams,
+        tracker: Arc<FailoverTracker>,
+    ) -> Self {
         let accounts = [first_account + 2 * number, first_account + 2 * number + 1];
-        Self { number, accounts, style, field, links: Vec::new(), flows: Default::default() }
+        Self { number, accounts, params, tracker, links: Vec::new(), flows: Default::default() }
     }
 }
 
-impl Group for Pair {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+impl ClientGroup for FailoverPair {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         // One turn for both. Otherwise the first client would answer nothing while thousands of others log in.
-        let _turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+        let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         for account in self.accounts {
             let mut link = run.log_in_now(account, Some(RESOURCE)).await?;
             if !link.is_resumable() {
-                let answer = "it does not let streams be resumed".to_owned();
-                return Err(LinkError::Refused { stage: "stream management", answer });
+                let response = "it does not let streams be resumed".to_owned();
+                return Err(ClientError::Rejected { stage: "stream management", response });
             }
             let contacts = crate::mesh::contacts(&mut link).await?;
-            self.field.knows(&link.jid, &contacts);
+            self.tracker.register_client(&link.jid, &contacts);
             client::send_presence(&mut link);
             self.links.push(link);
         }
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let start = Instant::now();
         let deadline = run.deadline(start);
         let ([first, second], [to_second, to_first]) = (self.accounts, &self.flows);
@@ -100,54 +105,54 @@ impl Group for Pair {
             .into_iter()
             .zip([(first, second, to_second, to_first), (second, first, to_first, to_second)])
             .zip(self.number * 2..)
-            .map(|((link, (account, partner, sends, receives)), number)| {
+            .map(|((link, (account, partner, outgoing, incoming)), number)| {
                 // The first messages are spread over the interval, so that the clients do not all send at the same
                 // moment.
-                let part = f64::from(number) / f64::from(self.style.clients);
-                Client {
+                let part = f64::from(number) / f64::from(self.params.clients);
+                FailoverClient {
                     run,
-                    field: &self.field,
+                    tracker: &self.tracker,
                     account,
                     to: run.target.bare_jid(partner),
                     partner,
-                    sends,
-                    receives,
-                    style: self.style,
-                    next_due: start + self.style.interval.mul_f64(part),
-                    quota: run.share(number.into(), self.style.clients.into()),
+                    outgoing,
+                    incoming,
+                    params: self.params,
+                    next_due: start + self.params.interval.mul_f64(part),
+                    quota: run.share(number.into(), self.params.clients.into()),
                     deadline,
                     link,
-                    asked: None,
-                    is_afresh: false,
-                    returning: None,
+                    ack_requested_at: None,
+                    is_new_stream: false,
+                    disconnected_at: None,
                 }
             })
             .collect();
-        let [first, second] = clients.as_mut_slice() else { return Err(LinkError::Closed) };
+        let [first, second] = clients.as_mut_slice() else { return Err(ClientError::Closed) };
         let results: (Result<_, _>, Result<_, _>) = tokio::join!(first.work(), second.work());
         self.links = clients.into_iter().map(|client| client.link).collect();
         results.0.and(results.1)
     }
 
-    fn settle_accounts(&mut self, run: &Run) {
+    fn record_final_counts(&mut self, run: &LoadRun) {
         for ((flow, from), to) in self.flows.iter().zip(self.accounts).zip(self.accounts.iter().rev()) {
             let flow = flow.lock();
-            if flow.under_way() > 0 {
-                Tally::add(&run.tally.lost, flow.under_way());
+            if flow.in_flight() > 0 {
+                RunStats::add(&run.stats.lost, flow.in_flight());
                 let (from, to) = (run.target.bare_jid(from), run.target.bare_jid(*to));
-                self.field.missed(&from, &to, flow.arrivals.missing(flow.sent));
+                self.tracker.record_missed(&from, &to, flow.arrivals.missing(flow.sent));
             }
         }
         let unacknowledged = self.links.iter().map(|link| u64::from(link.unacknowledged()));
-        Tally::add(&run.tally.unacknowledged, unacknowledged.sum());
+        RunStats::add(&run.stats.unacknowledged, unacknowledged.sum());
     }
 
-    fn witness(&self) -> impl FnMut(&str, &str) + Send + use<> {
-        let field = self.field.clone();
-        move |jid: &str, text: &str| field.reads(jid, text)
+    fn stanza_observer(&self) -> impl FnMut(&str, &str) + Send + use<> {
+        let tracker = self.tracker.clone();
+        move |jid: &str, text: &str| tracker.record_presence(jid, text)
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.links
     }
 }

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
 
-use crate::acks::Counters;
+use crate::acks::AckCounters;
 use crate::element;
-use crate::resume::{Resumable, Suspended};
-use crate::scan::{Item, Scanner};
-use crate::transport::Io;
+use crate::resume::{ResumptionState, SuspendedClientStream};
+use crate::scan::{ElementScanner, StreamItemKind};
+use crate::transport::LinkTransport;
 
 /// The largest element. If the server sends a larger one, the client drops the connection.
 const ELEMENT_BYTES_MAX: usize = 4 << 20;
@@ -20,7 +20,7 @@ const READ_BYTES: usize = 4096;
 
 /// The reason why a connection or a login failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LinkError {
+pub(crate) enum ClientError {
     #[error("connection: {0}")]
     Io(#[from] io::Error),
     #[error("the server closed the connection")]
@@ -29,8 +29,8 @@ pub(crate) enum LinkError {
     Malformed,
     #[error("stream error: {0}")]
     Stream(String),
-    #[error("{stage}: refused: {answer}")]
-    Refused { stage: &'static str, answer: String },
+    #[error("{stage}: refused: {response}")]
+    Rejected { stage: &'static str, response: String },
     #[error(
         "login: not-authorized: no such account, or it has another password; `stentor-load prepare` makes accounts; the \
          first was {jid}"
@@ -41,15 +41,15 @@ pub(crate) enum LinkError {
     #[error("no acknowledgement in {0} s")]
     Silent(u64),
     #[error(transparent)]
-    Scram(#[from] crate::scram::ScramError),
+    Scram(#[from] crate::scram::ScramClientError),
     #[error("the server offers {offered:?}, and {wanted} is asked for")]
     NoMechanism { offered: Vec<String>, wanted: &'static str },
 }
 
-impl LinkError {
+impl ClientError {
     /// The text by which errors are counted together. The report shows the first error of each group, and their
     /// number.
-    pub(crate) fn in_common(&self) -> String {
+    pub(crate) fn group_key(&self) -> String {
         match self {
             Self::NotAuthorized { .. } => "login: not-authorized".to_owned(),
             other => other.to_string(),
@@ -57,9 +57,9 @@ impl LinkError {
     }
 }
 
-/// The result of `Link::next`.
+/// The result of `ClientLink::next_input`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum LinkInput {
     /// An element. It was written to the caller's `text`.
     Element,
     /// The server's `</stream:stream>`.
@@ -70,23 +70,23 @@ pub(crate) enum Next {
 
 /// The connection of one client.
 #[derive(Debug)]
-pub(crate) struct Link {
-    io: Io,
-    scanner: Scanner,
+pub(crate) struct ClientLink {
+    io: LinkTransport,
+    scanner: ElementScanner,
     input: BytesMut,
     output: Vec<u8>,
     written: usize,
     is_flush_due: bool,
-    counters: Option<Counters>,
+    counters: Option<AckCounters>,
     /// The client sends an `<r/>` after this number of stanzas.
     ack_every: u32,
     is_ack_awaited: bool,
     /// The number of stanzas that were sent before the last answer to an `<r/>`.
-    pub(crate) answered_after: Option<u32>,
+    pub(crate) ack_sent_after: Option<u32>,
     /// The data to resume the stream. `None` if the stream cannot or must not be resumed.
-    resumable: Option<Resumable>,
+    resumable: Option<ResumptionState>,
     /// The client has written something since it last read.
-    is_asking: bool,
+    has_written: bool,
     /// The number of times that the client has waited for the server since the TLS handshake. It waits once each time
     /// it writes after it has read.
     pub(crate) round_trips: u64,
@@ -95,16 +95,16 @@ pub(crate) struct Link {
     /// The id in the server's stream header.
     pub(crate) stream_id: Option<String>,
     /// Stanzas that arrived between resource binding and the start of stream management.
-    pub(crate) early: Vec<String>,
+    pub(crate) early_stanzas: Vec<String>,
     /// The stream is that of a component (XEP-0114), whose answers must name their sender.
     pub(crate) is_component: bool,
 }
 
-impl Link {
-    pub(crate) fn new(io: Io) -> Self {
+impl ClientLink {
+    pub(crate) fn new(link_transport: LinkTransport) -> Self {
         Self {
-            io,
-            scanner: Scanner::default(),
+            io: link_transport,
+            scanner: ElementScanner::default(),
             input: BytesMut::new(),
             output: Vec::new(),
             written: 0,
@@ -112,50 +112,50 @@ impl Link {
             counters: None,
             ack_every: 1,
             is_ack_awaited: false,
-            answered_after: None,
+            ack_sent_after: None,
             resumable: None,
-            is_asking: false,
+            has_written: false,
             round_trips: 0,
             jid: String::new(),
             stream_id: None,
-            early: Vec::new(),
+            early_stanzas: Vec::new(),
             is_component: false,
         }
     }
 
     /// Takes the transport out for a TLS handshake. Input that came without TLS after `<proceed/>` is discarded.
-    pub(crate) fn take_io(&mut self) -> Io {
+    pub(crate) fn take_io(&mut self) -> LinkTransport {
         self.restart();
         self.input.clear();
-        std::mem::replace(&mut self.io, Io::Taken)
+        std::mem::replace(&mut self.io, LinkTransport::Taken)
     }
 
-    pub(crate) fn put_io(&mut self, io: Io) {
-        self.io = io;
-        (self.is_asking, self.round_trips) = (false, 0);
+    pub(crate) fn put_io(&mut self, link_transport: LinkTransport) {
+        self.io = link_transport;
+        (self.has_written, self.round_trips) = (false, 0);
     }
 
     /// Expects another stream header (RFC 6120 4.3.3).
     pub(crate) fn restart(&mut self) {
-        self.scanner = Scanner::default();
+        self.scanner = ElementScanner::default();
     }
 
     /// Starts stream management: from here on stanzas are counted.
     pub(crate) fn enable_stream_management(&mut self, ack_every: u32) {
-        self.counters = Some(Counters::default());
+        self.counters = Some(AckCounters::default());
         self.ack_every = ack_every.max(1);
     }
 
     /// Counts received stanzas from 0 again.
-    pub(crate) fn restart_received_count(&mut self) {
+    pub(crate) fn reset_received_count(&mut self) {
         if let Some(counters) = &mut self.counters {
-            counters.restart_received();
+            counters.reset_received();
         }
     }
 
     /// Keeps each stanza sent from here on until it is acknowledged. So the stream with this `id` can be resumed.
-    pub(crate) fn keep_for_resumption(&mut self, id: String) {
-        self.resumable = Some(Resumable::new(id));
+    pub(crate) fn enable_resumption(&mut self, id: String) {
+        self.resumable = Some(ResumptionState::new(id));
     }
 
     /// Returns whether the stream can be resumed.
@@ -164,19 +164,19 @@ impl Link {
     }
 
     /// Takes out the data that outlives this connection. `None` if the stream cannot be resumed.
-    pub(crate) fn suspend(&mut self) -> Option<Suspended> {
+    pub(crate) fn suspend(&mut self) -> Option<SuspendedClientStream> {
         let (resumable, counters) = (self.resumable.take()?, self.counters?);
-        Some(Suspended { resumable, counters, jid: std::mem::take(&mut self.jid) })
+        Some(SuspendedClientStream { resumable, counters, jid: std::mem::take(&mut self.jid) })
     }
 
     /// Resumes a stream on this connection. The stanzas that the server has not handled are sent again, and are not
     /// counted a second time.
-    pub(crate) fn resume(&mut self, suspended: Suspended, ack_every: u32) {
-        let Suspended { resumable, counters, jid } = suspended;
-        resumable.kept.iter().for_each(|stanza| self.output.extend_from_slice(stanza));
+    pub(crate) fn resume(&mut self, suspended: SuspendedClientStream, ack_every: u32) {
+        let SuspendedClientStream { resumable, counters, jid } = suspended;
+        resumable.unacked.iter().for_each(|stanza| self.output.extend_from_slice(stanza));
         self.resumable = Some(resumable);
         (self.counters, self.ack_every, self.jid) = (Some(counters), ack_every.max(1), jid);
-        self.ask();
+        self.request_ack();
     }
 
     /// The TLS version and cipher suite. `None` before the TLS handshake.
@@ -185,43 +185,43 @@ impl Link {
     }
 
     /// The output, for data that is not a stanza.
-    pub(crate) fn raw(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn raw_output(&mut self) -> &mut Vec<u8> {
         &mut self.output
     }
 
     /// Counts a stanza and returns the output to write it to. Call `stanza_done` afterwards.
-    pub(crate) fn stanza(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn begin_stanza(&mut self) -> &mut Vec<u8> {
         if let Some(counters) = &mut self.counters {
-            counters.note_sent();
+            counters.record_sent();
         }
         if let Some(resumable) = &mut self.resumable {
-            resumable.stanza_begins(self.output.len());
+            resumable.begin_stanza(self.output.len());
         }
         &mut self.output
     }
 
     /// Ends a stanza. Keeps a copy if the stream can be resumed, and asks for an acknowledgement after `ack_every`
     /// stanzas.
-    pub(crate) fn stanza_done(&mut self) {
+    pub(crate) fn end_stanza(&mut self) {
         if let Some(resumable) = &mut self.resumable {
-            resumable.stanza_ends(&self.output);
+            resumable.end_stanza(&self.output);
         }
-        self.ask_after(self.ack_every);
+        self.request_ack_after(self.ack_every);
     }
 
     /// Asks for an acknowledgement if stanzas were sent since the last request.
-    pub(crate) fn ask_for_the_rest(&mut self) {
-        self.ask_after(1);
+    pub(crate) fn request_final_ack(&mut self) {
+        self.request_ack_after(1);
     }
 
-    fn ask_after(&mut self, stanzas: u32) {
+    fn request_ack_after(&mut self, stanzas: u32) {
         if self.counters.as_mut().is_some_and(|counters| counters.take_ack_due(stanzas)) {
-            self.ask();
+            self.request_ack();
         }
     }
 
     /// Asks for an acknowledgement.
-    pub(crate) fn ask(&mut self) {
+    pub(crate) fn request_ack(&mut self) {
         self.output.extend_from_slice(b"<r xmlns='urn:xmpp:sm:3'/>");
         self.is_ack_awaited = true;
     }
@@ -242,24 +242,24 @@ impl Link {
     }
 
     /// Writes the pending output and reads the available input. Ready once something was read.
-    pub(crate) fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
+    pub(crate) fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ClientError>> {
         self.poll_output(cx)?;
         if self.input.len() > ELEMENT_BYTES_MAX {
-            return Poll::Ready(Err(LinkError::Malformed));
+            return Poll::Ready(Err(ClientError::Malformed));
         }
         self.input.reserve(READ_BYTES);
         let count = ready!(self.io.poll_read(&mut self.input, cx))?;
-        self.is_asking = false;
-        Poll::Ready(if count == 0 { Err(LinkError::Closed) } else { Ok(()) })
+        self.has_written = false;
+        Poll::Ready(if count == 0 { Err(ClientError::Closed) } else { Ok(()) })
     }
 
     /// Writes as much as the socket accepts. It does not wait for the rest, so that reading goes on.
-    fn poll_output(&mut self, cx: &mut Context<'_>) -> Result<(), LinkError> {
+    fn poll_output(&mut self, cx: &mut Context<'_>) -> Result<(), ClientError> {
         while let Some(due) = self.output.get(self.written..).filter(|due| !due.is_empty()) {
             let Poll::Ready(count) = self.io.poll_write(due, cx)? else { return Ok(()) };
             self.written += count;
             self.is_flush_due = true;
-            self.round_trips += u64::from(!std::mem::replace(&mut self.is_asking, true));
+            self.round_trips += u64::from(!std::mem::replace(&mut self.has_written, true));
         }
         self.output.clear();
         self.written = 0;
@@ -272,49 +272,49 @@ impl Link {
 
     /// Writes the next element for the caller into `text`. Elements of stream management and requests of the server
     /// are answered here.
-    pub(crate) fn next(&mut self, text: &mut String) -> Result<Next, LinkError> {
+    pub(crate) fn next_input(&mut self, text: &mut String) -> Result<LinkInput, ClientError> {
         loop {
-            let Some(found) = self.scanner.next(&self.input).map_err(|_| LinkError::Malformed)? else {
-                return Ok(Next::Nothing);
+            let Some(found) = self.scanner.next_item(&self.input).map_err(|_| ClientError::Malformed)? else {
+                return Ok(LinkInput::Nothing);
             };
             text.clear();
             let bytes = self.input.get(found.start..found.end).unwrap_or_default();
-            text.push_str(std::str::from_utf8(bytes).map_err(|_| LinkError::Malformed)?);
+            text.push_str(std::str::from_utf8(bytes).map_err(|_| ClientError::Malformed)?);
             self.input.advance(found.end);
             match found.item {
-                Item::Header => self.stream_id = element::attribute(text, "id").map(str::to_owned),
-                Item::End => return Ok(Next::End),
-                Item::Element if self.answer_common(text)? => {}
-                Item::Element => return Ok(Next::Element),
+                StreamItemKind::Header => self.stream_id = element::attribute(text, "id").map(str::to_owned),
+                StreamItemKind::End => return Ok(LinkInput::End),
+                StreamItemKind::Element if self.handle_common(text)? => {}
+                StreamItemKind::Element => return Ok(LinkInput::Element),
             }
         }
     }
 
     /// Writes the next element into `text`, like `next`. Returns false if the input holds no further whole element.
     /// Fails with `Closed` at the end of the stream.
-    pub(crate) fn next_element(&mut self, text: &mut String) -> Result<bool, LinkError> {
-        match self.next(text)? {
-            Next::Element => Ok(true),
-            Next::Nothing => Ok(false),
-            Next::End => Err(LinkError::Closed),
+    pub(crate) fn next_element(&mut self, text: &mut String) -> Result<bool, ClientError> {
+        match self.next_input(text)? {
+            LinkInput::Element => Ok(true),
+            LinkInput::Nothing => Ok(false),
+            LinkInput::End => Err(ClientError::Closed),
         }
     }
 
     /// Answers elements that every client answers in the same way. Returns whether the caller need not see the
     /// element.
-    fn answer_common(&mut self, text: &str) -> Result<bool, LinkError> {
+    fn handle_common(&mut self, text: &str) -> Result<bool, ClientError> {
         match element::name(text) {
             "r" => {
                 let received = self.counters.map_or(0, |counters| counters.received());
                 self.output
                     .extend_from_slice(format!("<a xmlns='urn:xmpp:sm:3' h='{received}'/>").as_bytes());
-                self.answered_after = Some(self.sent());
+                self.ack_sent_after = Some(self.sent());
                 return Ok(true);
             }
             "a" => {
                 let h = element::attribute(text, "h").and_then(|h| h.parse().ok());
                 if let (Some(counters), Some(h)) = (&mut self.counters, h) {
-                    counters.note_acknowledged(h);
+                    counters.record_acknowledged(h);
                     self.is_ack_awaited = false;
                     if let Some(resumable) = &mut self.resumable {
                         resumable.forget_acknowledged(*counters);
@@ -324,22 +324,22 @@ impl Link {
             }
             "stream:error" => {
                 let condition = element::descendant(text, element::name(text.get(14..).unwrap_or_default()));
-                return Err(LinkError::Stream(condition.unwrap_or(text).to_owned()));
+                return Err(ClientError::Stream(condition.unwrap_or(text).to_owned()));
             }
             "message" | "presence" | "iq" => {}
             _ => return Ok(false),
         }
         if let Some(counters) = &mut self.counters {
-            counters.note_received();
+            counters.record_received();
         }
         match element::attribute(text, "type") {
             Some("get") if element::name(text) == "iq" => {
-                self.answer_question(text);
+                self.respond_to_get(text);
                 Ok(true)
             }
             // A roster push (RFC 6121 2.1.6). It is answered here, and the caller needs it as well.
             Some("set") if element::name(text) == "iq" => {
-                self.answer(text, "");
+                self.respond(text, "");
                 Ok(false)
             }
             _ => Ok(false),
@@ -348,32 +348,32 @@ impl Link {
 
     /// Answers an iq of type get, as RFC 6120 8.2.3 requires: a ping (XEP-0199) with a result, any other with an
     /// error.
-    fn answer_question(&mut self, text: &str) {
+    fn respond_to_get(&mut self, text: &str) {
         let is_ping = text.contains("urn:xmpp:ping");
         let error = "<error type='cancel'>\
                      <service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
-        self.answer(text, if is_ping { "" } else { error });
+        self.respond(text, if is_ping { "" } else { error });
     }
 
     /// Answers the iq in `text`: with a result if `error` is empty, else with that error.
-    fn answer(&mut self, text: &str, error: &str) {
+    fn respond(&mut self, text: &str, error: &str) {
         let id = element::attribute(text, "id").unwrap_or_default();
         let to = element::attribute(text, "from").map(|from| format!(" to='{from}'")).unwrap_or_default();
         let kind = if error.is_empty() { "result" } else { "error" };
         let from = element::attribute(text, "to").filter(|_| self.is_component);
-        let from = from.map(|asked| format!(" from='{asked}'")).unwrap_or_default();
-        let answer = format!("<iq type='{kind}' id='{id}'{to}{from}>{error}</iq>");
-        self.stanza().extend_from_slice(answer.as_bytes());
-        self.stanza_done();
+        let from = from.map(|requested_at| format!(" from='{requested_at}'")).unwrap_or_default();
+        let response = format!("<iq type='{kind}' id='{id}'{to}{from}>{error}</iq>");
+        self.begin_stanza().extend_from_slice(response.as_bytes());
+        self.end_stanza();
     }
 
     /// Waits until something was read. Pending output is written meanwhile.
-    pub(crate) async fn progress(&mut self) -> Result<(), LinkError> {
+    pub(crate) async fn progress(&mut self) -> Result<(), ClientError> {
         std::future::poll_fn(|cx| self.poll_progress(cx)).await
     }
 
     /// Waits for the next element. Fails with `Closed` at the end of the stream.
-    pub(crate) async fn element(&mut self, text: &mut String) -> Result<(), LinkError> {
+    pub(crate) async fn read_element(&mut self, text: &mut String) -> Result<(), ClientError> {
         while !self.next_element(text)? {
             self.progress().await?;
         }
@@ -381,13 +381,13 @@ impl Link {
     }
 
     /// Waits for the next element that is not a stanza. The stanzas before it are kept in `early`.
-    pub(crate) async fn element_after_stanzas(&mut self, text: &mut String) -> Result<(), LinkError> {
+    pub(crate) async fn read_nonza(&mut self, text: &mut String) -> Result<(), ClientError> {
         loop {
-            self.element(text).await?;
+            self.read_element(text).await?;
             if !matches!(element::name(text), "message" | "presence" | "iq") {
                 return Ok(());
             }
-            self.early.push(text.clone());
+            self.early_stanzas.push(text.clone());
         }
     }
 
@@ -400,7 +400,7 @@ impl Link {
     pub(crate) async fn close(&mut self) {
         self.end_stream();
         let mut text = String::new();
-        while !matches!(self.next(&mut text), Ok(Next::End) | Err(_)) {
+        while !matches!(self.next_input(&mut text), Ok(LinkInput::End) | Err(_)) {
             if self.progress().await.is_err() {
                 return;
             }

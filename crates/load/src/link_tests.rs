@@ -6,22 +6,28 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 
 /// A link, and the server's end of its connection.
-async fn pair() -> (Link, TcpStream) {
+async fn pair() -> (ClientLink, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    (Link::new(Io::Plain(client)), listener.accept().await.unwrap().0)
+    (ClientLink::new(LinkTransport::Plain(client)), listener.accept().await.unwrap().0)
 }
 
 /// The server sends `sent` and closes. Checks the elements for the caller, how the stream ended, and the link's
 /// answers.
-async fn check(prepare: impl FnOnce(&mut Link), sent: &str, elements: &[&str], end: &str, answers: &str) {
+async fn check(
+    prepare: impl FnOnce(&mut ClientLink),
+    sent: &str,
+    elements: &[&str],
+    end: &str,
+    responses: &str,
+) {
     let (mut link, mut server) = pair().await;
     prepare(&mut link);
     server.write_all(sent.as_bytes()).await.unwrap();
     server.shutdown().await.unwrap();
     let (mut text, mut found) = (String::new(), Vec::new());
     let ended = loop {
-        match link.element(&mut text).await {
+        match link.read_element(&mut text).await {
             Ok(()) => found.push(text.clone()),
             Err(error) => break error.to_string(),
         }
@@ -30,13 +36,13 @@ async fn check(prepare: impl FnOnce(&mut Link), sent: &str, elements: &[&str], e
     let mut answered = String::new();
     server.read_to_string(&mut answered).await.unwrap();
     assert_eq!((found, ended.as_str()), (elements.iter().map(|e| (*e).to_owned()).collect(), end), "{sent}");
-    assert_eq!(answered, answers, "answers to {sent}");
+    assert_eq!(answered, responses, "answers to {sent}");
 }
 
 const CLOSED: &str = "the server closed the connection";
 
 #[tokio::test]
-async fn common_questions_are_answered() {
+async fn common_requests_get_responses() {
     check(
         |_| {},
         "<s><iq type='get' id='1' from='x'><ping xmlns='urn:xmpp:ping'/></iq><message/>",
@@ -71,6 +77,6 @@ async fn received_stanzas_are_counted() {
 async fn stream_errors_are_reported() {
     let error = "<conflict xmlns='urn:ietf:params:xml:ns:xmpp-streams'/></stream:error>";
     check(|_| {}, &format!("<s><stream:error>{error}"), &[], &format!("stream error: {error}"), "").await;
-    check(|_| {}, "<s><!-- -->", &[], &LinkError::Malformed.to_string(), "").await;
+    check(|_| {}, "<s><!-- -->", &[], &ClientError::Malformed.to_string(), "").await;
     check(|_| {}, "<s><message/></s>", &["<message/>"], CLOSED, "").await;
 }

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
-use crate::process::Usage;
-use crate::run::{Event, Run};
+use crate::process::ResourceUsage;
+use crate::run::{ClientGroupEvent, LoadRun};
 
 /// The longest wait for a moment without arrivals.
-const SETTLE_MAX: Duration = Duration::from_secs(60);
+const IDLE_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The progress line. On a terminal the same line is rewritten. Otherwise another line is printed each time.
 pub(crate) struct ProgressLine<'a> {
-    run: &'a Run,
+    run: &'a LoadRun,
     is_terminal: bool,
     ticks: tokio::time::Interval,
     started: Instant,
@@ -23,7 +23,7 @@ pub(crate) struct ProgressLine<'a> {
 }
 
 impl<'a> ProgressLine<'a> {
-    pub(crate) fn new(run: &'a Run) -> Self {
+    pub(crate) fn new(run: &'a LoadRun) -> Self {
         let is_terminal = std::io::stderr().is_terminal();
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -35,11 +35,11 @@ impl<'a> ProgressLine<'a> {
     }
 
     /// Waits until `count` groups have sent an event.
-    pub(crate) async fn until_all(
+    pub(crate) async fn wait_for_all(
         &mut self,
-        inbox: &mut mpsc::UnboundedReceiver<Event>,
+        inbox: &mut mpsc::UnboundedReceiver<ClientGroupEvent>,
         count: usize,
-        mut on_event: impl FnMut(&Event),
+        mut on_event: impl FnMut(&ClientGroupEvent),
     ) {
         let mut seen = 0;
         while seen < count {
@@ -51,11 +51,11 @@ impl<'a> ProgressLine<'a> {
     }
 
     /// Waits until no stanza was read for the run's `settle` time.
-    pub(crate) async fn until_quiet(&mut self) {
-        let read = || self.run.tally.stanzas_read.load(Ordering::Relaxed);
+    pub(crate) async fn wait_until_idle(&mut self) {
+        let read = || self.run.stats.stanzas_read.load(Ordering::Relaxed);
         let began = Instant::now();
         let (mut last, mut since) = (read(), began);
-        while since.elapsed() < self.run.settle && began.elapsed() < SETTLE_MAX {
+        while since.elapsed() < self.run.warmup_idle && began.elapsed() < IDLE_WAIT_MAX {
             tokio::time::sleep(Duration::from_millis(50)).await;
             if read() != last {
                 (last, since) = (read(), Instant::now());
@@ -68,12 +68,12 @@ impl<'a> ProgressLine<'a> {
             return;
         }
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let (tally, now) = (&self.run.tally, Instant::now());
-        let usage = Usage::total(&self.run.usage());
+        let (stats, now) = (&self.run.stats, Instant::now());
+        let usage = ResourceUsage::total(&self.run.usage());
         let done = if self.work_began.is_some() {
-            load(&tally.received).max(load(&tally.sent))
+            load(&stats.received).max(load(&stats.sent))
         } else {
-            load(&tally.logged_in)
+            load(&stats.logged_in)
         };
         let (mut rate, mut share) = (0.0, 0.0);
         if let Some((then, done_then, cpu_then)) = self.last {
@@ -86,15 +86,15 @@ impl<'a> ProgressLine<'a> {
             "{} {:4.0} s  logged in {}  sent {}  received {}  {rate:.0}/s  doubled {}  out of order {}",
             self.run.name,
             self.started.elapsed().as_secs_f64(),
-            load(&tally.logged_in),
-            load(&tally.sent),
-            load(&tally.received),
-            load(&tally.doubled),
-            load(&tally.out_of_order),
+            load(&stats.logged_in),
+            load(&stats.sent),
+            load(&stats.received),
+            load(&stats.duplicates),
+            load(&stats.out_of_order),
         );
-        let lost = load(&tally.lost_connections);
+        let lost = load(&stats.lost_connections);
         if lost > 0 {
-            line.push_str(&format!("  connections lost {lost}, back {}", load(&tally.came_back)));
+            line.push_str(&format!("  connections lost {lost}, back {}", load(&stats.reconnects)));
         }
         if usage.processes > 0 {
             let mebibytes = usage.resident_bytes >> 20;

@@ -14,14 +14,15 @@ mod directory;
 mod due;
 mod element;
 mod failover;
+mod fanout;
 mod fast;
 mod joins;
-mod letters;
 mod link;
 mod live;
 mod mesh;
 mod nodes;
 mod occupants;
+mod offline_messages;
 mod presence;
 mod process;
 mod reconnect;
@@ -33,10 +34,9 @@ mod run;
 mod scan;
 mod scram;
 mod seed;
-mod served;
+mod server_usage;
 mod sessions;
-mod spread;
-mod tally;
+mod stats;
 mod target;
 mod tls;
 mod transport;
@@ -47,26 +47,26 @@ use std::sync::Arc;
 
 use clap::Parser;
 
-use crate::cli::{Cli, Command, Task};
-use crate::common::Common;
-use crate::failover::{Field, Outcome};
-use crate::link::LinkError;
-use crate::mesh::{Befriend, Mesh};
-use crate::report::Report;
-use crate::run::{Group, Run, conduct};
-use crate::sessions::{Idle, Logins};
-use crate::spread::{Rhythm, Spread};
-use crate::tally::Tally;
-use crate::target::Target;
+use crate::cli::{LoadCli, LoadCommand, ScenarioCommand};
+use crate::common::CommonArgs;
+use crate::failover::{FailoverReport, FailoverTracker};
+use crate::fanout::{FanoutGroup, SendRate};
+use crate::link::ClientError;
+use crate::mesh::{ContactMesh, RosterSetup};
+use crate::report::LoadReport;
+use crate::run::{ClientGroup, LoadRun, run_groups};
+use crate::sessions::{IdleClients, LoginWorker};
+use crate::stats::RunStats;
+use crate::target::LoadTarget;
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = LoadCli::parse();
     let result = match cli.command {
-        Task::Chaos(options) => chaos::run(&options),
-        Task::Partitions(partitions) => partitions.run(),
-        Task::Seed(options) => options.run(),
-        Task::Delay(options) => options.run(),
-        Task::Scenario(command) => start(*command),
+        LoadCommand::Chaos(options) => chaos::run(&options),
+        LoadCommand::Partitions(partitions) => partitions.run(),
+        LoadCommand::Seed(options) => options.run(),
+        LoadCommand::Delay(options) => options.run(),
+        LoadCommand::Scenario(command) => start(*command),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -79,79 +79,80 @@ fn main() -> ExitCode {
 }
 
 /// Runs the subcommand. Returns whether all was well.
-fn start(command: Command) -> Result<bool, String> {
-    let (Command::Chat { common, .. }
-    | Command::Presence { common, .. }
-    | Command::Failover { common, .. }
-    | Command::Login { common, .. }
-    | Command::Idle { common, .. }
-    | Command::Rooms(rooms::Options { common, .. })
-    | Command::Comings(joins::Options { common, .. })
-    | Command::Occupants(occupants::Options { common, .. })
-    | Command::Nodes(nodes::Options { common, .. })
-    | Command::Audience(audience::Options { common, .. })
-    | Command::Archive(archive::Options { common, .. })
-    | Command::Directory(directory::Options { common, .. })
-    | Command::Reconnect(reconnect::Options { common, .. })
-    | Command::Letters(letters::Options { common, .. })
-    | Command::Prepare { common }
-    | Command::PrepareRosters { common, .. }) = &command;
+fn start(command: ScenarioCommand) -> Result<bool, String> {
+    let (ScenarioCommand::Chat { common, .. }
+    | ScenarioCommand::Presence { common, .. }
+    | ScenarioCommand::Failover { common, .. }
+    | ScenarioCommand::Login { common, .. }
+    | ScenarioCommand::Idle { common, .. }
+    | ScenarioCommand::Rooms(rooms::RoomLoadArgs { common, .. })
+    | ScenarioCommand::Comings(joins::JoinLoadArgs { common, .. })
+    | ScenarioCommand::Occupants(occupants::OccupantLoadArgs { common, .. })
+    | ScenarioCommand::Nodes(nodes::NodeLoadArgs { common, .. })
+    | ScenarioCommand::Audience(audience::AudienceArgs { common, .. })
+    | ScenarioCommand::Archive(archive::ArchiveLoadArgs { common, .. })
+    | ScenarioCommand::Directory(directory::DirectoryLoadArgs { common, .. })
+    | ScenarioCommand::Reconnect(reconnect::ReconnectArgs { common, .. })
+    | ScenarioCommand::Letters(offline_messages::OfflineLoadArgs { common, .. })
+    | ScenarioCommand::Prepare { common }
+    | ScenarioCommand::PrepareRosters { common, .. }) = &command;
     let files = process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
-    let is_few_at_once = matches!(command, Command::Prepare { .. } | Command::Letters(_));
+    let is_few_at_once = matches!(command, ScenarioCommand::Prepare { .. } | ScenarioCommand::Letters(_));
     if u64::from(common.clients) + 50 > files && !is_few_at_once {
         return Err(format!("{} clients need as many open files, and the limit is {files}", common.clients));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| error.to_string())?.block_on(perform(command))
+    runtime.map_err(|error| error.to_string())?.block_on(run_command(command))
 }
 
-async fn perform(command: Command) -> Result<bool, String> {
+async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
     match command {
-        Command::Chat { common, pace, body_bytes, to_full_jid, elsewhere } => {
+        ScenarioCommand::Chat { common, pace, body_bytes, to_full_jid, elsewhere: remote } => {
             let pairs = pairs(&common)?;
-            let target = match (elsewhere.to_domain, &elsewhere.to_connect) {
+            let target = match (remote.to_domain, &remote.to_connect) {
                 (Some(domain), Some(connect)) => common.target_with(domain, connect)?,
                 _ => common.target()?,
             };
-            let senders = if target.elsewhere.is_some() { pairs } else { common.clients };
-            let style = chat::Style {
+            let senders = if target.remote.is_some() { pairs } else { common.clients };
+            let style = chat::ChatParams {
                 window: pace.window,
                 interval: pace.interval(senders),
                 body_bytes,
                 is_to_full_jid: to_full_jid,
                 senders,
             };
-            let groups = (0..pairs).map(|number| chat::Pair::new(number, common.first, style)).collect();
+            let groups = (0..pairs).map(|number| chat::ChatPair::new(number, common.first, style)).collect();
             measure_at("chat", target, &common, groups, "message").await
         }
-        Command::Presence { common, pace, rosters } => {
+        ScenarioCommand::Presence { common, pace, rosters } => {
             let (first, clients) = (common.first, common.clients);
-            let rhythm = Rhythm { window: pace.window, interval: pace.interval(clients), senders: clients };
-            let group = |mesh: Mesh| {
-                let place = mesh.first - first;
-                Spread::new(presence::Presence, mesh, rhythm, place)
+            let send_rate =
+                SendRate { window: pace.window, interval: pace.interval(clients), senders: clients };
+            let group = |mesh: ContactMesh| {
+                let index = mesh.first - first;
+                FanoutGroup::new(presence::PresenceFanout, mesh, send_rate, index)
             };
-            let groups = Mesh::split(first, clients, rosters.contacts).map(group).collect();
+            let groups = ContactMesh::split(first, clients, rosters.contacts).map(group).collect();
             measure("presence", &common, groups, "presence").await
         }
-        Command::Failover { common, coming_back } => {
-            let (pairs, style) = (pairs(&common)?, coming_back.style(common.clients)?);
-            let field = Arc::new(Field::new(coming_back.plan()));
+        ScenarioCommand::Failover { common, coming_back } => {
+            let (pairs, style) = (pairs(&common)?, coming_back.chat_params(common.clients)?);
+            let tracker = Arc::new(FailoverTracker::new(coming_back.reconnect_policy()));
             if coming_back.until_eof {
-                field.end_with(std::io::stdin());
+                tracker.stop_on_eof(std::io::stdin());
             }
-            let pair = |number| failover::Pair::new(number, common.first, style, field.clone());
-            let run = Run::new("failover", common.resuming_target(coming_back.resumption())?, &common)
+            let pair = |number| failover::FailoverPair::new(number, common.first, style, tracker.clone());
+            let run = LoadRun::new("failover", common.resuming_target(coming_back.resumption())?, &common)
                 .map_err(|error| error.to_string())?;
-            let report = conducted(run, (0..pairs).map(pair).collect(), "message").await;
-            print(&report.with_outcome(Outcome::new(&field)), &common)
+            let report = run_and_report(run, (0..pairs).map(pair).collect(), "message").await;
+            print(&report.with_failover(FailoverReport::new(&tracker)), &common)
         }
-        Command::Login { common, rate, accounts } => {
+        ScenarioCommand::Login { common, rate, accounts } => {
             let accounts = accounts.unwrap_or(common.clients);
             if accounts < common.clients {
                 return Err("--accounts must not be less than --clients".to_owned());
             }
-            let logins = |number: u32| Logins {
+            let login_worker = |number: u32| LoginWorker {
                 first: common.first,
                 accounts: accounts.into(),
                 number: number.into(),
@@ -159,30 +160,31 @@ async fn perform(command: Command) -> Result<bool, String> {
                 interval: common::interval(rate, common.clients),
                 no_links: Vec::new(),
             };
-            measure("login", &common, (0..common.clients).map(logins).collect(), "login").await
+            measure("login", &common, (0..common.clients).map(login_worker).collect(), "login").await
         }
-        Command::Idle { common, rosters } => {
-            let groups = Mesh::split(common.first, common.clients, rosters.contacts).map(Idle).collect();
+        ScenarioCommand::Idle { common, rosters } => {
+            let groups =
+                ContactMesh::split(common.first, common.clients, rosters.contacts).map(IdleClients).collect();
             measure("idle", &common, groups, "session").await
         }
-        Command::Rooms(options) => options.play().await,
-        Command::Comings(options) => options.play().await,
-        Command::Occupants(options) => options.play().await,
-        Command::Nodes(options) => options.play().await,
-        Command::Audience(options) => options.play().await,
-        Command::Archive(options) => options.play().await,
-        Command::Directory(options) => options.play().await,
-        Command::Reconnect(options) => options.play().await,
-        Command::Letters(options) => options.play().await,
-        Command::PrepareRosters { common, rosters } => {
-            let meshes = Mesh::split(common.first, common.clients, rosters.contacts);
-            measure("prepare-rosters", &common, meshes.map(Befriend::new).collect(), "roster").await
+        ScenarioCommand::Rooms(options) => options.run_scenario().await,
+        ScenarioCommand::Comings(options) => options.run_scenario().await,
+        ScenarioCommand::Occupants(options) => options.run_scenario().await,
+        ScenarioCommand::Nodes(options) => options.run_scenario().await,
+        ScenarioCommand::Audience(options) => options.run_scenario().await,
+        ScenarioCommand::Archive(options) => options.run_scenario().await,
+        ScenarioCommand::Directory(options) => options.run_scenario().await,
+        ScenarioCommand::Reconnect(options) => options.run_scenario().await,
+        ScenarioCommand::Letters(options) => options.run_scenario().await,
+        ScenarioCommand::PrepareRosters { common, rosters } => {
+            let meshes = ContactMesh::split(common.first, common.clients, rosters.contacts);
+            measure("prepare-rosters", &common, meshes.map(RosterSetup::new).collect(), "roster").await
         }
-        Command::Prepare { common } => prepare(&common).await,
+        ScenarioCommand::Prepare { common } => prepare(&common).await,
     }
 }
 
-fn pairs(common: &Common) -> Result<u32, String> {
+fn pairs(common: &CommonArgs) -> Result<u32, String> {
     let is_even = common.clients.is_multiple_of(2);
     is_even
         .then_some(common.clients / 2)
@@ -190,9 +192,9 @@ fn pairs(common: &Common) -> Result<u32, String> {
 }
 
 /// Does the run and prints its report.
-async fn measure<G: Group>(
+async fn measure<G: ClientGroup>(
     name: &'static str,
-    common: &Common,
+    common: &CommonArgs,
     groups: Vec<G>,
     operation: &'static str,
 ) -> Result<bool, String> {
@@ -200,14 +202,14 @@ async fn measure<G: Group>(
 }
 
 /// The same, with this target.
-async fn measure_at<G: Group>(
+async fn measure_at<G: ClientGroup>(
     name: &'static str,
-    target: Target,
-    common: &Common,
+    target: LoadTarget,
+    common: &CommonArgs,
     groups: Vec<G>,
     operation: &'static str,
 ) -> Result<bool, String> {
-    let run = Run::new(name, target, common).map_err(|error| error.to_string())?;
+    let run = LoadRun::new(name, target, common).map_err(|error| error.to_string())?;
     if name == "idle" {
         // The memory that a server allocates for its first client is not part of the memory per session. So one
         // client logs in before the measurement.
@@ -216,17 +218,17 @@ async fn measure_at<G: Group>(
             Err(error) => return Err(error.to_string()),
         }
     }
-    print(&conducted(run, groups, operation).await, common)
+    print(&run_and_report(run, groups, operation).await, common)
 }
 
-async fn conducted<G: Group>(run: Run, groups: Vec<G>, operation: &'static str) -> Report {
+async fn run_and_report<G: ClientGroup>(run: LoadRun, groups: Vec<G>, operation: &'static str) -> LoadReport {
     let run = Arc::new(run);
-    let measured = conduct(&run, groups).await;
-    Report::new(&run, &measured, operation)
+    let measured = run_groups(&run, groups).await;
+    LoadReport::new(&run, &measured, operation)
 }
 
 /// Prints the report. Returns whether all was well.
-fn print(report: &Report, common: &Common) -> Result<bool, String> {
+fn print(report: &LoadReport, common: &CommonArgs) -> Result<bool, String> {
     if common.json {
         println!("{}", serde_json::to_string_pretty(report).map_err(|error| error.to_string())?);
     } else {
@@ -236,14 +238,14 @@ fn print(report: &Report, common: &Common) -> Result<bool, String> {
 }
 
 /// Registers all accounts, several at the same time.
-async fn prepare(common: &Common) -> Result<bool, String> {
-    let run = Arc::new(Run::new("prepare", common.target()?, common).map_err(|error| error.to_string())?);
+async fn prepare(common: &CommonArgs) -> Result<bool, String> {
+    let run = Arc::new(LoadRun::new("prepare", common.target()?, common).map_err(|error| error.to_string())?);
     let mut tasks = tokio::task::JoinSet::new();
     for account in common.first..common.first.saturating_add(common.clients) {
         let run = run.clone();
         tasks.spawn(async move {
-            let _turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
-            run.target.register(account).await.inspect_err(|error| run.tally.error(error))
+            let _turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
+            run.target.register(account).await.inspect_err(|error| run.stats.record_error(error))
         });
     }
     let (mut created, mut existing) = (0_u32, 0_u32);
@@ -251,11 +253,11 @@ async fn prepare(common: &Common) -> Result<bool, String> {
         match result {
             Ok(Ok(true)) => created += 1,
             Ok(Ok(false)) => existing += 1,
-            _ => Tally::add(&run.tally.failed_logins, 1),
+            _ => RunStats::add(&run.stats.failed_logins, 1),
         }
     }
     println!("{created} accounts created, {existing} were there already");
-    for (error, count) in run.tally.errors() {
+    for (error, count) in run.stats.errors() {
         println!("{count} x {error}");
     }
     Ok(created + existing == common.clients)

@@ -6,21 +6,21 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use crate::element;
-use crate::link::{Link, LinkError};
-use crate::run::{Group, Run, progress};
-use crate::tally::Tally;
+use crate::link::{ClientError, ClientLink};
+use crate::run::{ClientGroup, LoadRun, progress};
+use crate::stats::RunStats;
 use crate::target::expect_result;
 
 const ROSTER_GET: &[u8] = b"<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq>";
 
 /// The accounts `first` to `first + size - 1`. Each is a contact of all others.
-pub(crate) struct Mesh {
+pub(crate) struct ContactMesh {
     pub(crate) first: u32,
     pub(crate) size: u32,
-    pub(crate) links: Vec<Link>,
+    pub(crate) links: Vec<ClientLink>,
 }
 
-impl Mesh {
+impl ContactMesh {
     /// Splits `accounts` accounts into meshes in which each account has `contacts` contacts. The last mesh may be
     /// smaller.
     pub(crate) fn split(first: u32, accounts: u32, contacts: u32) -> impl Iterator<Item = Self> {
@@ -37,21 +37,21 @@ impl Mesh {
     }
 
     /// Logs all clients in. Like usual clients, they fetch the roster before they send presence.
-    pub(crate) async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+    pub(crate) async fn log_in(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         for account in self.accounts() {
             let mut link = run.log_in(account, Some("load")).await?;
             let contacts = contacts(&mut link).await?.len();
             if contacts + 1 < usize::try_from(self.size).unwrap_or(usize::MAX) {
-                let answer = format!(
+                let response = format!(
                     "{} has {contacts} contacts of {}: run `prepare-rosters` with the same numbers first",
                     link.jid,
                     self.size - 1
                 );
-                return Err(LinkError::Refused { stage: "roster", answer });
+                return Err(ClientError::Rejected { stage: "roster", response });
             }
-            link.stanza().extend_from_slice(b"<presence/>");
-            link.stanza_done();
-            link.ask_for_the_rest();
+            link.begin_stanza().extend_from_slice(b"<presence/>");
+            link.end_stanza();
+            link.request_final_ack();
             self.links.push(link);
         }
         Ok(())
@@ -59,16 +59,16 @@ impl Mesh {
 }
 
 /// Fetches the roster and returns the bare JIDs of the contacts with mutual subscription.
-pub(crate) async fn contacts(link: &mut Link) -> Result<Vec<String>, LinkError> {
+pub(crate) async fn contacts(link: &mut ClientLink) -> Result<Vec<String>, ClientError> {
     let mut text = String::new();
-    link.stanza().extend_from_slice(ROSTER_GET);
-    link.stanza_done();
+    link.begin_stanza().extend_from_slice(ROSTER_GET);
+    link.end_stanza();
     expect_result(link, "roster", &mut text).await?;
-    Ok(both(&text).map(str::to_owned).collect())
+    Ok(mutual_contacts(&text).map(str::to_owned).collect())
 }
 
 /// The JIDs of the contacts with mutual subscription in a roster result or push.
-fn both(text: &str) -> impl Iterator<Item = &str> {
+fn mutual_contacts(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         loop {
@@ -81,77 +81,77 @@ fn both(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// A mesh whose members still have to subscribe to each other (RFC 6121 3).
-pub(crate) struct Befriend {
-    mesh: Mesh,
+pub(crate) struct RosterSetup {
+    mesh: ContactMesh,
     /// For each member, the contacts that are still missing on its roster.
-    wanting: Vec<BTreeSet<String>>,
+    missing: Vec<BTreeSet<String>>,
 }
 
-impl Befriend {
-    pub(crate) fn new(mesh: Mesh) -> Self {
-        Self { mesh, wanting: Vec::new() }
+impl RosterSetup {
+    pub(crate) fn new(mesh: ContactMesh) -> Self {
+        Self { mesh, missing: Vec::new() }
     }
 
-    fn ask(&mut self) {
-        for (link, wanting) in self.mesh.links.iter_mut().zip(&self.wanting) {
-            for contact in wanting {
-                let _ = write!(link.stanza(), "<presence type='subscribe' to='{contact}'/>");
-                link.stanza_done();
+    fn send_subscribes(&mut self) {
+        for (link, missing) in self.mesh.links.iter_mut().zip(&self.missing) {
+            for contact in missing {
+                let _ = write!(link.begin_stanza(), "<presence type='subscribe' to='{contact}'/>");
+                link.end_stanza();
             }
         }
     }
 
     /// Fetches the rosters again, in case a roster push was missed.
-    fn look(&mut self) {
+    fn refetch_rosters(&mut self) {
         for link in &mut self.mesh.links {
-            link.stanza().extend_from_slice(ROSTER_GET);
-            link.stanza_done();
+            link.begin_stanza().extend_from_slice(ROSTER_GET);
+            link.end_stanza();
         }
     }
 
-    fn receive(&mut self, text: &mut String) -> Result<(), LinkError> {
-        for (link, wanting) in self.mesh.links.iter_mut().zip(&mut self.wanting) {
+    fn receive(&mut self, text: &mut String) -> Result<(), ClientError> {
+        for (link, missing) in self.mesh.links.iter_mut().zip(&mut self.missing) {
             while link.next_element(text)? {
-                befriend(link, wanting, text);
+                on_subscription_stanza(link, missing, text);
             }
         }
         Ok(())
     }
 }
 
-fn befriend(link: &mut Link, wanting: &mut BTreeSet<String>, text: &str) {
+fn on_subscription_stanza(link: &mut ClientLink, missing: &mut BTreeSet<String>, text: &str) {
     match (element::name(text), element::attribute(text, "type"), element::attribute(text, "from")) {
         ("presence", Some("subscribe"), Some(from)) => {
-            let _ = write!(link.stanza(), "<presence type='subscribed' to='{from}'/>");
-            link.stanza_done();
+            let _ = write!(link.begin_stanza(), "<presence type='subscribed' to='{from}'/>");
+            link.end_stanza();
         }
-        ("iq", Some("set" | "result"), _) => both(text).for_each(|contact| {
-            wanting.remove(contact);
+        ("iq", Some("set" | "result"), _) => mutual_contacts(text).for_each(|contact| {
+            missing.remove(contact);
         }),
         _ => {}
     }
 }
 
-impl Group for Befriend {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+impl ClientGroup for RosterSetup {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let mut text = String::new();
         for account in self.mesh.accounts() {
             let mut link = run.log_in(account, Some("load")).await?;
-            link.stanza().extend_from_slice(ROSTER_GET);
+            link.begin_stanza().extend_from_slice(ROSTER_GET);
             expect_result(&mut link, "roster", &mut text).await?;
             let others = self.mesh.accounts().filter(|other| *other != account);
-            let mut wanting: BTreeSet<String> = others.map(|other| run.target.bare_jid(other)).collect();
-            both(&text).for_each(|contact| {
-                wanting.remove(contact);
+            let mut missing: BTreeSet<String> = others.map(|other| run.target.bare_jid(other)).collect();
+            mutual_contacts(&text).for_each(|contact| {
+                missing.remove(contact);
             });
-            link.stanza().extend_from_slice(b"<presence/>");
-            link.stanza_done();
+            link.begin_stanza().extend_from_slice(b"<presence/>");
+            link.end_stanza();
             self.mesh.links.push(link);
-            self.wanting.push(wanting);
+            self.missing.push(missing);
         }
         // The subscriptions are made here and not in `work`: the meshes need not start together, and thousands of
         // connections at once would only be slower.
-        self.befriend_all(run).await?;
+        self.subscribe_all(run).await?;
         for link in &mut self.mesh.links {
             let _ = tokio::time::timeout(Duration::from_secs(5), link.close()).await;
         }
@@ -159,29 +159,29 @@ impl Group for Befriend {
         Ok(())
     }
 
-    async fn work(&mut self, _run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, _run: &LoadRun) -> Result<(), ClientError> {
         Ok(())
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.mesh.links
     }
 }
 
-impl Befriend {
-    async fn befriend_all(&mut self, run: &Run) -> Result<(), LinkError> {
+impl RosterSetup {
+    async fn subscribe_all(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let began = Instant::now();
         let mut text = String::new();
-        self.ask();
+        self.send_subscribes();
         loop {
-            let missing: usize = self.wanting.iter().map(BTreeSet::len).sum();
+            let missing: usize = self.missing.iter().map(BTreeSet::len).sum();
             if missing == 0 {
-                Tally::add(&run.tally.received, u64::from(self.mesh.size));
+                RunStats::add(&run.stats.received, u64::from(self.mesh.size));
                 return Ok(());
             }
-            if began.elapsed() > run.patience * 6 {
-                let answer = format!("{missing} contacts are missing still; run this again");
-                return Err(LinkError::Refused { stage: "subscriptions", answer });
+            if began.elapsed() > run.idle_timeout * 6 {
+                let response = format!("{missing} contacts are missing still; run this again");
+                return Err(ClientError::Rejected { stage: "subscriptions", response });
             }
             match tokio::time::timeout(Duration::from_secs(2), progress(&mut self.mesh.links)).await {
                 Ok(result) => {
@@ -189,8 +189,8 @@ impl Befriend {
                     self.receive(&mut text)?;
                 }
                 Err(_) => {
-                    self.look();
-                    self.ask();
+                    self.refetch_rosters();
+                    self.send_subscribes();
                 }
             }
         }
@@ -203,8 +203,9 @@ mod tests {
 
     #[test]
     fn meshes_cover_the_accounts() {
-        let split =
-            |accounts| Mesh::split(5, accounts, 10).map(|mesh| (mesh.first, mesh.size)).collect::<Vec<_>>();
+        let split = |accounts| {
+            ContactMesh::split(5, accounts, 10).map(|mesh| (mesh.first, mesh.size)).collect::<Vec<_>>()
+        };
         assert_eq!(split(0), []);
         assert_eq!(split(11), [(5, 11)]);
         assert_eq!(split(25), [(5, 11), (16, 11), (27, 3)]);
@@ -214,6 +215,6 @@ mod tests {
     fn mutual_contacts_are_read_from_rosters() {
         let roster = "<iq><query><item jid='a@x' subscription='both'/><item jid='b@x' subscription='to'/>\
                       <item subscription=\"both\" jid=\"c@x\"><group>g</group></item></query></iq>";
-        assert_eq!(both(roster).collect::<Vec<_>>(), ["a@x", "c@x"]);
+        assert_eq!(mutual_contacts(roster).collect::<Vec<_>>(), ["a@x", "c@x"]);
     }
 }

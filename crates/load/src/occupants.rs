@@ -2,19 +2,19 @@
 
 use clap::Args;
 
-use crate::common::Common;
-use crate::link::{Link, LinkError};
-use crate::mesh::Mesh;
-use crate::room::Room;
+use crate::common::CommonArgs;
+use crate::link::{ClientError, ClientLink};
+use crate::mesh::ContactMesh;
+use crate::room::TargetRoom;
 use crate::rooms;
-use crate::run::{Group, Run, stay};
-use crate::tally::Tally;
+use crate::run::{ClientGroup, LoadRun, stay_connected};
+use crate::stats::RunStats;
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct OccupantLoadArgs {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: CommonArgs,
     /// Clients in each room
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     occupants: u32,
@@ -27,44 +27,44 @@ pub(crate) struct Options {
 }
 
 /// A group of clients that are in the same rooms.
-struct Occupants {
+struct IdleOccupants {
     service: String,
     rooms: u32,
-    mesh: Mesh,
+    mesh: ContactMesh,
 }
 
-impl Options {
-    pub(crate) async fn play(self) -> Result<bool, String> {
+impl OccupantLoadArgs {
+    pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common, occupants, rooms, service } = self;
         let service = rooms::service(service, &common.domain);
-        let group = |mesh| Occupants { service: service.clone(), rooms, mesh };
-        let groups = Mesh::split(common.first, common.clients, occupants - 1).map(group).collect();
+        let group = |mesh| IdleOccupants { service: service.clone(), rooms, mesh };
+        let groups = ContactMesh::split(common.first, common.clients, occupants - 1).map(group).collect();
         crate::measure("occupants", &common, groups, "occupant").await
     }
 }
 
-impl Group for Occupants {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
+impl ClientGroup for IdleOccupants {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         for account in self.mesh.accounts() {
             self.mesh.links.push(run.log_in(account, Some("load")).await?);
         }
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         for number in 0..self.rooms {
             let room = format!("load-{:08x}-{}-{number}@{}", run.number, self.mesh.first, self.service);
-            let room = Room(room);
+            let room = TargetRoom(room);
             for (account, link) in self.mesh.accounts().zip(&mut self.mesh.links) {
                 room.enter(link, &format!("n{account}"), "").await?;
-                Tally::add(&run.tally.received, 1);
+                RunStats::add(&run.stats.received, 1);
             }
         }
-        stay(&mut self.mesh.links, run).await;
+        stay_connected(&mut self.mesh.links, run).await;
         Ok(())
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.mesh.links
     }
 }

@@ -3,31 +3,31 @@
 
 use std::io::Write;
 
-use crate::check::Identity;
+use crate::check::StanzaTag;
 use crate::element;
-use crate::link::LinkError;
-use crate::mesh::Mesh;
-use crate::run::Run;
-use crate::spread::Medium;
+use crate::fanout::FanoutChannel;
+use crate::link::ClientError;
+use crate::mesh::ContactMesh;
+use crate::run::LoadRun;
 
 /// Changes of presence, which contacts of a client get.
-pub(crate) struct Presence;
+pub(crate) struct PresenceFanout;
 
-impl Medium for Presence {
+impl FanoutChannel for PresenceFanout {
     // RFC 6121 4.4.2: the server sends a client's presence back to it, but that is no delivery to a contact.
     const REACHES_SENDER: bool = false;
 
-    async fn enter(&mut self, mesh: &mut Mesh, run: &Run) -> Result<(), LinkError> {
-        mesh.enter(run).await
+    async fn set_up(&mut self, mesh: &mut ContactMesh, run: &LoadRun) -> Result<(), ClientError> {
+        mesh.log_in(run).await
     }
 
-    fn write(&self, identity: Identity, out: &mut Vec<u8>) {
-        let show = if identity.n.is_multiple_of(2) { "<show>away</show>" } else { "" };
-        let _ = write!(out, "<presence>{show}<status>{identity}</status></presence>");
+    fn write(&self, stanza_tag: StanzaTag, out: &mut Vec<u8>) {
+        let show = if stanza_tag.n.is_multiple_of(2) { "<show>away</show>" } else { "" };
+        let _ = write!(out, "<presence>{show}<status>{stanza_tag}</status></presence>");
     }
 
-    fn identity(text: &str) -> Option<Identity> {
+    fn identity(text: &str) -> Option<StanzaTag> {
         let status = element::text(text, "status").filter(|_| element::name(text) == "presence");
-        status.and_then(Identity::parse)
+        status.and_then(StanzaTag::parse)
     }
 }

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 /// The CPU time and memory of a process and all its descendants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Usage {
+pub(crate) struct ResourceUsage {
     /// User and system time since the start. Descendants that have ended are included.
     pub(crate) cpu: Duration,
     /// Resident memory in bytes. Shared memory is divided equally among the processes that share it. So the buffers
@@ -18,16 +18,16 @@ pub(crate) struct Usage {
 
 /// One of the given processes, with its descendants.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Process {
+pub(crate) struct ProcessSample {
     pub(crate) pid: u32,
     /// The name of the process in /proc. Empty if the process has ended.
     pub(crate) name: String,
-    pub(crate) usage: Usage,
+    pub(crate) usage: ResourceUsage,
 }
 
 /// One line of /proc/PID/stat.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Stat {
+struct ProcStat {
     name: String,
     parent: u32,
     ticks: u64,
@@ -35,10 +35,10 @@ struct Stat {
     ended_ticks: u64,
 }
 
-impl Usage {
+impl ResourceUsage {
     /// The sum over all `processes`.
-    pub(crate) fn total(processes: &[Process]) -> Self {
-        processes.iter().fold(Self::default(), |sum, Process { usage, .. }| Self {
+    pub(crate) fn total(processes: &[ProcessSample]) -> Self {
+        processes.iter().fold(Self::default(), |sum, ProcessSample { usage, .. }| Self {
             cpu: sum.cpu + usage.cpu,
             resident_bytes: sum.resident_bytes + usage.resident_bytes,
             processes: sum.processes + usage.processes,
@@ -48,7 +48,7 @@ impl Usage {
 
 /// Returns the usage of each process in `roots`, with its descendants. A descendant of two roots counts for the
 /// nearer one. A process that has ended counts as 0.
-pub(crate) fn usage(roots: &[u32]) -> io::Result<Vec<Process>> {
+pub(crate) fn usage(roots: &[u32]) -> io::Result<Vec<ProcessSample>> {
     let mut stats = HashMap::new();
     for entry in fs::read_dir("/proc")? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
@@ -61,14 +61,14 @@ pub(crate) fn usage(roots: &[u32]) -> io::Result<Vec<Process>> {
         }
     }
     let of_root = |root: &u32| {
-        let mut usage = Usage::default();
+        let mut usage = ResourceUsage::default();
         for (pid, stat) in stats.iter().filter(|(pid, _)| root_of(**pid, roots, &stats) == Some(*root)) {
             usage.cpu += exact_cpu(*pid).unwrap_or_else(|| duration(stat.ticks)) + duration(stat.ended_ticks);
             usage.processes += 1;
             usage.resident_bytes += resident_bytes(*pid);
         }
         let name = stats.get(root).map(|stat| stat.name.clone()).unwrap_or_default();
-        Process { pid: *root, name, usage }
+        ProcessSample { pid: *root, name, usage }
     };
     Ok(roots.iter().map(of_root).collect())
 }
@@ -95,7 +95,7 @@ fn duration(ticks: u64) -> Duration {
 }
 
 /// The nearest of `roots` that is the process itself or one of its ancestors.
-fn root_of(pid: u32, roots: &[u32], stats: &HashMap<u32, Stat>) -> Option<u32> {
+fn root_of(pid: u32, roots: &[u32], stats: &HashMap<u32, ProcStat>) -> Option<u32> {
     let mut at = pid;
     // No real process tree is this deep. The limit also ends a cycle, which can appear if processes change while they
     // are listed.
@@ -110,13 +110,13 @@ fn root_of(pid: u32, roots: &[u32], stats: &HashMap<u32, Stat>) -> Option<u32> {
 
 /// Parses a line `pid (comm) state ppid ...` (proc(5)). `comm` may contain blanks and brackets, so the fields are
 /// counted from the last `)`.
-fn parse_stat(line: &str) -> Option<Stat> {
+fn parse_stat(line: &str) -> Option<ProcStat> {
     let end = line.rfind(')')?;
     let name = line.get(line.find('(')? + 1..end)?.to_owned();
     let fields: Vec<&str> = line.get(end + 1..)?.split_ascii_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     let (ticks, ended_ticks) = (field(14)? + field(15)?, field(16)? + field(17)?);
-    Some(Stat { name, parent: u32::try_from(field(4)?).ok()?, ticks, ended_ticks })
+    Some(ProcStat { name, parent: u32::try_from(field(4)?).ok()?, ticks, ended_ticks })
 }
 
 /// Reads the memory from smaps_rollup, which is exact. The counters in `status` may be wrong by some pages for each
@@ -163,7 +163,7 @@ mod tests {
         let line = "12 (a ) b) S 7 1 1 0 -1 4 9 9 9 9 100 20 3 4 20 0 1 0 5 6 7";
         assert_eq!(
             parse_stat(line),
-            Some(Stat { name: "a ) b".to_owned(), parent: 7, ticks: 120, ended_ticks: 7 })
+            Some(ProcStat { name: "a ) b".to_owned(), parent: 7, ticks: 120, ended_ticks: 7 })
         );
         for line in ["", "12 (a", "12 (a) S 7 1", "12 (a) S x 1 1 0 -1 4 9 9 9 9 100 20 3 4"] {
             assert_eq!(parse_stat(line), None, "{line}");
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn descendants_are_found_in_any_tree() {
-        let stat = |parent| Stat { name: String::new(), parent, ticks: 0, ended_ticks: 0 };
+        let stat = |parent| ProcStat { name: String::new(), parent, ticks: 0, ended_ticks: 0 };
         let stats =
             HashMap::from([(10, stat(1)), (11, stat(10)), (12, stat(11)), (20, stat(1)), (30, stat(30))]);
         let found = |pid| root_of(pid, &[10, 12], &stats);
@@ -183,10 +183,10 @@ mod tests {
     fn this_process_is_measured() {
         let own = std::process::id();
         let processes = usage(&[own, u32::MAX]).unwrap();
-        let total = Usage::total(&processes);
+        let total = ResourceUsage::total(&processes);
         assert!(total.processes >= 1 && total.resident_bytes > 0, "{processes:?}");
         assert_eq!(processes.iter().map(|process| process.pid).collect::<Vec<_>>(), [own, u32::MAX]);
-        assert_eq!(processes[1].usage, Usage::default());
+        assert_eq!(processes[1].usage, ResourceUsage::default());
         assert!(exact_cpu(own).is_some_and(|cpu| !cpu.is_zero()));
     }
 }

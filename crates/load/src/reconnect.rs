@@ -4,80 +4,88 @@ use std::time::Instant;
 
 use clap::Args;
 
-use crate::common::Common;
-use crate::fast::Token;
-use crate::link::{Link, LinkError};
-use crate::resume::Return;
-use crate::run::{Group, Run};
-use crate::tally::Tally;
-use crate::target::Resumption;
+use crate::common::CommonArgs;
+use crate::fast::FastCredentials;
+use crate::link::{ClientError, ClientLink};
+use crate::resume::ResumeOutcome;
+use crate::run::{ClientGroup, LoadRun};
+use crate::stats::RunStats;
+use crate::target::ResumptionPolicy;
 
 /// The number of seconds for which a lost stream should be resumable.
 const RESUME_SECONDS: u32 = 300;
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct ReconnectArgs {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: CommonArgs,
 }
 
 /// One client.
-struct Phone {
+struct ReconnectingClient {
     account: u32,
-    place: u32,
+    index: u32,
     clients: u32,
-    links: Vec<Link>,
+    links: Vec<ClientLink>,
     /// `None` if the server does not offer tokens.
-    token: Option<Token>,
+    token: Option<FastCredentials>,
 }
 
-impl Options {
-    pub(crate) async fn play(self) -> Result<bool, String> {
+impl ReconnectArgs {
+    pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common } = self;
         let (first, clients) = (common.first, common.clients);
-        let phone = |place| Phone { account: first + place, place, clients, links: Vec::new(), token: None };
-        let resumption = Resumption { seconds: RESUME_SECONDS, stay_away: 0, away_seconds: RESUME_SECONDS };
+        let client = |index| ReconnectingClient {
+            account: first + index,
+            index,
+            clients,
+            links: Vec::new(),
+            token: None,
+        };
+        let resumption =
+            ResumptionPolicy { seconds: RESUME_SECONDS, stay_away: 0, away_seconds: RESUME_SECONDS };
         let target = common.resuming_target(resumption)?;
-        crate::measure_at("reconnect", target, &common, (0..clients).map(phone).collect(), "resumption").await
+        crate::measure_at("reconnect", target, &common, (0..clients).map(client).collect(), "resumption")
+            .await
     }
 }
 
-impl Phone {
+impl ReconnectingClient {
     /// Drops the connection, and resumes the stream on a new one.
-    async fn resume(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn resume(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let Some(stream) = self.links.pop().and_then(|mut link| link.suspend()) else {
-            let answer = "the server resumes no streams".to_owned();
-            return Err(LinkError::Refused { stage: "resumption", answer });
+            let response = "the server resumes no streams".to_owned();
+            return Err(ClientError::Rejected { stage: "resumption", response });
         };
         let began = Instant::now();
         let link = match &mut self.token {
             Some(token) => run.target.resume_by_token(self.account, token, stream).await?,
             None => {
-                let (home, mut suspended) = (run.target.home(self.account), Some(stream));
-                let (link, way) = run.target.come_back(home, self.account, "load", &mut suspended).await?;
-                if !matches!(way, Return::Resumed) {
-                    Tally::add(&run.tally.refused, 1);
+                let (home, mut suspended) = (run.target.home_server(self.account), Some(stream));
+                let (link, way) = run.target.reconnect(home, self.account, "load", &mut suspended).await?;
+                if !matches!(way, ResumeOutcome::Resumed) {
+                    RunStats::add(&run.stats.rejected, 1);
                 }
                 link
             }
         };
-        run.tally.latency(began.elapsed());
-        Tally::add(&run.tally.received, 1);
-        Tally::add(&run.tally.round_trips, link.round_trips);
+        run.stats.latency(began.elapsed());
+        RunStats::add(&run.stats.received, 1);
+        RunStats::add(&run.stats.round_trips, link.round_trips);
         self.links.push(link);
         Ok(())
     }
 }
 
-impl Group for Phone {
-    async fn enter(&mut self, run: &Run) -> Result<(), LinkError> {
-        let turn = run.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+impl ClientGroup for ReconnectingClient {
+    async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        let turn = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         let with_token = run.target.log_in_for_token(self.account).await?;
         drop(turn);
         let link = match with_token {
             Some((link, token)) => {
-                Tally::add(&run.tally.logged_in, 1);
+                RunStats::add(&run.stats.logged_in, 1);
                 self.token = Some(token);
                 link
             }
@@ -87,19 +95,19 @@ impl Group for Phone {
         Ok(())
     }
 
-    async fn work(&mut self, run: &Run) -> Result<(), LinkError> {
+    async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let deadline = run.deadline(Instant::now());
-        for _ in 0..run.share(self.place.into(), self.clients.into()) {
+        for _ in 0..run.share(self.index.into(), self.clients.into()) {
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 break;
             }
-            Tally::add(&run.tally.sent, 1);
+            RunStats::add(&run.stats.sent, 1);
             self.resume(run).await?;
         }
         Ok(())
     }
 
-    fn links(&mut self) -> &mut Vec<Link> {
+    fn links(&mut self) -> &mut Vec<ClientLink> {
         &mut self.links
     }
 }

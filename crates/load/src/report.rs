@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use crate::failover::Outcome;
-use crate::run::{Measured, Run};
-use crate::served::Served;
+use crate::failover::FailoverReport;
+use crate::run::{LoadRun, RunMeasurements};
+use crate::server_usage::ServerUsage;
 
 /// The result of one run.
 #[derive(Debug, Serialize)]
-pub(crate) struct Report {
+pub(crate) struct LoadReport {
     scenario: &'static str,
     domain: String,
     /// The TLS version and cipher suite of the first login.
@@ -27,25 +27,25 @@ pub(crate) struct Report {
     operation: &'static str,
     operations: u64,
     operations_per_second: f64,
-    check: Check,
+    check: DeliveryCounts,
     /// `None` if no latency was measured.
-    latency_milliseconds: Option<Latency>,
+    latency_milliseconds: Option<LatencyPercentiles>,
     /// `None` without --server-pid.
-    server: Option<Served>,
+    server: Option<ServerUsage>,
     generator_cpu_microseconds_per_operation: f64,
     /// The number of waits for the server from the TLS handshake to the resumed stream. 0 if the scenario resumes no
     /// streams.
     round_trips_per_operation: f64,
     /// Only for a failover run.
     #[serde(skip_serializing_if = "Option::is_none")]
-    failover: Option<Outcome>,
+    failover: Option<FailoverReport>,
     /// The errors of connections, each with its number.
     errors: BTreeMap<String, u64>,
 }
 
 /// The counts of stanzas that were sent, arrived, or did not arrive as they should.
 #[derive(Debug, Serialize)]
-struct Check {
+struct DeliveryCounts {
     sent: u64,
     received: u64,
     lost: u64,
@@ -61,7 +61,7 @@ struct Check {
 
 /// Percentiles of latencies, in milliseconds.
 #[derive(Debug, Serialize)]
-pub(crate) struct Latency {
+pub(crate) struct LatencyPercentiles {
     pub(crate) p50: f64,
     pub(crate) p90: f64,
     pub(crate) p99: f64,
@@ -69,62 +69,63 @@ pub(crate) struct Latency {
     pub(crate) max: f64,
 }
 
-impl Report {
+impl LoadReport {
     /// `operation` is the name of one operation. For "session" the logins are counted, for all others the received
     /// stanzas or successful logins.
-    pub(crate) fn new(run: &Run, measured: &Measured, operation: &'static str) -> Self {
-        let tally = &run.tally;
+    pub(crate) fn new(run: &LoadRun, measurements: &RunMeasurements, operation: &'static str) -> Self {
+        let stats = &run.stats;
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let operations = if operation == "session" { load(&tally.logged_in) } else { load(&tally.received) };
-        let seconds = measured.duration.as_secs_f64();
+        let operations = if operation == "session" { load(&stats.logged_in) } else { load(&stats.received) };
+        let seconds = measurements.duration.as_secs_f64();
         Self {
             scenario: run.name,
             domain: run.target.domain.clone(),
-            tls: tally.tls.lock().clone(),
+            tls: stats.tls.lock().clone(),
             stream_management: run.target.stream_management.is_some(),
-            logged_in: load(&tally.logged_in),
-            failed_logins: load(&tally.failed_logins),
+            logged_in: load(&stats.logged_in),
+            failed_logins: load(&stats.failed_logins),
             seconds,
             operation,
             operations,
             operations_per_second: per(operations as f64, seconds),
-            check: Check {
-                sent: load(&tally.sent),
-                received: load(&tally.received),
-                lost: load(&tally.lost),
-                doubled: load(&tally.doubled),
-                out_of_order: load(&tally.out_of_order),
-                corrupted: load(&tally.corrupted),
-                refused: load(&tally.refused),
-                unacknowledged: load(&tally.unacknowledged),
+            check: DeliveryCounts {
+                sent: load(&stats.sent),
+                received: load(&stats.received),
+                lost: load(&stats.lost),
+                doubled: load(&stats.duplicates),
+                out_of_order: load(&stats.out_of_order),
+                corrupted: load(&stats.corrupted),
+                refused: load(&stats.rejected),
+                unacknowledged: load(&stats.unacknowledged),
             },
-            latency_milliseconds: Latency::new(&tally.latencies()),
-            server: Served::new(measured, operations, load(&tally.logged_in)),
+            latency_milliseconds: LatencyPercentiles::new(&stats.latencies()),
+            server: ServerUsage::new(measurements, operations, load(&stats.logged_in)),
             generator_cpu_microseconds_per_operation: per(
-                measured.generator_cpu.as_secs_f64() * 1e6,
+                measurements.generator_cpu.as_secs_f64() * 1e6,
                 operations as f64,
             ),
-            round_trips_per_operation: per(load(&tally.round_trips) as f64, operations as f64),
+            round_trips_per_operation: per(load(&stats.round_trips) as f64, operations as f64),
             failover: None,
-            errors: tally.errors(),
+            errors: stats.errors(),
         }
     }
 
-    pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
-        Self { failover: Some(outcome), ..self }
+    pub(crate) fn with_failover(self, report: FailoverReport) -> Self {
+        Self { failover: Some(report), ..self }
     }
 
     /// Returns whether all stanzas arrived as they should and no connection failed.
     pub(crate) fn is_clean(&self) -> bool {
-        let Check { lost, doubled, out_of_order, corrupted, refused, unacknowledged, .. } = self.check;
+        let DeliveryCounts { lost, doubled, out_of_order, corrupted, refused, unacknowledged, .. } =
+            self.check;
         let faults = [lost, doubled, out_of_order, corrupted, refused, unacknowledged, self.failed_logins];
         faults.iter().all(|count| *count == 0)
             && self.errors.is_empty()
-            && self.failover.as_ref().is_none_or(Outcome::is_clean)
+            && self.failover.as_ref().is_none_or(FailoverReport::is_clean)
     }
 }
 
-impl Latency {
+impl LatencyPercentiles {
     /// The percentiles of a histogram in microseconds. `None` if it is empty.
     pub(crate) fn new(histogram: &Histogram<u64>) -> Option<Self> {
         let at = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
@@ -143,7 +144,7 @@ pub(crate) fn per(amount: f64, count: f64) -> f64 {
     if count > 0.0 { amount / count } else { 0.0 }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for LoadReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let tls = self.tls.as_deref().unwrap_or("no TLS");
         let management = if self.stream_management { ", stream management" } else { "" };
@@ -154,14 +155,22 @@ impl fmt::Display for Report {
             out,
             "  done             {operations} x {operation} in {seconds:.1} s: {operations_per_second:.0}/s"
         )?;
-        if let Some(Latency { p50, p90, p99, p999, max }) = self.latency_milliseconds {
+        if let Some(LatencyPercentiles { p50, p90, p99, p999, max }) = self.latency_milliseconds {
             writeln!(
                 out,
                 "  latency, ms      p50 {p50:.2}  p90 {p90:.2}  p99 {p99:.2}  p99.9 {p999:.2}  max {max:.2}"
             )?;
         }
-        let Check { sent, received, lost, doubled, out_of_order, corrupted, refused, unacknowledged } =
-            self.check;
+        let DeliveryCounts {
+            sent,
+            received,
+            lost,
+            doubled,
+            out_of_order,
+            corrupted,
+            refused,
+            unacknowledged,
+        } = self.check;
         writeln!(out, "  sent, received   {sent}, {received}")?;
         writeln!(
             out,
@@ -197,9 +206,9 @@ mod tests {
     #[test]
     fn percentiles_are_milliseconds() {
         let mut histogram = Histogram::new(3).unwrap();
-        assert!(Latency::new(&histogram).is_none());
+        assert!(LatencyPercentiles::new(&histogram).is_none());
         (1..=1000).for_each(|n| histogram.record(n * 1_000).unwrap());
-        let latency = Latency::new(&histogram).unwrap();
+        let latency = LatencyPercentiles::new(&histogram).unwrap();
         for (value, expected) in [(latency.p50, 500.0), (latency.p99, 990.0), (latency.max, 1_000.0)] {
             assert!((value - expected).abs() / expected < 0.002, "{value} is not {expected}");
         }

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::str::FromStr;
 
 use crate::element::{self, escape};
-use crate::link::{Link, LinkError};
+use crate::link::{ClientError, ClientLink};
 use crate::target::expect_result;
 
 /// The type of the configuration form (15.5.3).
@@ -13,12 +13,12 @@ const CONFIGURATION: &str = "http://jabber.org/protocol/muc#roomconfig";
 
 /// A field of the configuration form, and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Field {
+pub(crate) struct RoomConfigField {
     name: String,
     value: String,
 }
 
-impl FromStr for Field {
+impl FromStr for RoomConfigField {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -27,7 +27,7 @@ impl FromStr for Field {
     }
 }
 
-impl fmt::Display for Field {
+impl fmt::Display for RoomConfigField {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "<field var='{}'><value>{}</value></field>", escape(&self.name), escape(&self.value))
     }
@@ -35,27 +35,32 @@ impl fmt::Display for Field {
 
 /// A room's address.
 #[derive(Clone, Debug)]
-pub(crate) struct Room(pub(crate) String);
+pub(crate) struct TargetRoom(pub(crate) String);
 
-impl Room {
+impl TargetRoom {
     /// Enters with this nickname, and waits for the client's own presence (7.2.2). If the room is new, the client
     /// accepts its default configuration (10.1.2). Returns the number of other occupants whose presence came.
-    pub(crate) async fn enter(&self, link: &mut Link, nick: &str, status: &str) -> Result<u64, LinkError> {
+    pub(crate) async fn enter(
+        &self,
+        link: &mut ClientLink,
+        nick: &str,
+        status: &str,
+    ) -> Result<u64, ClientError> {
         let Self(room) = self;
         let _ = write!(
-            link.stanza(),
+            link.begin_stanza(),
             "<presence to='{room}/{nick}'><status>{status}</status>\
              <x xmlns='http://jabber.org/protocol/muc'><history maxstanzas='0'/></x></presence>"
         );
-        link.stanza_done();
+        link.end_stanza();
         let (mut text, mut occupants) = (String::new(), 0);
         loop {
-            link.element(&mut text).await?;
+            link.read_element(&mut text).await?;
             if !self.is_presence(&text) {
                 continue;
             }
             if element::attribute(&text, "type") == Some("error") {
-                return Err(LinkError::Refused { stage: "entering a room", answer: text });
+                return Err(ClientError::Rejected { stage: "entering a room", response: text });
             }
             if has_status(&text, "110") {
                 break;
@@ -69,32 +74,41 @@ impl Room {
     }
 
     /// Changes these fields of the room's configuration (10.2).
-    pub(crate) async fn configure(&self, link: &mut Link, fields: &[Field]) -> Result<(), LinkError> {
+    pub(crate) async fn configure(
+        &self,
+        link: &mut ClientLink,
+        fields: &[RoomConfigField],
+    ) -> Result<(), ClientError> {
         let Self(room) = self;
-        let kind = Field { name: "FORM_TYPE".to_owned(), value: CONFIGURATION.to_owned() };
+        let kind = RoomConfigField { name: "FORM_TYPE".to_owned(), value: CONFIGURATION.to_owned() };
         // 10.1.2: a form without any field accepts the configuration as it is.
         let kind = Some(&kind).filter(|_| !fields.is_empty());
-        let fields: String = kind.into_iter().chain(fields).map(Field::to_string).collect();
+        let fields: String = kind.into_iter().chain(fields).map(RoomConfigField::to_string).collect();
         let _ = write!(
-            link.stanza(),
+            link.begin_stanza(),
             "<iq type='set' id='room' to='{room}'><query xmlns='http://jabber.org/protocol/muc#owner'>\
              <x xmlns='jabber:x:data' type='submit'>{fields}</x></query></iq>"
         );
-        link.stanza_done();
+        link.end_stanza();
         expect_result(link, "configuring a room", &mut String::new()).await
     }
 
     /// Leaves the room, and waits for its confirmation (7.14).
-    pub(crate) async fn leave(&self, link: &mut Link, nick: &str, status: &str) -> Result<(), LinkError> {
+    pub(crate) async fn leave(
+        &self,
+        link: &mut ClientLink,
+        nick: &str,
+        status: &str,
+    ) -> Result<(), ClientError> {
         let Self(room) = self;
         let _ = write!(
-            link.stanza(),
+            link.begin_stanza(),
             "<presence to='{room}/{nick}' type='unavailable'><status>{status}</status></presence>"
         );
-        link.stanza_done();
+        link.end_stanza();
         let mut text = String::new();
         loop {
-            link.element(&mut text).await?;
+            link.read_element(&mut text).await?;
             let is_own = self.is_presence(&text) && has_status(&text, "110");
             if is_own && element::attribute(&text, "type") == Some("unavailable") {
                 return Ok(());
@@ -132,14 +146,14 @@ mod tests {
                         <status code='110'/></x></presence>";
         assert!(has_status(presence, "110") && has_status(presence, "201"));
         assert!(!has_status(presence, "100") && !has_status("<presence/>", "110"));
-        let room = Room("r@x".to_owned());
+        let room = TargetRoom("r@x".to_owned());
         assert!(room.is_presence(presence) && !room.is_presence("<presence from='r@x'/>"));
     }
 
     #[test]
     fn field_keeps_its_value_whole() {
-        let field = Field::from_str("a=b=<c>").map(|field| field.to_string());
+        let field = RoomConfigField::from_str("a=b=<c>").map(|field| field.to_string());
         assert_eq!(field.as_deref(), Ok("<field var='a'><value>b=&lt;c&gt;</value></field>"));
-        assert!(Field::from_str("a").is_err());
+        assert!(RoomConfigField::from_str("a").is_err());
     }
 }

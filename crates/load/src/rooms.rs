@@ -4,26 +4,26 @@ use std::io::Write;
 
 use clap::Args;
 
-use crate::check::Identity;
-use crate::cli::Pace;
-use crate::common::Common;
+use crate::check::StanzaTag;
+use crate::cli::RateArgs;
+use crate::common::CommonArgs;
 use crate::element;
-use crate::link::LinkError;
-use crate::mesh::Mesh;
-use crate::room::Room;
-use crate::run::Run;
-use crate::spread::{Medium, Rhythm, Spread};
+use crate::fanout::{FanoutChannel, FanoutGroup, SendRate};
+use crate::link::ClientError;
+use crate::mesh::ContactMesh;
+use crate::room::TargetRoom;
+use crate::run::LoadRun;
 
 /// Follows the identity in each message, so that it is as long as a usual chat message.
 const FILLER: &str = " the quick brown fox jumps over the lazy dog and then it rests for a while";
 
 /// The command line options of this scenario.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct RoomLoadArgs {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) common: CommonArgs,
     #[command(flatten)]
-    pace: Pace,
+    pace: RateArgs,
     /// Clients in each room
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     occupants: u32,
@@ -38,32 +38,32 @@ pub(crate) fn service(named: Option<String>, domain: &str) -> String {
 }
 
 /// The room of a group of clients.
-struct Talk {
+struct RoomFanout {
     service: String,
-    room: Room,
+    room: TargetRoom,
 }
 
-impl Options {
-    pub(crate) async fn play(self) -> Result<bool, String> {
+impl RoomLoadArgs {
+    pub(crate) async fn run_scenario(self) -> Result<bool, String> {
         let Self { common, pace, occupants, service: named } = self;
         let (clients, window) = (common.clients, pace.window);
-        let rhythm = Rhythm { window, interval: pace.interval(clients), senders: clients };
+        let send_rate = SendRate { window, interval: pace.interval(clients), senders: clients };
         let service = service(named, &common.domain);
-        let group = |mesh: Mesh| {
-            let place = mesh.first - common.first;
-            let talk = Talk { service: service.clone(), room: Room(String::new()) };
-            Spread::new(talk, mesh, rhythm, place)
+        let group = |mesh: ContactMesh| {
+            let index = mesh.first - common.first;
+            let room_fanout = RoomFanout { service: service.clone(), room: TargetRoom(String::new()) };
+            FanoutGroup::new(room_fanout, mesh, send_rate, index)
         };
-        let groups = Mesh::split(common.first, clients, occupants - 1).map(group).collect();
+        let groups = ContactMesh::split(common.first, clients, occupants - 1).map(group).collect();
         crate::measure("rooms", &common, groups, "delivery").await
     }
 }
 
-impl Medium for Talk {
+impl FanoutChannel for RoomFanout {
     const REACHES_SENDER: bool = true;
 
-    async fn enter(&mut self, mesh: &mut Mesh, run: &Run) -> Result<(), LinkError> {
-        self.room = Room(format!("load-{:08x}-{}@{}", run.number, mesh.first, self.service));
+    async fn set_up(&mut self, mesh: &mut ContactMesh, run: &LoadRun) -> Result<(), ClientError> {
+        self.room = TargetRoom(format!("load-{:08x}-{}@{}", run.number, mesh.first, self.service));
         for account in mesh.accounts() {
             let mut link = run.log_in(account, Some("load")).await?;
             self.room.enter(&mut link, &format!("n{account}"), "").await?;
@@ -72,16 +72,16 @@ impl Medium for Talk {
         Ok(())
     }
 
-    fn write(&self, identity: Identity, out: &mut Vec<u8>) {
-        let Room(room) = &self.room;
+    fn write(&self, stanza_tag: StanzaTag, out: &mut Vec<u8>) {
+        let TargetRoom(room) = &self.room;
         let _ = write!(
             out,
-            "<message type='groupchat' to='{room}' id='{identity}'><body>{identity}{FILLER}</body></message>"
+            "<message type='groupchat' to='{room}' id='{stanza_tag}'><body>{stanza_tag}{FILLER}</body></message>"
         );
     }
 
-    fn identity(text: &str) -> Option<Identity> {
+    fn identity(text: &str) -> Option<StanzaTag> {
         let body = element::text(text, "body").filter(|_| element::name(text) == "message")?;
-        body.strip_suffix(FILLER).and_then(Identity::parse)
+        body.strip_suffix(FILLER).and_then(StanzaTag::parse)
     }
 }

@@ -8,45 +8,45 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Semaphore, mpsc, watch};
 
-use crate::link::{Link, LinkError};
+use crate::link::{ClientError, ClientLink};
 use crate::live::ProgressLine;
-use crate::process::{self, Process};
-use crate::tally::Tally;
-use crate::target::Target;
+use crate::process::{self, ProcessSample};
+use crate::stats::RunStats;
+use crate::target::LoadTarget;
 
 /// The data that all groups of a run share.
-pub(crate) struct Run {
+pub(crate) struct LoadRun {
     pub(crate) name: &'static str,
     /// A random number for each run.
     pub(crate) number: u32,
-    pub(crate) target: Target,
-    pub(crate) tally: Tally,
+    pub(crate) target: LoadTarget,
+    pub(crate) stats: RunStats,
     /// Limits the number of logins at the same time.
     pub(crate) logins: Semaphore,
     /// The process IDs of the server.
-    pub(crate) server: Vec<u32>,
+    pub(crate) server_pids: Vec<u32>,
     /// If nothing arrives for this long, missing stanzas count as lost.
-    pub(crate) patience: Duration,
+    pub(crate) idle_timeout: Duration,
     /// The work begins once nothing has arrived for this long.
-    pub(crate) settle: Duration,
+    pub(crate) warmup_idle: Duration,
     pub(crate) is_quiet: bool,
     /// The number of operations, or the duration of the work.
-    pub(crate) quota: Quota,
+    pub(crate) quota: WorkQuota,
 }
 
 /// The amount of work, after which the groups stop.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Quota {
+pub(crate) enum WorkQuota {
     /// The number of operations of all groups together.
     Operations(u64),
     For(Duration),
 }
 
-impl Run {
+impl LoadRun {
     pub(crate) fn new(
         name: &'static str,
-        target: Target,
-        options: &crate::common::Common,
+        target: LoadTarget,
+        options: &crate::common::CommonArgs,
     ) -> std::io::Result<Self> {
         let mut number = [0; 4];
         getrandom::fill(&mut number).map_err(std::io::Error::other)?;
@@ -54,29 +54,37 @@ impl Run {
             name,
             number: u32::from_ne_bytes(number),
             target,
-            tally: Tally::new(),
+            stats: RunStats::new(),
             logins: Semaphore::new(options.login_concurrency.max(1)),
-            server: options.server_pid.clone(),
-            patience: options.patience.0,
-            settle: options.settle.0,
+            server_pids: options.server_pid.clone(),
+            idle_timeout: options.patience.0,
+            warmup_idle: options.settle.0,
             is_quiet: options.quiet,
             quota: options.quota(),
         })
     }
 
     /// Logs one client in and counts it. Waits first if too many other logins are in progress.
-    pub(crate) async fn log_in(&self, account: u32, resource: Option<&str>) -> Result<Link, LinkError> {
-        let _turn = self.logins.acquire().await.map_err(|_| LinkError::Closed)?;
+    pub(crate) async fn log_in(
+        &self,
+        account: u32,
+        resource: Option<&str>,
+    ) -> Result<ClientLink, ClientError> {
+        let _turn = self.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         self.log_in_now(account, resource).await
     }
 
     /// The same for a caller that holds a turn of `logins`.
-    pub(crate) async fn log_in_now(&self, account: u32, resource: Option<&str>) -> Result<Link, LinkError> {
+    pub(crate) async fn log_in_now(
+        &self,
+        account: u32,
+        resource: Option<&str>,
+    ) -> Result<ClientLink, ClientError> {
         let link = self.target.log_in(account, resource).await.inspect_err(|_| {
-            Tally::add(&self.tally.failed_logins, 1);
+            RunStats::add(&self.stats.failed_logins, 1);
         })?;
-        Tally::add(&self.tally.logged_in, 1);
-        let mut tls = self.tally.tls.lock();
+        RunStats::add(&self.stats.logged_in, 1);
+        let mut tls = self.stats.tls.lock();
         if tls.is_none() {
             *tls = link.tls_name();
         }
@@ -85,113 +93,113 @@ impl Run {
     }
 
     /// Reads the current CPU time and memory of each server process.
-    pub(crate) fn usage(&self) -> Vec<Process> {
-        process::usage(&self.server).unwrap_or_default()
+    pub(crate) fn usage(&self) -> Vec<ProcessSample> {
+        process::usage(&self.server_pids).unwrap_or_default()
     }
 
     /// The number of operations for part number `part` of `parts`. The shares are equal, but the first parts get one
     /// more if there is a remainder.
     pub(crate) fn share(&self, part: u64, parts: u64) -> u64 {
         match self.quota {
-            Quota::Operations(count) => count / parts + u64::from(part < count % parts),
-            Quota::For(_) => u64::MAX,
+            WorkQuota::Operations(count) => count / parts + u64::from(part < count % parts),
+            WorkQuota::For(_) => u64::MAX,
         }
     }
 
     /// The moment at which the work ends. `None` if the quota is a number of operations.
     pub(crate) fn deadline(&self, start: Instant) -> Option<Instant> {
         match self.quota {
-            Quota::Operations(_) => None,
-            Quota::For(duration) => start.checked_add(duration),
+            WorkQuota::Operations(_) => None,
+            WorkQuota::For(duration) => start.checked_add(duration),
         }
     }
 }
 
 #[cfg(test)]
-impl Run {
+impl LoadRun {
     /// A run for tests. It connects to no server.
     pub(crate) fn for_tests() -> Self {
-        use crate::cli::{Cli, Command, Task};
+        use crate::cli::{LoadCli, LoadCommand, ScenarioCommand};
         let arguments =
             ["stentor-load", "idle", "--domain", "localhost", "--connect", "127.0.0.1:1", "--insecure"];
-        let cli = <Cli as clap::Parser>::parse_from(arguments);
-        let Task::Scenario(command) = cli.command else { panic!("no scenario") };
-        let Command::Idle { common, .. } = *command else { panic!("not idle") };
+        let cli = <LoadCli as clap::Parser>::parse_from(arguments);
+        let LoadCommand::Scenario(command) = cli.command else { panic!("no scenario") };
+        let ScenarioCommand::Idle { common, .. } = *command else { panic!("not idle") };
         Self::new("test", common.target().unwrap(), &common).unwrap()
     }
 }
 
 /// Clients that one task drives together: the two clients of a pair, the members of a mesh, or a single client.
-pub(crate) trait Group: Send + 'static {
+pub(crate) trait ClientGroup: Send + 'static {
     /// Logs the clients in.
-    fn enter(&mut self, run: &Run) -> impl Future<Output = Result<(), LinkError>> + Send;
+    fn set_up(&mut self, run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send;
     /// Does the measured work until the quota is reached.
-    fn work(&mut self, run: &Run) -> impl Future<Output = Result<(), LinkError>> + Send;
+    fn work(&mut self, run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send;
     /// Adds the counts that are only available at the end to the tally.
-    fn settle_accounts(&mut self, _run: &Run) {}
+    fn record_final_counts(&mut self, _run: &LoadRun) {}
     /// Returns a function that gets each stanza (second argument) that a client (first argument, its full JID) reads
     /// before and after the work. Stanzas during the logout are not included.
-    fn witness(&self) -> impl FnMut(&str, &str) + Send + use<Self> {
+    fn stanza_observer(&self) -> impl FnMut(&str, &str) + Send + use<Self> {
         |_, _| {}
     }
     /// The clients' connections.
-    fn links(&mut self) -> &mut Vec<Link>;
+    fn links(&mut self) -> &mut Vec<ClientLink>;
 }
 
 /// The phases of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    Enter,
+enum RunPhase {
+    SetUp,
     Work,
-    Leave,
+    TearDown,
 }
 
 /// A report of a group to `conduct`.
-pub(crate) enum Event {
+pub(crate) enum ClientGroupEvent {
     Entered { is_in: bool },
     Finished,
 }
 
 /// The measurements of a run.
-pub(crate) struct Measured {
+pub(crate) struct RunMeasurements {
     pub(crate) duration: Duration,
     /// The usage of the server processes: before the first login, at the start of the work, and at its end.
-    pub(crate) before: Vec<Process>,
-    pub(crate) start: Vec<Process>,
-    pub(crate) end: Vec<Process>,
+    pub(crate) before: Vec<ProcessSample>,
+    pub(crate) start: Vec<ProcessSample>,
+    pub(crate) end: Vec<ProcessSample>,
     pub(crate) generator_cpu: Duration,
 }
 
 /// Lets the groups log in, work and log out.
-pub(crate) async fn conduct<G: Group>(run: &Arc<Run>, groups: Vec<G>) -> Measured {
+pub(crate) async fn run_groups<G: ClientGroup>(run: &Arc<LoadRun>, groups: Vec<G>) -> RunMeasurements {
     let before = run.usage();
-    let (phase, _) = watch::channel(Phase::Enter);
+    let (phase, _) = watch::channel(RunPhase::SetUp);
     let (events, mut inbox) = mpsc::unbounded_channel();
     let count = groups.len();
     let tasks: Vec<_> = groups
         .into_iter()
-        .map(|group| tokio::spawn(act(group, run.clone(), phase.subscribe(), events.clone())))
+        .map(|group| tokio::spawn(run_group(group, run.clone(), phase.subscribe(), events.clone())))
         .collect();
     let mut line = ProgressLine::new(run);
     let mut entered = 0;
-    line.until_all(&mut inbox, count, |event| {
-        entered += usize::from(matches!(event, Event::Entered { is_in: true }))
+    line.wait_for_all(&mut inbox, count, |event| {
+        entered += usize::from(matches!(event, ClientGroupEvent::Entered { is_in: true }))
     })
     .await;
-    line.until_quiet().await;
+    line.wait_until_idle().await;
 
     let (start, start_generator, began) = (run.usage(), process::own_cpu(), Instant::now());
     line.work_began(began);
-    let _ = phase.send(Phase::Work);
+    let _ = phase.send(RunPhase::Work);
     let mut ended = began;
-    line.until_all(&mut inbox, entered, |_| ended = Instant::now()).await;
+    line.wait_for_all(&mut inbox, entered, |_| ended = Instant::now()).await;
     let (end, end_generator) = (run.usage(), process::own_cpu());
-    let _ = phase.send(Phase::Leave);
+    let _ = phase.send(RunPhase::TearDown);
     for task in tasks {
         let _ = task.await;
     }
     line.finish();
-    Measured {
+    RunMeasurements {
         duration: ended - began,
         before,
         start,
@@ -201,25 +209,25 @@ pub(crate) async fn conduct<G: Group>(run: &Arc<Run>, groups: Vec<G>) -> Measure
 }
 
 /// Runs one group through all phases.
-async fn act<G: Group>(
+async fn run_group<G: ClientGroup>(
     mut group: G,
-    run: Arc<Run>,
-    mut phase: watch::Receiver<Phase>,
-    events: mpsc::UnboundedSender<Event>,
+    run: Arc<LoadRun>,
+    mut phase: watch::Receiver<RunPhase>,
+    events: mpsc::UnboundedSender<ClientGroupEvent>,
 ) {
-    let entered = group.enter(&run).await;
-    let _ = events.send(Event::Entered { is_in: entered.is_ok() });
+    let entered = group.set_up(&run).await;
+    let _ = events.send(ClientGroupEvent::Entered { is_in: entered.is_ok() });
     if let Err(error) = entered {
-        run.tally.error(&error);
+        run.stats.record_error(&error);
         return;
     }
-    hold(&mut group, &run, &mut phase, Phase::Work).await;
+    wait_for_phase(&mut group, &run, &mut phase, RunPhase::Work).await;
     if let Err(error) = group.work(&run).await {
-        run.tally.error(&error);
+        run.stats.record_error(&error);
     }
-    group.settle_accounts(&run);
-    let _ = events.send(Event::Finished);
-    hold(&mut group, &run, &mut phase, Phase::Leave).await;
+    group.record_final_counts(&run);
+    let _ = events.send(ClientGroupEvent::Finished);
+    wait_for_phase(&mut group, &run, &mut phase, RunPhase::TearDown).await;
     for link in group.links() {
         // The wait is limited, because a server may not answer the end of a stream.
         let _ = tokio::time::timeout(Duration::from_secs(5), link.close()).await;
@@ -227,33 +235,38 @@ async fn act<G: Group>(
 }
 
 /// Reads and answers stanzas until the phase `wanted` begins.
-async fn hold<G: Group>(group: &mut G, run: &Run, phase: &mut watch::Receiver<Phase>, wanted: Phase) {
-    let (mut witness, leaving) = (group.witness(), phase.clone());
-    let witness = |jid: &str, text: &str| {
-        if *leaving.borrow() != Phase::Leave {
-            witness(jid, text);
+async fn wait_for_phase<G: ClientGroup>(
+    group: &mut G,
+    run: &LoadRun,
+    phase: &mut watch::Receiver<RunPhase>,
+    wanted: RunPhase,
+) {
+    let (mut observer, leaving) = (group.stanza_observer(), phase.clone());
+    let observer = |jid: &str, text: &str| {
+        if *leaving.borrow() != RunPhase::TearDown {
+            observer(jid, text);
         }
     };
     tokio::select! {
         _ = phase.wait_for(|phase| *phase == wanted) => {}
-        () = drain(group.links(), run, witness) => {}
+        () = drain(group.links(), run, observer) => {}
     }
 }
 
 /// Reads and answers stanzas for the duration of the work. Returns at once if the quota is a number of operations.
-pub(crate) async fn stay(links: &mut Vec<Link>, run: &Run) {
+pub(crate) async fn stay_connected(links: &mut Vec<ClientLink>, run: &LoadRun) {
     let duration = match run.quota {
-        Quota::For(duration) => duration,
-        Quota::Operations(_) => Duration::ZERO,
+        WorkQuota::For(duration) => duration,
+        WorkQuota::Operations(_) => Duration::ZERO,
     };
     let _ = tokio::time::timeout(duration, drain(links, run, |_, _| {})).await;
 }
 
 /// Reads and answers stanzas; it never returns. A connection that fails is counted and removed, and the others go on.
-async fn drain(links: &mut Vec<Link>, run: &Run, mut witness: impl FnMut(&str, &str)) {
+async fn drain(links: &mut Vec<ClientLink>, run: &LoadRun, mut observer: impl FnMut(&str, &str)) {
     let mut text = String::new();
     loop {
-        let mut broken = links.iter_mut().map(|link| read(link, run, &mut text, &mut witness)).zip(0..);
+        let mut broken = links.iter_mut().map(|link| read(link, run, &mut text, &mut observer)).zip(0..);
         let broken = match broken.find_map(|(read, index)| read.err().map(|error| (index, error))) {
             Some(broken) => broken,
             None => match progress_of_each(links).await {
@@ -261,33 +274,33 @@ async fn drain(links: &mut Vec<Link>, run: &Run, mut witness: impl FnMut(&str, &
                 Err(broken) => broken,
             },
         };
-        run.tally.error(&broken.1);
+        run.stats.record_error(&broken.1);
         links.remove(broken.0);
     }
 }
 
 /// Handles everything that one connection has read.
 fn read(
-    link: &mut Link,
-    run: &Run,
+    link: &mut ClientLink,
+    run: &LoadRun,
     text: &mut String,
-    witness: &mut impl FnMut(&str, &str),
-) -> Result<(), LinkError> {
+    observer: &mut impl FnMut(&str, &str),
+) -> Result<(), ClientError> {
     while link.next_element(text)? {
-        Tally::add(&run.tally.stanzas_read, 1);
-        witness(&link.jid, text);
+        RunStats::add(&run.stats.stanzas_read, 1);
+        observer(&link.jid, text);
     }
     Ok(())
 }
 
 /// Waits until one of `links` has read something. Pending output of all links is written meanwhile. Pending output
 /// never stops a link from reading, so a server that stops reading cannot cause a deadlock.
-pub(crate) async fn progress(links: &mut [Link]) -> Result<(), LinkError> {
+pub(crate) async fn progress(links: &mut [ClientLink]) -> Result<(), ClientError> {
     progress_of_each(links).await.map_err(|(_, error)| error)
 }
 
 /// Like [`progress`], but an error includes the index of the link that failed.
-async fn progress_of_each(links: &mut [Link]) -> Result<(), (usize, LinkError)> {
+async fn progress_of_each(links: &mut [ClientLink]) -> Result<(), (usize, ClientError)> {
     std::future::poll_fn(|cx| {
         let mut is_ready = false;
         for (index, link) in links.iter_mut().enumerate() {

@@ -5,7 +5,7 @@ use memchr::{memchr, memchr3, memmem};
 
 /// The kind of the text between `start` and `end` of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Item {
+pub(crate) enum StreamItemKind {
     /// The start tag of the stream.
     Header,
     /// A whole first-level element: a child of the stream.
@@ -16,19 +16,19 @@ pub(crate) enum Item {
 
 /// An item and its position in the buffer, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
-    pub(crate) item: Item,
+pub(crate) struct StreamItemSpan {
+    pub(crate) item: StreamItemKind,
     pub(crate) start: usize,
     pub(crate) end: usize,
 }
 
 /// The stream contains XML that RFC 6120 11.1 forbids. The scanner cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Restricted;
+pub(crate) struct RestrictedXmlError;
 
 /// Finds the items of a stream. It remembers how far it has read, so that input in small pieces is scanned only once.
 #[derive(Debug, Default)]
-pub(crate) struct Scanner {
+pub(crate) struct ElementScanner {
     header_seen: bool,
     depth: usize,
     start: usize,
@@ -37,9 +37,9 @@ pub(crate) struct Scanner {
 
 const CDATA: &[u8] = b"<![CDATA[";
 
-impl Scanner {
+impl ElementScanner {
     /// Finds the next item of `buffer`. The first byte of `buffer` must be the one after the `end` of the last item.
-    pub(crate) fn next(&mut self, buffer: &[u8]) -> Result<Option<Found>, Restricted> {
+    pub(crate) fn next_item(&mut self, buffer: &[u8]) -> Result<Option<StreamItemSpan>, RestrictedXmlError> {
         loop {
             let Some(open) = buffer.get(self.at..).and_then(|rest| memchr(b'<', rest)) else {
                 self.at = buffer.len();
@@ -53,30 +53,30 @@ impl Scanner {
             let Some(length) = tag_length(rest) else { return Ok(None) };
             let tag = rest.get(..length).unwrap_or_default();
             self.at += length;
-            if let Some(item) = self.pass(tag)? {
-                let found = Found { item, start: self.start, end: self.at };
+            if let Some(item) = self.on_tag(tag)? {
+                let span = StreamItemSpan { item, start: self.start, end: self.at };
                 (self.depth, self.start, self.at) = (0, 0, 0);
-                return Ok(Some(found));
+                return Ok(Some(span));
             }
         }
     }
 
     /// Handles one whole tag. Returns an item if the tag ends one.
-    fn pass(&mut self, tag: &[u8]) -> Result<Option<Item>, Restricted> {
+    fn on_tag(&mut self, tag: &[u8]) -> Result<Option<StreamItemKind>, RestrictedXmlError> {
         match tag.get(1) {
             Some(b'?') if !self.header_seen => Ok(None),
             Some(b'!') if tag.starts_with(CDATA) && self.depth > 0 => Ok(None),
-            Some(b'?' | b'!') => Err(Restricted),
-            Some(b'/') if self.depth == 0 => Ok(Some(Item::End)),
+            Some(b'?' | b'!') => Err(RestrictedXmlError),
+            Some(b'/') if self.depth == 0 => Ok(Some(StreamItemKind::End)),
             Some(b'/') => {
                 self.depth -= 1;
-                Ok((self.depth == 0).then_some(Item::Element))
+                Ok((self.depth == 0).then_some(StreamItemKind::Element))
             }
             _ if !self.header_seen => {
                 self.header_seen = true;
-                Ok(Some(Item::Header))
+                Ok(Some(StreamItemKind::Header))
             }
-            _ if tag.ends_with(b"/>") => Ok((self.depth == 0).then_some(Item::Element)),
+            _ if tag.ends_with(b"/>") => Ok((self.depth == 0).then_some(StreamItemKind::Element)),
             _ => {
                 self.depth += 1;
                 Ok(None)
@@ -105,19 +105,19 @@ mod tests {
     use super::*;
 
     /// Scans `input` in pieces of `size` bytes, as they would come from a connection.
-    fn items(input: &str, size: usize) -> Result<Vec<(Item, String)>, Restricted> {
-        let (mut scanner, mut buffer, mut found) = (Scanner::default(), Vec::new(), Vec::new());
+    fn items(input: &str, size: usize) -> Result<Vec<(StreamItemKind, String)>, RestrictedXmlError> {
+        let (mut scanner, mut buffer, mut span) = (ElementScanner::default(), Vec::new(), Vec::new());
         for piece in input.as_bytes().chunks(size) {
             buffer.extend_from_slice(piece);
-            while let Some(Found { item, start, end }) = scanner.next(&buffer)? {
-                found.push((item, String::from_utf8(buffer[start..end].to_vec()).unwrap()));
+            while let Some(StreamItemSpan { item, start, end }) = scanner.next_item(&buffer)? {
+                span.push((item, String::from_utf8(buffer[start..end].to_vec()).unwrap()));
                 buffer.drain(..end);
             }
         }
-        Ok(found)
+        Ok(span)
     }
 
-    fn check(input: &str, expected: &[(Item, &str)]) {
+    fn check(input: &str, expected: &[(StreamItemKind, &str)]) {
         let expected: Vec<_> = expected.iter().map(|(item, text)| (*item, (*text).to_owned())).collect();
         for size in 1..=input.len() {
             assert_eq!(items(input, size).as_ref(), Ok(&expected), "{input} in pieces of {size}");
@@ -129,18 +129,18 @@ mod tests {
         check(
             "<?xml version='1.0'?><stream:stream to='a>b'> \n<a/>  <b x=\"/>\"><c/><b>t</b></b></stream:stream>",
             &[
-                (Item::Header, "<stream:stream to='a>b'>"),
-                (Item::Element, "<a/>"),
-                (Item::Element, "<b x=\"/>\"><c/><b>t</b></b>"),
-                (Item::End, "</stream:stream>"),
+                (StreamItemKind::Header, "<stream:stream to='a>b'>"),
+                (StreamItemKind::Element, "<a/>"),
+                (StreamItemKind::Element, "<b x=\"/>\"><c/><b>t</b></b>"),
+                (StreamItemKind::End, "</stream:stream>"),
             ],
         );
         check(
             "<s><m><![CDATA[</m> ' <]]></m><n>'</n>",
             &[
-                (Item::Header, "<s>"),
-                (Item::Element, "<m><![CDATA[</m> ' <]]></m>"),
-                (Item::Element, "<n>'</n>"),
+                (StreamItemKind::Header, "<s>"),
+                (StreamItemKind::Element, "<m><![CDATA[</m> ' <]]></m>"),
+                (StreamItemKind::Element, "<n>'</n>"),
             ],
         );
     }
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn forbidden_xml_is_an_error() {
         for input in ["<s><!-- c -->", "<s><a><?x?></a>", "<!DOCTYPE a><s>"] {
-            assert_eq!(items(input, input.len()), Err(Restricted), "{input}");
+            assert_eq!(items(input, input.len()), Err(RestrictedXmlError), "{input}");
         }
     }
 }

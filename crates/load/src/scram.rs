@@ -16,7 +16,7 @@ const ITERATIONS_MAX: u32 = 1_000_000;
 
 /// The hash function of the mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum HashFunction {
+pub(crate) enum ScramHash {
     Sha1,
     Sha256,
     Sha512,
@@ -24,7 +24,7 @@ pub(crate) enum HashFunction {
 
 /// Why the exchange failed.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub(crate) enum ScramError {
+pub(crate) enum ScramClientError {
     #[error("the server's SCRAM message cannot be read")]
     Malformed,
     #[error("the server changed the SCRAM nonce")]
@@ -35,7 +35,7 @@ pub(crate) enum ScramError {
     Signature,
 }
 
-impl HashFunction {
+impl ScramHash {
     pub(crate) fn hmac(self, key: &[u8], data: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha1 => mac::<Hmac<Sha1>>(key, data),
@@ -81,15 +81,15 @@ fn mac<M: Mac + KeyInit>(key: &[u8], data: &[u8]) -> Vec<u8> {
 
 /// The keys that are derived from a password. Further logins of the account need only these.
 #[derive(Debug)]
-pub(crate) struct Keys {
+pub(crate) struct ScramClientKeys {
     client_key: Vec<u8>,
     pub(crate) stored_key: Vec<u8>,
     pub(crate) server_key: Vec<u8>,
 }
 
-impl Keys {
+impl ScramClientKeys {
     /// Derives the keys (RFC 5802 3). This takes milliseconds.
-    pub(crate) fn derive(hash: HashFunction, password: &str, salt: &[u8], iterations: u32) -> Self {
+    pub(crate) fn derive(hash: ScramHash, password: &str, salt: &[u8], iterations: u32) -> Self {
         let salted = hash.salted_password(password, salt, iterations);
         let client_key = hash.hmac(&salted, b"Client Key");
         Self { stored_key: hash.hash(&client_key), server_key: hash.hmac(&salted, b"Server Key"), client_key }
@@ -98,25 +98,25 @@ impl Keys {
 
 /// The keys of accounts that have logged in before. So a run does not measure the derivation of keys from passwords.
 #[derive(Debug, Default)]
-pub(crate) struct KeyCache(Mutex<HashMap<Stretch, Arc<Keys>>>);
+pub(crate) struct ScramKeyCache(Mutex<HashMap<KeyDerivationInput, Arc<ScramClientKeys>>>);
 
 /// The input of the derivation: hash function, password, salt in base64, iterations.
-type Stretch = (HashFunction, String, String, u32);
+type KeyDerivationInput = (ScramHash, String, String, u32);
 
-impl KeyCache {
+impl ScramKeyCache {
     fn keys(
         &self,
-        hash: HashFunction,
+        hash: ScramHash,
         password: &str,
         salt: &str,
         iterations: u32,
-    ) -> Result<Arc<Keys>, ScramError> {
+    ) -> Result<Arc<ScramClientKeys>, ScramClientError> {
         let name = (hash, password.to_owned(), salt.to_owned(), iterations);
         if let Some(keys) = self.0.lock().get(&name) {
             return Ok(keys.clone());
         }
-        let salt = BASE64.decode(salt).map_err(|_| ScramError::Malformed)?;
-        let keys = Arc::new(Keys::derive(hash, password, &salt, iterations));
+        let salt = BASE64.decode(salt).map_err(|_| ScramClientError::Malformed)?;
+        let keys = Arc::new(ScramClientKeys::derive(hash, password, &salt, iterations));
         self.0.lock().insert(name, keys.clone());
         Ok(keys)
     }
@@ -124,66 +124,66 @@ impl KeyCache {
 
 /// An exchange whose first message exists.
 #[derive(Debug)]
-pub(crate) struct Exchange {
-    hash: HashFunction,
+pub(crate) struct ScramClient {
+    hash: ScramHash,
     nonce: String,
     first_bare: String,
 }
 
 /// The last message of the client, and the signature that the server must send back.
 #[derive(Debug)]
-pub(crate) struct Final {
+pub(crate) struct ScramClientFinal {
     pub(crate) message: String,
     signature: String,
 }
 
-impl Exchange {
+impl ScramClient {
     /// Starts an exchange. `nonce` must be random and printable, without commas (RFC 5802 5.1).
-    pub(crate) fn new(hash: HashFunction, user: &str, nonce: String) -> Self {
+    pub(crate) fn new(hash: ScramHash, user: &str, nonce: String) -> Self {
         let user = user.replace('=', "=3D").replace(',', "=2C");
         Self { hash, first_bare: format!("n={user},r={nonce}"), nonce }
     }
 
     /// The client-first-message, without channel binding and authorization identity.
-    pub(crate) fn first(&self) -> String {
+    pub(crate) fn client_first(&self) -> String {
         format!("n,,{}", self.first_bare)
     }
 
     /// Answers the server-first-message with the client's last message.
-    pub(crate) fn answer(
+    pub(crate) fn client_final(
         self,
         server_first: &str,
         password: &str,
-        cache: &KeyCache,
-    ) -> Result<Final, ScramError> {
+        cache: &ScramKeyCache,
+    ) -> Result<ScramClientFinal, ScramClientError> {
         let field = |name: &str| server_first.split(',').find_map(|field| field.strip_prefix(name));
-        let nonce = field("r=").ok_or(ScramError::Malformed)?;
-        let salt = field("s=").ok_or(ScramError::Malformed)?;
+        let nonce = field("r=").ok_or(ScramClientError::Malformed)?;
+        let salt = field("s=").ok_or(ScramClientError::Malformed)?;
         let iterations: u32 =
-            field("i=").and_then(|count| count.parse().ok()).ok_or(ScramError::Malformed)?;
+            field("i=").and_then(|count| count.parse().ok()).ok_or(ScramClientError::Malformed)?;
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
-            return Err(ScramError::Nonce);
+            return Err(ScramClientError::Nonce);
         }
         if iterations == 0 || iterations > ITERATIONS_MAX {
-            return Err(ScramError::Iterations(iterations));
+            return Err(ScramClientError::Iterations(iterations));
         }
         let keys = cache.keys(self.hash, password, salt, iterations)?;
         let without_proof = format!("c=biws,r={nonce}");
         let auth_message = format!("{},{server_first},{without_proof}", self.first_bare);
         let client_signature = self.hash.hmac(&keys.stored_key, auth_message.as_bytes());
         let proof: Vec<u8> = keys.client_key.iter().zip(&client_signature).map(|(a, b)| a ^ b).collect();
-        Ok(Final {
+        Ok(ScramClientFinal {
             message: format!("{without_proof},p={}", BASE64.encode(proof)),
             signature: BASE64.encode(self.hash.hmac(&keys.server_key, auth_message.as_bytes())),
         })
     }
 }
 
-impl Final {
+impl ScramClientFinal {
     /// Checks the server-final-message.
-    pub(crate) fn verify(&self, server_final: &str) -> Result<(), ScramError> {
+    pub(crate) fn verify(&self, server_final: &str) -> Result<(), ScramClientError> {
         let signature = server_final.split(',').find_map(|field| field.strip_prefix("v="));
-        if signature == Some(self.signature.as_str()) { Ok(()) } else { Err(ScramError::Signature) }
+        if signature == Some(self.signature.as_str()) { Ok(()) } else { Err(ScramClientError::Signature) }
     }
 }
 
@@ -192,16 +192,16 @@ mod tests {
     use super::*;
 
     /// The examples of RFC 5802 5 and RFC 7677 3: (hash, client nonce, server-first, client-final, server-final).
-    const VECTORS: [(HashFunction, &str, &str, &str, &str); 2] = [
+    const VECTORS: [(ScramHash, &str, &str, &str, &str); 2] = [
         (
-            HashFunction::Sha1,
+            ScramHash::Sha1,
             "fyko+d2lbbFgONRv9qkxdawL",
             "r=fyko+d2lbbFgONRv9qkxdawL3rfcNHYJY1ZVvWVs7j,s=QSXCR+Q6sek8bf92,i=4096",
             "c=biws,r=fyko+d2lbbFgONRv9qkxdawL3rfcNHYJY1ZVvWVs7j,p=v0X8v3Bz2T0CJGbJQyF0X+HI4Ts=",
             "v=rmF9pqV8S7suAoZWja4dJRkFsKQ=",
         ),
         (
-            HashFunction::Sha256,
+            ScramHash::Sha256,
             "rOprNGfwEbeRWgbNEkqO",
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096",
             "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
@@ -212,16 +212,16 @@ mod tests {
 
     #[test]
     fn exchange_matches_the_rfc_examples() {
-        let cache = KeyCache::default();
+        let cache = ScramKeyCache::default();
         for (hash, nonce, server_first, client_final, server_final) in VECTORS {
             for _ in ["stretched", "from the cache"] {
-                let exchange = Exchange::new(hash, "user", nonce.to_owned());
-                assert_eq!(exchange.first(), format!("n,,n=user,r={nonce}"));
-                let answer = exchange.answer(server_first, "pencil", &cache).unwrap();
-                assert_eq!(answer.message, client_final);
-                assert_eq!(answer.verify(server_final), Ok(()));
-                assert_eq!(answer.verify("v=AAAA"), Err(ScramError::Signature));
-                assert_eq!(answer.verify("e=other-error"), Err(ScramError::Signature));
+                let scram_client = ScramClient::new(hash, "user", nonce.to_owned());
+                assert_eq!(scram_client.client_first(), format!("n,,n=user,r={nonce}"));
+                let response = scram_client.client_final(server_first, "pencil", &cache).unwrap();
+                assert_eq!(response.message, client_final);
+                assert_eq!(response.verify(server_final), Ok(()));
+                assert_eq!(response.verify("v=AAAA"), Err(ScramClientError::Signature));
+                assert_eq!(response.verify("e=other-error"), Err(ScramClientError::Signature));
             }
         }
     }
@@ -229,23 +229,26 @@ mod tests {
     #[test]
     fn invalid_server_message_is_refused() {
         let cases = [
-            ("r=other,s=QSXC,i=4096", ScramError::Nonce),
-            ("r=mine,s=QSXC,i=4096", ScramError::Nonce),
-            ("r=mineyours,s=QSXC,i=0", ScramError::Iterations(0)),
-            ("r=mineyours,s=QSXC,i=4000000000", ScramError::Iterations(4_000_000_000)),
-            ("r=mineyours,s=?,i=1", ScramError::Malformed),
-            ("r=mineyours,i=1", ScramError::Malformed),
-            ("", ScramError::Malformed),
+            ("r=other,s=QSXC,i=4096", ScramClientError::Nonce),
+            ("r=mine,s=QSXC,i=4096", ScramClientError::Nonce),
+            ("r=mineyours,s=QSXC,i=0", ScramClientError::Iterations(0)),
+            ("r=mineyours,s=QSXC,i=4000000000", ScramClientError::Iterations(4_000_000_000)),
+            ("r=mineyours,s=?,i=1", ScramClientError::Malformed),
+            ("r=mineyours,i=1", ScramClientError::Malformed),
+            ("", ScramClientError::Malformed),
         ];
         for (server_first, expected) in cases {
-            let exchange = Exchange::new(HashFunction::Sha1, "user", "mine".to_owned());
-            let result = exchange.answer(server_first, "pencil", &KeyCache::default());
+            let scram_client = ScramClient::new(ScramHash::Sha1, "user", "mine".to_owned());
+            let result = scram_client.client_final(server_first, "pencil", &ScramKeyCache::default());
             assert_eq!(result.unwrap_err(), expected, "{server_first}");
         }
     }
 
     #[test]
     fn names_are_escaped() {
-        assert_eq!(Exchange::new(HashFunction::Sha1, "a=b,c", "n".to_owned()).first(), "n,,n=a=3Db=2Cc,r=n");
+        assert_eq!(
+            ScramClient::new(ScramHash::Sha1, "a=b,c", "n".to_owned()).client_first(),
+            "n,,n=a=3Db=2Cc,r=n"
+        );
     }
 }

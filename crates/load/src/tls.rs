@@ -11,18 +11,20 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::TlsConnector;
 
 /// The certificates that the client accepts.
-pub(crate) enum Trust {
+pub(crate) enum TrustPolicy {
     Anyone,
     /// These certificates, and those signed by one of them.
     Certificates(Vec<CertificateDer<'static>>),
 }
 
 /// Creates the connector for TLS connections. TLS sessions are not resumed, so each login does a full handshake.
-pub(crate) fn connector(trust: Trust, is_direct_tls: bool) -> io::Result<TlsConnector> {
+pub(crate) fn connector(trust: TrustPolicy, is_direct_tls: bool) -> io::Result<TlsConnector> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Anyone => Arc::new(TrustAnyone(provider.clone())),
-        Trust::Certificates(certificates) => Arc::new(TrustThese::new(certificates, provider.clone())?),
+        TrustPolicy::Anyone => Arc::new(InsecureCertVerifier(provider.clone())),
+        TrustPolicy::Certificates(certificates) => {
+            Arc::new(PinnedCertVerifier::new(certificates, provider.clone())?)
+        }
     };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -41,12 +43,12 @@ pub(crate) fn connector(trust: Trust, is_direct_tls: bool) -> io::Result<TlsConn
 /// Accepts the certificates in `known`, and those signed by one of them. webpki alone would reject a self-signed
 /// certificate of the server.
 #[derive(Debug)]
-struct TrustThese {
+struct PinnedCertVerifier {
     known: Vec<CertificateDer<'static>>,
     signed: Arc<WebPkiServerVerifier>,
 }
 
-impl TrustThese {
+impl PinnedCertVerifier {
     fn new(known: Vec<CertificateDer<'static>>, provider: Arc<CryptoProvider>) -> io::Result<Self> {
         let mut roots = rustls::RootCertStore::empty();
         for certificate in &known {
@@ -57,7 +59,7 @@ impl TrustThese {
     }
 }
 
-impl ServerCertVerifier for TrustThese {
+impl ServerCertVerifier for PinnedCertVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -97,9 +99,9 @@ impl ServerCertVerifier for TrustThese {
 
 /// Accepts any certificate. It does not check signatures, which saves CPU time of the generator.
 #[derive(Debug)]
-struct TrustAnyone(Arc<CryptoProvider>);
+struct InsecureCertVerifier(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for TrustAnyone {
+impl ServerCertVerifier for InsecureCertVerifier {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

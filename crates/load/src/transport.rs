@@ -9,46 +9,50 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::link::LinkError;
-use crate::websocket::WebSocket;
+use crate::link::ClientError;
+use crate::websocket::WebSocketClient;
 
 /// The transport: plain TCP before STARTTLS, then TLS.
 #[derive(Debug)]
-pub(crate) enum Io {
+pub(crate) enum LinkTransport {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
     /// RFC 7395, over TLS.
-    WebSocket(Box<WebSocket>),
+    WebSocket(Box<WebSocketClient>),
     /// The pipe to the task that makes the requests of BOSH.
     Bosh(DuplexStream),
     /// The TLS handshake owns the socket.
     Taken,
 }
 
-impl Io {
+impl LinkTransport {
     /// Appends the bytes that have arrived. Ready with 0 at the end of the connection.
     pub(crate) fn poll_read(
         &mut self,
         into: &mut BytesMut,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<usize, LinkError>> {
+    ) -> Poll<Result<usize, ClientError>> {
         match self {
-            Self::Plain(stream) => poll_read(stream, into, cx).map_err(LinkError::from),
-            Self::Tls(stream) => poll_read(stream.as_mut(), into, cx).map_err(LinkError::from),
+            Self::Plain(stream) => poll_read(stream, into, cx).map_err(ClientError::from),
+            Self::Tls(stream) => poll_read(stream.as_mut(), into, cx).map_err(ClientError::from),
             Self::WebSocket(socket) => socket.poll_read(into, cx),
-            Self::Bosh(pipe) => poll_read(pipe, into, cx).map_err(LinkError::from),
-            Self::Taken => Poll::Ready(Err(LinkError::Closed)),
+            Self::Bosh(pipe) => poll_read(pipe, into, cx).map_err(ClientError::from),
+            Self::Taken => Poll::Ready(Err(ClientError::Closed)),
         }
     }
 
     /// Accepts a part of `due`, and returns its length. `due` ends with a complete element.
-    pub(crate) fn poll_write(&mut self, due: &[u8], cx: &mut Context<'_>) -> Poll<Result<usize, LinkError>> {
+    pub(crate) fn poll_write(
+        &mut self,
+        due: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<usize, ClientError>> {
         match self {
-            Self::Plain(stream) => Pin::new(stream).poll_write(cx, due).map_err(LinkError::from),
-            Self::Tls(stream) => Pin::new(stream).poll_write(cx, due).map_err(LinkError::from),
+            Self::Plain(stream) => Pin::new(stream).poll_write(cx, due).map_err(ClientError::from),
+            Self::Tls(stream) => Pin::new(stream).poll_write(cx, due).map_err(ClientError::from),
             Self::WebSocket(socket) => socket.poll_write(due, cx),
-            Self::Bosh(pipe) => Pin::new(pipe).poll_write(cx, due).map_err(LinkError::from),
-            Self::Taken => Poll::Ready(Err(LinkError::Closed)),
+            Self::Bosh(pipe) => Pin::new(pipe).poll_write(cx, due).map_err(ClientError::from),
+            Self::Taken => Poll::Ready(Err(ClientError::Closed)),
         }
     }
 

@@ -12,8 +12,8 @@ use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::link::LinkError;
-use crate::scan::Scanner;
+use crate::link::ClientError;
+use crate::scan::ElementScanner;
 use crate::transport::poll_read;
 
 /// The limit of bytes in the answer to the request that opens a WebSocket, and in a message.
@@ -29,10 +29,10 @@ const PONG: u8 = 0xA;
 
 /// An open WebSocket.
 #[derive(Debug)]
-pub(crate) struct WebSocket {
+pub(crate) struct WebSocketClient {
     stream: TlsStream<TcpStream>,
     /// Finds the ends of the elements in the bytes to send.
-    scanner: Scanner,
+    scanner: ElementScanner,
     /// Frames to send, and the number of their bytes that have been sent.
     framed: Vec<u8>,
     written: usize,
@@ -42,13 +42,13 @@ pub(crate) struct WebSocket {
     mask: [u8; 4],
 }
 
-impl WebSocket {
+impl WebSocketClient {
     /// Opens a WebSocket with this path (RFC 6455 4.1).
     pub(crate) async fn open(
         mut stream: TlsStream<TcpStream>,
         host: &str,
         path: &str,
-    ) -> Result<Self, LinkError> {
+    ) -> Result<Self, ClientError> {
         let mut random = [0; 20];
         getrandom::fill(&mut random).map_err(io::Error::other)?;
         let (key, mask) = random.split_at(16);
@@ -65,17 +65,17 @@ impl WebSocket {
                 break end + 4;
             }
             if raw.len() > HEAD_BYTES_MAX || stream.read_buf(&mut raw).await? == 0 {
-                return Err(LinkError::Closed);
+                return Err(ClientError::Closed);
             }
         };
         let head = String::from_utf8_lossy(raw.get(..end).unwrap_or_default()).into_owned();
         if !head.starts_with("HTTP/1.1 101") {
-            let answer = head.lines().next().unwrap_or_default().to_owned();
-            return Err(LinkError::Refused { stage: "WebSocket", answer });
+            let response = head.lines().next().unwrap_or_default().to_owned();
+            return Err(ClientError::Rejected { stage: "WebSocket", response });
         }
         raw.advance(end);
         let mask = <[u8; 4]>::try_from(mask).unwrap_or_default();
-        let (scanner, framed) = (Scanner::default(), Vec::new());
+        let (scanner, framed) = (ElementScanner::default(), Vec::new());
         Ok(Self { stream, scanner, framed, written: 0, raw, is_closed: false, mask })
     }
 
@@ -88,7 +88,7 @@ impl WebSocket {
         &mut self,
         into: &mut BytesMut,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<usize, LinkError>> {
+    ) -> Poll<Result<usize, ClientError>> {
         loop {
             let before = into.len();
             self.unframe(into)?;
@@ -106,10 +106,12 @@ impl WebSocket {
         }
     }
 
-    fn unframe(&mut self, into: &mut BytesMut) -> Result<(), LinkError> {
-        while let Some(Frame { opcode, start, length }) = Frame::read(&self.raw) {
+    fn unframe(&mut self, into: &mut BytesMut) -> Result<(), ClientError> {
+        while let Some(WebSocketFrameHeader { opcode, start, length }) =
+            WebSocketFrameHeader::parse(&self.raw)
+        {
             if length > MESSAGE_BYTES_MAX {
-                return Err(LinkError::Malformed);
+                return Err(ClientError::Malformed);
             }
             let Some(payload) = self.raw.get(start..start + length) else { break };
             match opcode {
@@ -125,12 +127,16 @@ impl WebSocket {
     }
 
     /// Accepts all of `due`, which consists of complete elements, when everything before it has been sent.
-    pub(crate) fn poll_write(&mut self, due: &[u8], cx: &mut Context<'_>) -> Poll<Result<usize, LinkError>> {
+    pub(crate) fn poll_write(
+        &mut self,
+        due: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<usize, ClientError>> {
         ready!(self.poll_framed(cx))?;
         let mut taken = 0;
         while let Some(rest) = due.get(taken..).filter(|rest| !rest.is_empty()) {
-            let found = self.scanner.next(rest).map_err(|_| LinkError::Malformed)?;
-            let Some(found) = found else { return Poll::Ready(Err(LinkError::Malformed)) };
+            let found = self.scanner.next_item(rest).map_err(|_| ClientError::Malformed)?;
+            let Some(found) = found else { return Poll::Ready(Err(ClientError::Malformed)) };
             let element = rest.get(found.start..found.end).unwrap_or_default();
             write_frame(TEXT, &with_namespace(element), self.mask, &mut self.framed);
             taken += found.end;
@@ -169,15 +175,15 @@ pub(crate) fn with_namespace(element: &[u8]) -> [&[u8]; 3] {
 
 /// The position of the payload in a server's frame. Servers do not mask it (RFC 6455 5.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Frame {
+struct WebSocketFrameHeader {
     opcode: u8,
     start: usize,
     length: usize,
 }
 
-impl Frame {
+impl WebSocketFrameHeader {
     /// Reads the header of the first frame. `None` if the header is incomplete (5.2).
-    fn read(bytes: &[u8]) -> Option<Self> {
+    fn parse(bytes: &[u8]) -> Option<Self> {
         let (&first, &second) = (bytes.first()?, bytes.get(1)?);
         let more = match second & 0x7F {
             126 => 2,
@@ -223,10 +229,11 @@ mod tests {
             let mut frame = Vec::new();
             write_frame(TEXT, &[b"", &payload], [1, 2, 3, 4], &mut frame);
             // Removes the mask, as a server's frame has none.
-            let Frame { opcode, start, length: found } = Frame::read(&frame).unwrap();
+            let WebSocketFrameHeader { opcode, start, length: found } =
+                WebSocketFrameHeader::parse(&frame).unwrap();
             assert_eq!((opcode, found, frame.len()), (TEXT, length, start + 4 + length));
             assert_eq!(frame.get(start + 4).copied(), payload.first().map(|x| x ^ 1));
-            assert!((0..start).all(|end| Frame::read(&frame[..end]).is_none()), "{length}");
+            assert!((0..start).all(|end| WebSocketFrameHeader::parse(&frame[..end]).is_none()), "{length}");
         }
     }
 

@@ -14,6 +14,6 @@ pub(crate) fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
 
 /// The secret in the first line of a file.
 pub(crate) fn secret(path: &Path) -> Result<Zeroizing<String>, String> {
-    let line = stentor_files::secret_line(&text(path)?);
+    let line = stentor_files::parse_secret_line(&text(path)?);
     line.map(|line| line.plain).map_err(|why| format!("{} {why}", path.display()))
 }

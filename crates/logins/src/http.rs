@@ -10,24 +10,27 @@ use serde_json::{Value, json};
 use stentor_outbound::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use stentor_outbound::{HttpClient, Request, StatusCode};
 
-use crate::limits::ANSWER_BYTES_MAX;
+use crate::limits::RESPONSE_BYTES_MAX;
 use crate::steps::quoted;
-use crate::{Login, LoginSettings, Person, Refusal, Standing, Steps, Unavailable, files};
+use crate::{
+    LoginCredentials, LoginSettings, LoginTrace, ProviderIdentity, ProviderLoginError,
+    ProviderUnavailableError, ProviderUserStatus, files,
+};
 
 /// `[host.login.http]`
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HttpSettings {
+pub struct HttpLoginSettings {
     /// The service's address.
     pub url: Option<String>,
     /// The form of its requests and answers.
-    pub protocol: HttpProtocol,
+    pub protocol: HttpLoginProtocol,
     /// The file with the secret by which the service knows this server.
     pub secret_file: Option<PathBuf>,
 }
 
 /// The forms of requests and answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HttpProtocol {
+pub enum HttpLoginProtocol {
     /// A POST with JSON. The secret is a bearer token.
     #[default]
     Json,
@@ -37,10 +40,10 @@ pub enum HttpProtocol {
 
 /// See the module.
 #[derive(Debug)]
-pub struct WebService {
+pub struct HttpLoginProvider {
     client: HttpClient,
     url: String,
-    protocol: HttpProtocol,
+    protocol: HttpLoginProtocol,
     /// It is marked as sensitive, so `Debug` hides it.
     authorization: Option<HeaderValue>,
     timeout: Duration,
@@ -48,7 +51,7 @@ pub struct WebService {
 
 /// An answer in our own form.
 #[derive(Deserialize)]
-struct Verdict {
+struct HttpLoginVerdict {
     allow: bool,
     reason: Option<String>,
     name: Option<String>,
@@ -58,16 +61,16 @@ struct Verdict {
 }
 
 /// A status, and the body.
-type Answer = (StatusCode, Vec<u8>);
+type HttpLoginResponse = (StatusCode, Vec<u8>);
 
-impl WebService {
+impl HttpLoginProvider {
     pub(crate) fn new(settings: &LoginSettings) -> Result<Self, String> {
-        let HttpSettings { url, protocol, secret_file } = &settings.http;
+        let HttpLoginSettings { url, protocol, secret_file } = &settings.http;
         let authorization = |path: &PathBuf| {
             let secret = files::secret(path)?;
             let text = match protocol {
-                HttpProtocol::Json => format!("Bearer {}", *secret),
-                HttpProtocol::MongooseIm => format!("Basic {}", STANDARD.encode(&*secret)),
+                HttpLoginProtocol::Json => format!("Bearer {}", *secret),
+                HttpLoginProtocol::MongooseIm => format!("Basic {}", STANDARD.encode(&*secret)),
             };
             let invalid = |_| format!("{} has a character that no HTTP header may have", path.display());
             let mut value = HeaderValue::try_from(text).map_err(invalid)?;
@@ -75,7 +78,7 @@ impl WebService {
             Ok::<_, String>(value)
         };
         let url = url.clone().ok_or("login.http.url is not set")?;
-        if *protocol == HttpProtocol::MongooseIm && url.contains('?') {
+        if *protocol == HttpLoginProtocol::MongooseIm && url.contains('?') {
             return Err(
                 "login.http.url has a query, but MongooseIM's methods are added to its end".to_owned()
             );
@@ -89,46 +92,54 @@ impl WebService {
         })
     }
 
-    pub(crate) async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
-        let Login { user, domain, secret } = login;
-        let user = user.ok_or_else(|| Refusal::Denied("the client has named no user".to_owned()))?;
-        match self.ask(user, domain, Some(secret), steps).await? {
-            Ok(person) => Ok(person),
-            Err(reason) => Err(Refusal::Denied(reason)),
+    pub(crate) async fn verify(
+        &self,
+        login: LoginCredentials<'_>,
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderIdentity, ProviderLoginError> {
+        let LoginCredentials { user, domain, secret } = login;
+        let user =
+            user.ok_or_else(|| ProviderLoginError::Denied("the client has named no user".to_owned()))?;
+        match self.check_user(user, domain, Some(secret), login_trace).await? {
+            Ok(identity) => Ok(identity),
+            Err(reason) => Err(ProviderLoginError::Denied(reason)),
         }
     }
 
-    pub(crate) async fn standing(
+    pub(crate) async fn user_status(
         &self,
         user: &str,
         domain: &str,
-        steps: &mut Steps,
-    ) -> Result<Standing, Unavailable> {
-        Ok(self.ask(user, domain, None, steps).await?.map_or_else(Standing::Disabled, Standing::Enabled))
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderUserStatus, ProviderUnavailableError> {
+        Ok(self
+            .check_user(user, domain, None, login_trace)
+            .await?
+            .map_or_else(ProviderUserStatus::Disabled, ProviderUserStatus::Enabled))
     }
 
     /// The person, or the reason why the service says no.
-    async fn ask(
+    async fn check_user(
         &self,
         user: &str,
         domain: &str,
         password: Option<&str>,
-        steps: &mut Steps,
-    ) -> Result<Result<Person, String>, Unavailable> {
+        login_trace: &mut LoginTrace,
+    ) -> Result<Result<ProviderIdentity, String>, ProviderUnavailableError> {
         let verdict = match self.protocol {
-            HttpProtocol::Json => self.post(user, domain, password, steps).await?,
-            HttpProtocol::MongooseIm => {
-                let allow = self.ask_mongooseim(user, domain, password, steps).await?;
-                Verdict { allow, reason: None, name: None, id: None, password_changed: None }
+            HttpLoginProtocol::Json => self.post(user, domain, password, login_trace).await?,
+            HttpLoginProtocol::MongooseIm => {
+                let allow = self.check_mongooseim(user, domain, password, login_trace).await?;
+                HttpLoginVerdict { allow, reason: None, name: None, id: None, password_changed: None }
             }
         };
-        let Verdict { allow, reason, name, id, password_changed } = verdict;
+        let HttpLoginVerdict { allow, reason, name, id, password_changed } = verdict;
         if !allow {
             let reason = reason.map(|reason| format!(": {}", quoted(&reason))).unwrap_or_default();
             return Ok(Err(format!("the service says no{reason}")));
         }
         let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        Ok(Ok(Person {
+        Ok(Ok(ProviderIdentity {
             user: user.to_owned(),
             name,
             id: id.map(text),
@@ -143,8 +154,8 @@ impl WebService {
         user: &str,
         domain: &str,
         password: Option<&str>,
-        steps: &mut Steps,
-    ) -> Result<Verdict, Unavailable> {
+        login_trace: &mut LoginTrace,
+    ) -> Result<HttpLoginVerdict, ProviderUnavailableError> {
         let body = match password {
             Some(password) => {
                 json!({ "action": "login", "user": user, "domain": domain, "password": password })
@@ -153,7 +164,7 @@ impl WebService {
         };
         let request = Request::post(&self.url).header(CONTENT_TYPE, "application/json");
         let request = request.body(body.to_string()).map_err(|error| self.unavailable(error))?;
-        let (status, body) = self.call(request, steps).await?;
+        let (status, body) = self.call(request, login_trace).await?;
         if status != StatusCode::OK {
             return Err(self.unavailable(format_args!("the status is {status}, but a yes or a no needs 200")));
         }
@@ -163,32 +174,37 @@ impl WebService {
         })
     }
 
-    async fn ask_mongooseim(
+    async fn check_mongooseim(
         &self,
         user: &str,
         domain: &str,
         password: Option<&str>,
-        steps: &mut Steps,
-    ) -> Result<bool, Unavailable> {
+        login_trace: &mut LoginTrace,
+    ) -> Result<bool, ProviderUnavailableError> {
         let Some(password) = password else {
-            return self.truth(self.get("user_exists", [user, domain, ""], steps).await?);
+            return self.parse_boolean(self.get("user_exists", [user, domain, ""], login_trace).await?);
         };
-        let answer = self.get("check_password", [user, domain, password], steps).await?;
+        let answer = self.get("check_password", [user, domain, password], login_trace).await?;
         if !matches!(answer.0.as_u16(), 400 | 401 | 403 | 404) {
-            return self.truth(answer);
+            return self.parse_boolean(answer);
         }
         // Some services refuse a password so. But so does a proxy whose service is gone, or one that refuses our secret.
-        self.truth(self.get("user_exists", [user, domain, ""], steps).await?).map(|_| false)
+        self.parse_boolean(self.get("user_exists", [user, domain, ""], login_trace).await?).map(|_| false)
     }
 
-    async fn get(&self, method: &str, values: [&str; 3], steps: &mut Steps) -> Result<Answer, Unavailable> {
+    async fn get(
+        &self,
+        method: &str,
+        values: [&str; 3],
+        login_trace: &mut LoginTrace,
+    ) -> Result<HttpLoginResponse, ProviderUnavailableError> {
         let pairs = ["user", "server", "pass"].into_iter().zip(values);
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         let request = Request::get(format!("{}/{method}?{query}", self.url.trim_end_matches('/')));
-        self.call(request.body(String::new()).map_err(|error| self.unavailable(error))?, steps).await
+        self.call(request.body(String::new()).map_err(|error| self.unavailable(error))?, login_trace).await
     }
 
-    fn truth(&self, (status, body): Answer) -> Result<bool, Unavailable> {
+    fn parse_boolean(&self, (status, body): HttpLoginResponse) -> Result<bool, ProviderUnavailableError> {
         match (status, body.trim_ascii()) {
             (StatusCode::OK, b"true") => Ok(true),
             (StatusCode::OK, b"false") => Ok(false),
@@ -197,18 +213,22 @@ impl WebService {
         }
     }
 
-    async fn call(&self, mut request: Request<String>, steps: &mut Steps) -> Result<Answer, Unavailable> {
+    async fn call(
+        &self,
+        mut request: Request<String>,
+        login_trace: &mut LoginTrace,
+    ) -> Result<HttpLoginResponse, ProviderUnavailableError> {
         request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         // The query may have the password.
         let asked = format!("{} {}", request.method(), request.uri().path());
-        let answer = self.client.call(request.map(Into::into), self.timeout, ANSWER_BYTES_MAX).await;
-        let answer = answer.map_err(|error| self.unavailable(error))?;
-        steps.note(format_args!("{asked} at {}: {}", self.url, answer.status()));
-        Ok((answer.status(), answer.into_body().into()))
+        let response = self.client.call(request.map(Into::into), self.timeout, RESPONSE_BYTES_MAX).await;
+        let response = response.map_err(|error| self.unavailable(error))?;
+        login_trace.record(format_args!("{asked} at {}: {}", self.url, response.status()));
+        Ok((response.status(), response.into_body().into()))
     }
 
-    fn unavailable(&self, why: impl std::fmt::Display) -> Unavailable {
-        Unavailable(format!("{}: {why}", self.url))
+    fn unavailable(&self, why: impl std::fmt::Display) -> ProviderUnavailableError {
+        ProviderUnavailableError(format!("{}: {why}", self.url))
     }
 }
 
@@ -217,31 +237,35 @@ mod tests {
     use super::*;
     use stentor_testkit::mock_service::MockService;
 
-    fn client(service: &MockService, protocol: HttpProtocol) -> WebService {
+    fn client(service: &MockService, protocol: HttpLoginProtocol) -> HttpLoginProvider {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "chat:hunter2\n").unwrap();
-        let http =
-            HttpSettings { url: Some(service.url.clone()), protocol, secret_file: Some(file.path().into()) };
-        WebService::new(&LoginSettings { http, timeout_seconds: 120, ..LoginSettings::default() }).unwrap()
+        let http = HttpLoginSettings {
+            url: Some(service.url.clone()),
+            protocol,
+            secret_file: Some(file.path().into()),
+        };
+        HttpLoginProvider::new(&LoginSettings { http, timeout_seconds: 120, ..LoginSettings::default() })
+            .unwrap()
     }
 
-    async fn outcome(client: &WebService) -> String {
-        let login = Login { user: Some("a&b"), domain: "a.example", secret: "p&ss\"" };
-        let mut steps = Steps::recorded();
-        let verdict = client.verify(login, &mut steps).await;
-        let shown = format!("{verdict:?} {steps:?} {client:?}");
+    async fn outcome(client: &HttpLoginProvider) -> String {
+        let login = LoginCredentials { user: Some("a&b"), domain: "a.example", secret: "p&ss\"" };
+        let mut login_trace = LoginTrace::recording();
+        let verdict = client.verify(login, &mut login_trace).await;
+        let shown = format!("{verdict:?} {login_trace:?} {client:?}");
         assert!(!["ss%22", "p&ss", "hunter2"].iter().any(|secret| shown.contains(secret)), "{shown}");
         match verdict {
             Ok(person) => format!("yes {}", person.id.unwrap_or_default()),
-            Err(Refusal::Denied(_)) => "no".to_owned(),
-            Err(Refusal::Unavailable(_)) => "down".to_owned(),
+            Err(ProviderLoginError::Denied(_)) => "no".to_owned(),
+            Err(ProviderLoginError::ProviderUnavailableError(_)) => "down".to_owned(),
         }
     }
 
     #[tokio::test]
     async fn only_a_clear_answer_counts() {
         let service = MockService::start();
-        let client = client(&service, HttpProtocol::Json);
+        let client = client(&service, HttpLoginProtocol::Json);
         for (status, body, expected) in [
             (200, r#"{"allow":true,"id":7,"more":1}"#, "yes 7"),
             (200, r#"{"allow":false,"reason":"locked"}"#, "no"),
@@ -252,7 +276,7 @@ mod tests {
             (401, "", "down"),
             (0, "", "down"),
         ] {
-            service.always(status, body);
+            service.respond_always(status, body);
             assert_eq!(outcome(&client).await, expected, "{status} {body}");
         }
         let request = service.requests().remove(0);
@@ -269,7 +293,7 @@ mod tests {
     #[tokio::test]
     async fn refusal_of_mongooseim_differs_from_an_outage() {
         let service = MockService::start();
-        let client = client(&service, HttpProtocol::MongooseIm);
+        let client = client(&service, HttpLoginProtocol::MongooseIm);
         for (check_password, user_exists, expected) in [
             ((200, "true\n"), (500, ""), "yes "),
             ((200, "false"), (500, ""), "no"),
@@ -278,7 +302,7 @@ mod tests {
             ((500, "false"), (200, "true"), "down"),
             ((200, ""), (200, "true"), "down"),
         ] {
-            service.answers(move |request| {
+            service.respond_with(move |request| {
                 let (status, body) =
                     if request.contains("/user_exists?") { user_exists } else { check_password };
                 Some((status, body.to_owned()))

@@ -1,6 +1,6 @@
 //! Logins that another service checks: LDAP, JWT and HTTP.
 //!
-//! A [`Provider`] answers two questions: whether a [`Login`] is right, and what a person's [`Standing`] is. It knows no
+//! A [`LoginProvider`] answers two questions: whether a [`LoginCredentials`] is right, and what a person's [`ProviderUserStatus`] is. It knows no
 //! accounts and no streams, and caches no answer. Its caller limits the time and the number of calls.
 
 mod files;
@@ -12,9 +12,12 @@ mod provider;
 mod settings;
 mod steps;
 
-pub use http::{HttpProtocol, HttpSettings, WebService};
-pub use jwt::{Jwt, JwtSettings};
-pub use ldap::{Ldap, LdapSettings};
-pub use provider::{Login, Person, Provider, Refusal, Standing, Unavailable};
-pub use settings::{LoginSettings, ProviderKind, is_service_url};
-pub use steps::Steps;
+pub use http::{HttpLoginProtocol, HttpLoginProvider, HttpLoginSettings};
+pub use jwt::{JwtProvider, JwtSettings};
+pub use ldap::{LdapProvider, LdapSettings};
+pub use provider::{
+    LoginCredentials, LoginProvider, ProviderIdentity, ProviderLoginError, ProviderUnavailableError,
+    ProviderUserStatus,
+};
+pub use settings::{LoginProviderKind, LoginSettings, is_service_url};
+pub use steps::LoginTrace;

@@ -13,13 +13,13 @@ pub(crate) const KEYS_MAX: usize = 100;
 pub(crate) const SECRET_BYTES_MIN: usize = 32;
 
 /// The time between two requests for a key set. Anybody can cause one, by a token with an unknown key.
-pub(crate) const FETCH_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Seconds by which the clock of a token's issuer may differ.
 pub(crate) const LEEWAY_SECONDS: u64 = 60;
 
 /// Bytes of a web service's answer.
-pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Characters of somebody else's text that a reason quotes.
 pub(crate) const QUOTED_MAX: usize = 200;

@@ -1,10 +1,10 @@
 //! The questions to a provider, and its answers. Reasons are words for the operator, and never reach a client.
 
-use crate::{Jwt, Ldap, LoginSettings, ProviderKind, Steps, WebService};
+use crate::{HttpLoginProvider, JwtProvider, LdapProvider, LoginProviderKind, LoginSettings, LoginTrace};
 
 /// What a client has sent. It has no `Debug`, because of the secret.
 #[derive(Clone, Copy)]
-pub struct Login<'a> {
+pub struct LoginCredentials<'a> {
     /// The prepared localpart. Only OAUTHBEARER may lack it, which only tokens use.
     pub user: Option<&'a str>,
     /// The prepared domainpart. The domains of a profile share one provider.
@@ -15,7 +15,7 @@ pub struct Login<'a> {
 
 /// Somebody whom the provider knows, and has not disabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Person {
+pub struct ProviderIdentity {
     /// The localpart. The caller prepares it, and refuses the login if the client has named another.
     pub user: String,
     /// The name for people to read.
@@ -34,24 +34,24 @@ pub struct Person {
 /// The provider gave no answer that can be trusted. This says nothing about the person.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Unavailable(pub String);
+pub struct ProviderUnavailableError(pub String);
 
 /// Why a login has not succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ProviderLoginError {
     /// The provider said no. This counts as a wrong password.
     #[error("{0}")]
     Denied(String),
     /// The client may try again later.
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    ProviderUnavailableError(#[from] ProviderUnavailableError),
 }
 
 /// What the provider says about a person without a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum ProviderUserStatus {
     /// The person may log in.
-    Enabled(Person),
+    Enabled(ProviderIdentity),
     /// The person is disabled or unknown, for this reason.
     Disabled(String),
     /// This provider cannot be asked.
@@ -60,26 +60,26 @@ pub enum Standing {
 
 /// A service that checks logins. Each future may be dropped at any time.
 #[derive(Debug)]
-pub enum Provider {
+pub enum LoginProvider {
     /// A directory.
-    Ldap(Box<Ldap>),
+    Ldap(Box<LdapProvider>),
     /// Signed tokens.
-    Jwt(Box<Jwt>),
+    Jwt(Box<JwtProvider>),
     /// A web service.
-    Http(Box<WebService>),
+    Http(Box<HttpLoginProvider>),
 }
 
-impl Provider {
+impl LoginProvider {
     /// The provider of these settings, if they name one. This reads files, and connects to nothing.
     ///
     /// # Errors
     /// A file cannot be read, or has the wrong content.
     pub fn new(settings: &LoginSettings) -> Result<Option<Self>, String> {
         Ok(Some(match settings.provider {
-            ProviderKind::Local => return Ok(None),
-            ProviderKind::Ldap => Self::Ldap(Box::new(Ldap::new(settings)?)),
-            ProviderKind::Jwt => Self::Jwt(Box::new(Jwt::new(settings)?)),
-            ProviderKind::Http => Self::Http(Box::new(WebService::new(settings)?)),
+            LoginProviderKind::Local => return Ok(None),
+            LoginProviderKind::Ldap => Self::Ldap(Box::new(LdapProvider::new(settings)?)),
+            LoginProviderKind::Jwt => Self::Jwt(Box::new(JwtProvider::new(settings)?)),
+            LoginProviderKind::Http => Self::Http(Box::new(HttpLoginProvider::new(settings)?)),
         }))
     }
 
@@ -91,7 +91,7 @@ impl Provider {
     }
 
     /// Its kind, as the subject of a sentence.
-    pub fn noun(&self) -> &'static str {
+    pub fn description(&self) -> &'static str {
         match self {
             Self::Ldap(_) => "a directory (LDAP)",
             Self::Jwt(_) => "a signed token (JWT)",
@@ -102,29 +102,33 @@ impl Provider {
     /// Checks a password or token.
     ///
     /// # Errors
-    /// See [`Refusal`].
-    pub async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+    /// See [`ProviderLoginError`].
+    pub async fn verify(
+        &self,
+        login: LoginCredentials<'_>,
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderIdentity, ProviderLoginError> {
         match self {
-            Self::Ldap(ldap) => ldap.verify(login, steps).await,
-            Self::Jwt(jwt) => jwt.verify(login, steps).await,
-            Self::Http(service) => service.verify(login, steps).await,
+            Self::Ldap(ldap) => ldap.verify(login, login_trace).await,
+            Self::Jwt(jwt) => jwt.verify(login, login_trace).await,
+            Self::Http(service) => service.verify(login, login_trace).await,
         }
     }
 
     /// Asks whether a person may still log in.
     ///
     /// # Errors
-    /// See [`Unavailable`].
-    pub async fn standing(
+    /// See [`ProviderUnavailableError`].
+    pub async fn user_status(
         &self,
         user: &str,
         domain: &str,
-        steps: &mut Steps,
-    ) -> Result<Standing, Unavailable> {
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderUserStatus, ProviderUnavailableError> {
         match self {
-            Self::Ldap(ldap) => ldap.standing(user, domain, steps).await,
-            Self::Jwt(_) => Ok(Standing::Unknown),
-            Self::Http(service) => service.standing(user, domain, steps).await,
+            Self::Ldap(ldap) => ldap.user_status(user, domain, login_trace).await,
+            Self::Jwt(_) => Ok(ProviderUserStatus::Unknown),
+            Self::Http(service) => service.user_status(user, domain, login_trace).await,
         }
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use stentor_outbound::Uri;
 
-use crate::{HttpSettings, JwtSettings, LdapSettings};
+use crate::{HttpLoginSettings, JwtSettings, LdapSettings};
 
-/// The kinds of [`Provider`](crate::Provider).
+/// The kinds of [`LoginProvider`](crate::LoginProvider).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ProviderKind {
+pub enum LoginProviderKind {
     /// None: the server checks the passwords that it stores.
     #[default]
     Local,
@@ -25,7 +25,7 @@ pub enum ProviderKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginSettings {
     /// The service that checks logins. The tables of the other providers are ignored.
-    pub provider: ProviderKind,
+    pub provider: LoginProviderKind,
     /// PEM file of the authorities that sign the provider's certificate, in place of the system's.
     pub authority: Option<PathBuf>,
     /// The longest time for one login, with the wait for a free call.
@@ -34,25 +34,25 @@ pub struct LoginSettings {
     pub calls_max: u64,
     /// The time between two searches for people whom the provider has disabled.
     pub recheck_seconds: u64,
-    /// For [`ProviderKind::Ldap`].
+    /// For [`LoginProviderKind::Ldap`].
     pub ldap: LdapSettings,
-    /// For [`ProviderKind::Jwt`].
+    /// For [`LoginProviderKind::Jwt`].
     pub jwt: JwtSettings,
-    /// For [`ProviderKind::Http`].
-    pub http: HttpSettings,
+    /// For [`LoginProviderKind::Http`].
+    pub http: HttpLoginSettings,
 }
 
 impl Default for LoginSettings {
     fn default() -> Self {
         Self {
-            provider: ProviderKind::Local,
+            provider: LoginProviderKind::Local,
             authority: None,
             timeout_seconds: 10,
             calls_max: 32,
             recheck_seconds: 300,
             ldap: LdapSettings::default(),
             jwt: JwtSettings::default(),
-            http: HttpSettings::default(),
+            http: HttpLoginSettings::default(),
         }
     }
 }
@@ -60,7 +60,7 @@ impl Default for LoginSettings {
 impl LoginSettings {
     /// True unless the server checks passwords itself.
     pub fn has_provider(&self) -> bool {
-        self.provider != ProviderKind::Local
+        self.provider != LoginProviderKind::Local
     }
 
     /// [`Self::timeout_seconds`] as a time.

@@ -6,16 +6,16 @@ use crate::limits::QUOTED_MAX;
 
 /// The steps of one question. A real login records none.
 #[derive(Debug, Default)]
-pub struct Steps(Option<Vec<String>>);
+pub struct LoginTrace(Option<Vec<String>>);
 
-impl Steps {
+impl LoginTrace {
     /// Records every step.
-    pub fn recorded() -> Self {
+    pub fn recording() -> Self {
         Self(Some(Vec::new()))
     }
 
     /// Adds a step that has succeeded. It must not quote a secret.
-    pub fn note(&mut self, step: impl Display) {
+    pub fn record(&mut self, step: impl Display) {
         if let Some(steps) = &mut self.0 {
             steps.push(step.to_string());
         }

@@ -11,38 +11,38 @@
 //! | `fence` | the writers that the last change must still stop, see `fence.rs` |
 //! | `name`, `secret` | the name of the cluster, and the secret of its servers |
 
-use crate::connection::{Connection, Level};
-use crate::fence::Fence;
-use crate::layout::Holder;
+use crate::connection::{MongoConnection, ReadIsolation};
+use crate::error::MongoCallError;
+use crate::fence::WriterFence;
+use crate::layout::WriterId;
 use crate::level;
-use crate::trouble::Trouble;
 use mongodb::bson::{Bson, Document, doc};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use stentor_engine::{Epoch, FormatLevel, Member, MemberId, Owner, Slot, Table};
+use stentor_engine::{ClusterMember, Epoch, FormatLevel, MemberId, RoutingTable, Slot, SlotOwner};
 
 pub(crate) const REGISTER: &str = "register";
 pub(crate) const KEY: &str = "cluster";
 
 /// One revision of the document.
-pub(crate) struct Cluster {
+pub(crate) struct ClusterDocument {
     pub(crate) revision: i64,
-    pub(crate) table: Table,
+    pub(crate) table: RoutingTable,
     /// For each slot that has an owner, the version of the table by which it last moved.
     pub(crate) moved: BTreeMap<Slot, u64>,
     /// The last id that a member was given.
     pub(crate) last_member: u64,
-    pub(crate) alone: Option<i64>,
-    pub(crate) fence: Option<Fence>,
+    pub(crate) standalone_revision: Option<i64>,
+    pub(crate) fence: Option<WriterFence>,
     /// All fields.
     pub(crate) document: Document,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct StoredTable {
+struct StoredRoutingTable {
     last_member: u64,
-    members: BTreeMap<MemberId, Member>,
+    members: BTreeMap<MemberId, ClusterMember>,
     /// The slot, its member, its epoch, and the version by which it moved.
     slots: Vec<(u16, MemberId, u64, u64)>,
 }
@@ -53,70 +53,77 @@ pub(crate) fn lease(member: MemberId) -> String {
 }
 
 /// The counters in a document that has the field `leases`, ascending.
-pub(crate) fn counters(document: &Document) -> Result<BTreeMap<MemberId, u64>, Trouble> {
+pub(crate) fn counters(document: &Document) -> Result<BTreeMap<MemberId, u64>, MongoCallError> {
     let counter = |(member, lease): (&String, &Bson)| {
         Some((MemberId(member.parse().ok()?), lease.as_document()?.get_i64("counter").ok()?.cast_unsigned()))
     };
     let counters: Option<_> = document.get_document("leases")?.iter().map(counter).collect();
-    counters.ok_or_else(|| Trouble::Final("a lease cannot be read".to_owned()))
+    counters.ok_or_else(|| MongoCallError::Permanent("a lease cannot be read".to_owned()))
 }
 
 /// Some fields of the document, or all if `projection` is empty. `None` in a new database.
 pub(crate) fn fields(
-    connection: &Connection,
+    connection: &MongoConnection,
     projection: Document,
-    level: Level,
+    read_isolation: ReadIsolation,
     time: Duration,
-) -> Result<Option<Document>, Trouble> {
+) -> Result<Option<Document>, MongoCallError> {
     let find = doc! { "find": REGISTER, "filter": { "_id": KEY }, "projection": projection };
-    let found = connection.find(find, level, time).wait()?;
-    if level == Level::Confirmed {
-        connection.saw(Some(found.time));
+    let found = connection.find(find, read_isolation, time).wait()?;
+    if read_isolation == ReadIsolation::Confirmed {
+        connection.advance_time(Some(found.time));
     }
     Ok(found.documents.into_iter().next().map(Document::try_from).transpose()?)
 }
 
 /// The error for a document that has disappeared from an open store.
-pub(crate) fn missing() -> Trouble {
-    Trouble::Final(format!("the collection {REGISTER:?} is empty"))
+pub(crate) fn missing_document_error() -> MongoCallError {
+    MongoCallError::Permanent(format!("the collection {REGISTER:?} is empty"))
 }
 
 /// The fields of a new store.
 pub(crate) fn first_revision() -> Document {
-    doc! { "format": level::stored(FormatLevel::NEWEST), "revision": 0_i64, "version": 0_i64, "table": json(&StoredTable::default()), "leases": {} }
+    doc! { "format": level::stored(FormatLevel::NEWEST), "revision": 0_i64, "version": 0_i64, "table": json(&StoredRoutingTable::default()), "leases": {} }
 }
 
-fn json(table: &StoredTable) -> String {
+fn json(table: &StoredRoutingTable) -> String {
     // It consists of numbers, strings and addresses, which JSON can always represent.
     serde_json::to_string(table).unwrap_or_default()
 }
 
-impl Cluster {
+impl ClusterDocument {
     /// The present revision.
-    pub(crate) fn read(connection: &Connection, time: Duration) -> Result<Self, Trouble> {
-        let document = fields(connection, doc! {}, Level::Confirmed, time)?.ok_or_else(missing)?;
-        let stored: StoredTable = serde_json::from_str(document.get_str("table")?)
-            .map_err(|error| Trouble::Final(format!("the routing table cannot be read: {error}")))?;
+    pub(crate) fn read(connection: &MongoConnection, time: Duration) -> Result<Self, MongoCallError> {
+        let document = fields(connection, doc! {}, ReadIsolation::Confirmed, time)?
+            .ok_or_else(missing_document_error)?;
+        let stored: StoredRoutingTable =
+            serde_json::from_str(document.get_str("table")?).map_err(|error| {
+                MongoCallError::Permanent(format!("the routing table cannot be read: {error}"))
+            })?;
         let slots = stored.slots.iter().filter_map(|(number, member, epoch, moved)| {
-            Some((Slot::new(*number)?, Owner { member: Some(*member), epoch: Epoch(*epoch) }, *moved))
+            Some((Slot::new(*number)?, SlotOwner { member: Some(*member), epoch: Epoch(*epoch) }, *moved))
         });
         let (version, owners) = (document.get_i64("version")?.cast_unsigned(), slots.clone());
         Ok(Self {
             revision: document.get_i64("revision")?,
-            table: Table::from_parts(version, stored.members, owners.map(|(slot, owner, _)| (slot, owner))),
+            table: RoutingTable::from_parts(
+                version,
+                stored.members,
+                owners.map(|(slot, owner, _)| (slot, owner)),
+            ),
             moved: slots.map(|(slot, _, moved)| (slot, moved)).collect(),
             last_member: stored.last_member,
-            alone: document.get_i64("alone").ok(),
-            fence: document.get_document("fence").ok().map(Fence::read).transpose()?,
+            standalone_revision: document.get_i64("alone").ok(),
+            fence: document.get_document("fence").ok().map(WriterFence::read).transpose()?,
             document,
         })
     }
 
     /// True if this writer was not removed.
-    pub(crate) fn has(&self, holder: Holder) -> bool {
-        match holder {
-            Holder::Member(member) => self.table.member(member).is_some(),
-            Holder::Alone(opening) => self.alone == Some(opening),
+    pub(crate) fn has_writer(&self, writer: WriterId) -> bool {
+        match writer {
+            WriterId::Member(member) => self.table.member(member).is_some(),
+            WriterId::Standalone(opening) => self.standalone_revision == Some(opening),
         }
     }
 
@@ -124,16 +131,16 @@ impl Cluster {
     /// `unset` change further fields. Returns false if nothing was changed.
     pub(crate) fn write(
         &mut self,
-        connection: &Connection,
+        connection: &MongoConnection,
         mut condition: Document,
         (mut set, unset): (Document, Document),
         time: Duration,
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, MongoCallError> {
         let slots = self.moved.iter().filter_map(|(slot, moved)| {
-            let Owner { member, epoch } = self.table.owner(*slot);
+            let SlotOwner { member, epoch } = self.table.owner(*slot);
             Some((slot.number(), member?, epoch.0, *moved))
         });
-        let table = StoredTable {
+        let table = StoredRoutingTable {
             last_member: self.last_member,
             members: self.table.members().clone(),
             slots: slots.collect(),
@@ -144,8 +151,8 @@ impl Cluster {
             "revision": self.revision,
             "version": self.table.version().cast_signed(),
             "table": json(&table),
-            "alone": self.alone,
-            "fence": self.fence.as_ref().map(Fence::document),
+            "alone": self.standalone_revision,
+            "fence": self.fence.as_ref().map(WriterFence::document),
         });
         update(connection, condition, doc! { "$set": set, "$unset": unset }, time)
     }
@@ -153,13 +160,13 @@ impl Cluster {
 
 /// Changes the document if it meets the condition, and says whether it did.
 pub(crate) fn update(
-    connection: &Connection,
+    connection: &MongoConnection,
     condition: Document,
     change: Document,
     time: Duration,
-) -> Result<bool, Trouble> {
+) -> Result<bool, MongoCallError> {
     let command = doc! { "update": REGISTER, "updates": [{ "q": condition, "u": change }] };
     let answer = connection.write(command, time).wait()?;
-    connection.saw(answer.get_timestamp("operationTime").ok());
+    connection.advance_time(answer.get_timestamp("operationTime").ok());
     Ok(answer.get_i32("n")? == 1)
 }

@@ -17,11 +17,11 @@ pub struct MongoConfig {
     pub ca_file: Option<PathBuf>,
     /// The number of lanes, up to [`LANES_MAX`](stentor_store::limits::LANES_MAX).
     pub lanes: u16,
-    /// See [`Backend::gather_time`](stentor_store::Backend::gather_time).
+    /// See [`StoreBackend::gather_time`](stentor_store::StoreBackend::gather_time).
     pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails.
-    pub patience: Duration,
-    /// The number of [readers](stentor_store::Reading::readers). `None`: it follows from the number of cores.
+    pub retry_timeout: Duration,
+    /// The number of [readers](stentor_store::ReadStrategy::readers). `None`: it follows from the number of cores.
     pub readers: Option<usize>,
 }
 
@@ -35,36 +35,36 @@ impl MongoConfig {
             ca_file: None,
             lanes: 4,
             gather_time: None,
-            patience: Duration::from_secs(120),
+            retry_timeout: Duration::from_secs(120),
             readers: None,
         }
     }
 
     /// The hosts and the database, for messages.
-    pub(crate) fn place(&self) -> &str {
+    pub(crate) fn location(&self) -> &str {
         let rest = self.url.split_once("://").map_or(&*self.url, |(_, rest)| rest);
-        rest.rsplit_once('@').map_or(rest, |(_, place)| place)
+        rest.rsplit_once('@').map_or(rest, |(_, location)| location)
     }
 
-    pub(crate) fn failed(&self, reason: impl ToString) -> MongoError {
-        MongoError::Database { place: self.place().to_owned(), reason: reason.to_string() }
+    pub(crate) fn database_error(&self, reason: impl ToString) -> MongoOpenError {
+        MongoOpenError::Database { location: self.location().to_owned(), reason: reason.to_string() }
     }
 }
 
 impl fmt::Debug for MongoConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MongoConfig").field("place", &self.place()).finish_non_exhaustive()
+        f.debug_struct("MongoConfig").field("place", &self.location()).finish_non_exhaustive()
     }
 }
 
 /// Why the store cannot be opened. No row was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum MongoError {
+pub enum MongoOpenError {
     /// The database refuses the connection, cannot be reached, or is not suitable.
-    #[error("the database at {place}: {reason}")]
+    #[error("the database at {location}: {reason}")]
     Database {
         /// Its hosts and its name.
-        place: String,
+        location: String,
         /// The reason.
         reason: String,
     },

@@ -4,9 +4,9 @@
 //! given up.
 
 use crate::config::MongoConfig;
-use crate::limits::{ANSWER_TIME_MAX, CONNECT_TIME_MAX, CONNECTIONS_MAX, HEARTBEAT_INTERVAL, KILL_TIME_MAX};
-use crate::routers::Routers;
-use crate::trouble::{Pause, Trouble};
+use crate::error::{MongoCallError, MongoRetry};
+use crate::limits::{COMMAND_TIMEOUT, CONNECT_TIMEOUT, CONNECTIONS_MAX, HEARTBEAT_INTERVAL, KILL_TIMEOUT};
+use crate::routers::MongosRouters;
 use futures_util::StreamExt;
 use mongodb::bson::{Document, RawDocumentBuf, Timestamp, doc};
 use mongodb::options::{ClientOptions, ServerAddress, Tls, TlsOptions};
@@ -16,40 +16,40 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
-use stentor_store::Outage;
+use stentor_store::OutageLogger;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 /// The connections to all routers or servers.
-pub(crate) struct Connection {
+pub(crate) struct MongoConnection {
     database: Database,
-    driver: Driver,
-    pub(crate) routers: Arc<Routers>,
+    driver: DriverThread,
+    pub(crate) routers: Arc<MongosRouters>,
     watching: Once,
     /// The database's time of the last commit or routing table that this server has seen.
     newest: Mutex<Timestamp>,
     is_open: AtomicBool,
-    pub(crate) outage: Outage,
+    pub(crate) outage: OutageLogger,
     /// Counts the commands of lanes and readers.
     pub(crate) statements: Arc<AtomicU64>,
 }
 
 /// The thread of the driver. It ends when this is dropped.
-struct Driver {
+struct DriverThread {
     runtime: Handle,
     _end: oneshot::Sender<()>,
 }
 
 /// A call that is under way.
 #[must_use]
-pub(crate) struct Call<T> {
-    answer: Receiver<Result<T, Trouble>>,
+pub(crate) struct PendingCall<T> {
+    result: Receiver<Result<T, MongoCallError>>,
     deadline: Instant,
 }
 
 /// The state that a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Level {
+pub(crate) enum ReadIsolation {
     /// All acknowledged writes, document by document. A primary that was replaced without noticing cannot answer with
     /// less than this server has seen.
     Committed,
@@ -60,14 +60,14 @@ pub(crate) enum Level {
 }
 
 /// The answer to a read.
-pub(crate) struct Found {
+pub(crate) struct FindResult {
     pub(crate) documents: Vec<RawDocumentBuf>,
     /// A time of the database at which all that the read could see was there.
     pub(crate) time: Timestamp,
 }
 
 /// The write concern of every write: it is in the journal of a majority.
-pub(crate) fn durable() -> Document {
+pub(crate) fn write_concern() -> Document {
     doc! { "w": "majority", "j": true }
 }
 
@@ -76,32 +76,32 @@ pub(crate) fn milliseconds(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-impl Connection {
-    /// Connects and logs in. Waits for an unreachable database as long as [`MongoConfig::patience`].
-    pub(crate) fn open(config: &MongoConfig) -> Result<Self, Trouble> {
+impl MongoConnection {
+    /// Connects and logs in. Waits for an unreachable database as long as [`MongoConfig::retry_timeout`].
+    pub(crate) fn open(config: &MongoConfig) -> Result<Self, MongoCallError> {
         let mut passwords = config.passwords.iter().cloned();
         let mut opened = Self::open_with(config, passwords.next());
-        while let (Err(Trouble::Denied(_)), Some(password)) = (&opened, passwords.next()) {
+        while let (Err(MongoCallError::Denied(_)), Some(password)) = (&opened, passwords.next()) {
             opened = Self::open_with(config, Some(password));
         }
         opened
     }
 
-    fn open_with(config: &MongoConfig, password: Option<String>) -> Result<Self, Trouble> {
-        let driver = Driver::start().map_err(|error| Trouble::Final(error.to_string()))?;
-        let (database, hosts) = driver.spawn(ANSWER_TIME_MAX, database(config.clone(), password)).wait()?;
+    fn open_with(config: &MongoConfig, password: Option<String>) -> Result<Self, MongoCallError> {
+        let driver = DriverThread::start().map_err(|error| MongoCallError::Permanent(error.to_string()))?;
+        let (database, hosts) = driver.spawn(COMMAND_TIMEOUT, database(config.clone(), password)).wait()?;
         let connection = Self {
             database,
             driver,
-            routers: Arc::new(Routers::new(hosts)),
+            routers: Arc::new(MongosRouters::new(hosts)),
             watching: Once::new(),
             newest: Mutex::new(Timestamp { time: 0, increment: 1 }),
             is_open: AtomicBool::new(false),
-            outage: Outage::default(),
+            outage: OutageLogger::default(),
             statements: Arc::default(),
         };
-        Pause::new(&connection, config.patience)
-            .repeat(|| connection.admin(doc! { "ping": 1 }, ANSWER_TIME_MAX).wait())?;
+        MongoRetry::new(&connection, config.retry_timeout)
+            .run(|| connection.admin(doc! { "ping": 1 }, COMMAND_TIMEOUT).wait())?;
         Ok(connection)
     }
 
@@ -125,12 +125,12 @@ impl Connection {
     }
 
     /// Later reads of this server see everything up to this time.
-    pub(crate) fn saw(&self, time: Option<Timestamp>) {
+    pub(crate) fn advance_time(&self, time: Option<Timestamp>) {
         let mut newest = self.newest.lock();
         *newest = time.map_or(*newest, |time| time.max(*newest));
     }
 
-    pub(crate) fn count(&self, commands: usize) {
+    pub(crate) fn count_commands(&self, commands: usize) {
         self.statements.fetch_add(commands as u64, Ordering::Relaxed);
     }
 
@@ -138,73 +138,80 @@ impl Connection {
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         time: Duration,
-        work: impl Future<Output = Result<T, Trouble>> + Send + 'static,
-    ) -> Call<T> {
+        work: impl Future<Output = Result<T, MongoCallError>> + Send + 'static,
+    ) -> PendingCall<T> {
         self.driver.spawn(time, work)
     }
 
     /// Sends a command that writes to the store's database.
-    pub(crate) fn write(&self, mut command: Document, time: Duration) -> Call<Document> {
-        command.insert("writeConcern", durable());
+    pub(crate) fn write(&self, mut command: Document, time: Duration) -> PendingCall<Document> {
+        command.insert("writeConcern", write_concern());
         self.command(self.database.clone(), command, time)
     }
 
     /// Sends a command to the database `admin`.
-    pub(crate) fn admin(&self, command: Document, time: Duration) -> Call<Document> {
+    pub(crate) fn admin(&self, command: Document, time: Duration) -> PendingCall<Document> {
         self.command(self.database.client().database("admin"), command, time)
     }
 
-    fn command(&self, database: Database, mut command: Document, time: Duration) -> Call<Document> {
+    fn command(&self, database: Database, mut command: Document, time: Duration) -> PendingCall<Document> {
         command.insert("maxTimeMS", milliseconds(time));
-        let choice = self.routers.choice();
+        let choice = self.routers.selection_criteria();
         self.spawn(time, async move {
-            Trouble::check(database.run_command(command).selection_criteria(choice).await?)
+            MongoCallError::check(database.run_command(command).selection_criteria(choice).await?)
         })
     }
 
     /// Sends a `find` to the store's database, and reads all its documents.
-    pub(crate) fn find(&self, mut command: Document, level: Level, time: Duration) -> Call<Found> {
-        let concern = match level {
-            Level::Committed => doc! { "level": "majority", "afterClusterTime": *self.newest.lock() },
-            Level::Snapshot(at) => doc! { "level": "snapshot", "atClusterTime": at },
-            Level::Confirmed => doc! { "level": "linearizable" },
+    pub(crate) fn find(
+        &self,
+        mut command: Document,
+        read_isolation: ReadIsolation,
+        time: Duration,
+    ) -> PendingCall<FindResult> {
+        let concern = match read_isolation {
+            ReadIsolation::Committed => doc! { "level": "majority", "afterClusterTime": *self.newest.lock() },
+            ReadIsolation::Snapshot(at) => doc! { "level": "snapshot", "atClusterTime": at },
+            ReadIsolation::Confirmed => doc! { "level": "linearizable" },
         };
         command.insert("readConcern", concern);
         self.find_in(self.database.clone(), command, time)
     }
 
     /// The documents of a collection in which MongoDB describes its shards.
-    pub(crate) fn describe(
+    pub(crate) fn read_config_collection(
         &self,
         collection: &str,
         filter: Document,
         time: Duration,
-    ) -> Result<Vec<RawDocumentBuf>, Trouble> {
+    ) -> Result<Vec<RawDocumentBuf>, MongoCallError> {
         let command = doc! { "find": collection, "filter": filter };
         Ok(self.find_in(self.database.client().database("config"), command, time).wait()?.documents)
     }
 
-    fn find_in(&self, database: Database, mut command: Document, time: Duration) -> Call<Found> {
+    fn find_in(&self, database: Database, mut command: Document, time: Duration) -> PendingCall<FindResult> {
         command.insert("maxTimeMS", milliseconds(time));
-        let choice = self.routers.choice();
+        let choice = self.routers.selection_criteria();
         self.spawn(time, async move {
             let mut batches = database.run_cursor_command(command).selection_criteria(choice).batch().await?;
-            let mut found = Found { documents: Vec::new(), time: Timestamp { time: 0, increment: 0 } };
+            let mut find_result =
+                FindResult { documents: Vec::new(), time: Timestamp { time: 0, increment: 0 } };
             while let Some(batch) = batches.next().await.transpose()? {
-                found.time = found.time.max(batch.as_raw_document().get_timestamp("operationTime")?);
+                find_result.time =
+                    find_result.time.max(batch.as_raw_document().get_timestamp("operationTime")?);
                 for document in batch.doc_slices()? {
-                    found.documents.extend(document?.as_document().map(ToOwned::to_owned));
+                    find_result.documents.extend(document?.as_document().map(ToOwned::to_owned));
                 }
             }
-            Ok(found)
+            Ok(find_result)
         })
     }
 
     /// A session for transactions.
-    pub(crate) fn session(&self) -> Result<ClientSession, Trouble> {
+    pub(crate) fn session(&self) -> Result<ClientSession, MongoCallError> {
         let client = self.database.client().clone();
         self.spawn(
-            ANSWER_TIME_MAX,
+            COMMAND_TIMEOUT,
             async move { Ok(client.start_session().causal_consistency(false).await?) },
         )
         .wait()
@@ -212,9 +219,9 @@ impl Connection {
 
     /// Ends the transactions of these sessions. They would keep their documents locked for a minute, even after their
     /// client has died.
-    pub(crate) fn kill(&self, sessions: Vec<Document>) -> Call<Document> {
-        let (admin, choice) = (self.database.client().database("admin"), self.routers.choice());
-        self.spawn(KILL_TIME_MAX, async move {
+    pub(crate) fn kill_sessions(&self, sessions: Vec<Document>) -> PendingCall<Document> {
+        let (admin, choice) = (self.database.client().database("admin"), self.routers.selection_criteria());
+        self.spawn(KILL_TIMEOUT, async move {
             Ok(admin.run_command(doc! { "killSessions": sessions }).selection_criteria(choice).await?)
         })
     }
@@ -224,7 +231,7 @@ impl Connection {
 async fn database(
     config: MongoConfig,
     password: Option<String>,
-) -> Result<(Database, Vec<ServerAddress>), Trouble> {
+) -> Result<(Database, Vec<ServerAddress>), MongoCallError> {
     let mut options = ClientOptions::parse(&*config.url).await?;
     if let (Some(credential), Some(password)) = (&mut options.credential, password) {
         credential.password = Some(password);
@@ -236,17 +243,17 @@ async fn database(
         false => Tls::Disabled,
     });
     options.app_name = Some("stentor".to_owned());
-    options.connect_timeout = Some(CONNECT_TIME_MAX);
-    options.server_selection_timeout = Some(CONNECT_TIME_MAX);
+    options.connect_timeout = Some(CONNECT_TIMEOUT);
+    options.server_selection_timeout = Some(CONNECT_TIMEOUT);
     options.heartbeat_freq = Some(HEARTBEAT_INTERVAL);
     options.max_pool_size = Some(CONNECTIONS_MAX);
     options.max_idle_time = Some(Duration::from_secs(300));
     let hosts = options.hosts.clone();
     let database = Client::with_options(options)?.default_database();
-    Ok((database.ok_or_else(|| Trouble::Final("the URL names no database".to_owned()))?, hosts))
+    Ok((database.ok_or_else(|| MongoCallError::Permanent("the URL names no database".to_owned()))?, hosts))
 }
 
-impl Driver {
+impl DriverThread {
     fn start() -> std::io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (handle, (end, ended)) = (runtime.handle().clone(), oneshot::channel());
@@ -260,23 +267,23 @@ impl Driver {
     fn spawn<T: Send + 'static>(
         &self,
         time: Duration,
-        work: impl Future<Output = Result<T, Trouble>> + Send + 'static,
-    ) -> Call<T> {
-        let (done, answer) = sync_channel(1);
+        work: impl Future<Output = Result<T, MongoCallError>> + Send + 'static,
+    ) -> PendingCall<T> {
+        let (done, result) = sync_channel(1);
         self.runtime.spawn(async move { drop(done.send(work.await)) });
-        Call { answer, deadline: Instant::now() + time }
+        PendingCall { result, deadline: Instant::now() + time }
     }
 }
 
-impl<T> Call<T> {
+impl<T> PendingCall<T> {
     /// Blocks until the answer is there, or the time of the call is over.
-    pub(crate) fn wait(self) -> Result<T, Trouble> {
-        let answer = self.answer_within(self.deadline.saturating_duration_since(Instant::now()));
-        answer.unwrap_or_else(|| Err(Trouble::Passing("no answer came in time".to_owned())))
+    pub(crate) fn wait(self) -> Result<T, MongoCallError> {
+        let answer = self.result_within(self.deadline.saturating_duration_since(Instant::now()));
+        answer.unwrap_or_else(|| Err(MongoCallError::Transient("no answer came in time".to_owned())))
     }
 
     /// The answer, if it comes so soon.
-    pub(crate) fn answer_within(&self, time: Duration) -> Option<Result<T, Trouble>> {
-        self.answer.recv_timeout(time).ok()
+    pub(crate) fn result_within(&self, time: Duration) -> Option<Result<T, MongoCallError>> {
+        self.result.recv_timeout(time).ok()
     }
 }

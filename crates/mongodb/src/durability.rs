@@ -1,11 +1,11 @@
 //! Finds deployments that could lose acknowledged writes. Every write waits for the journal of a majority, whatever the
 //! database's defaults are. So the only question is where the copies of that majority are.
 
-use crate::config::{MongoConfig, MongoError};
-use crate::connection::Connection;
-use crate::limits::ANSWER_TIME_MAX;
-use crate::setup::Topology;
-use crate::trouble::Trouble;
+use crate::config::{MongoConfig, MongoOpenError};
+use crate::connection::MongoConnection;
+use crate::error::MongoCallError;
+use crate::limits::COMMAND_TIMEOUT;
+use crate::setup::MongoTopology;
 use mongodb::bson::doc;
 use std::collections::BTreeMap;
 
@@ -14,20 +14,20 @@ use std::collections::BTreeMap;
 ///
 /// # Errors
 /// The database cannot be reached, or is not suitable.
-pub fn risks(config: &MongoConfig) -> Result<Vec<String>, MongoError> {
-    let impatient = MongoConfig { patience: std::time::Duration::ZERO, ..config.clone() };
-    let sets = Connection::open(&impatient).and_then(|connection| replica_sets(&connection));
-    Ok(sets.map_err(|trouble| config.failed(trouble))?.iter().filter_map(|set| risk(set)).collect())
+pub fn risks(config: &MongoConfig) -> Result<Vec<String>, MongoOpenError> {
+    let impatient = MongoConfig { retry_timeout: std::time::Duration::ZERO, ..config.clone() };
+    let sets = MongoConnection::open(&impatient).and_then(|connection| replica_sets(&connection));
+    Ok(sets.map_err(|error| config.database_error(error))?.iter().filter_map(|set| risk(set)).collect())
 }
 
 /// Each as `NAME/HOST:PORT,HOST:PORT`. Arbiters and hidden servers are not listed.
-fn replica_sets(connection: &Connection) -> Result<Vec<String>, Trouble> {
-    match Topology::of(connection)? {
-        Topology::Sharded => {
-            let shards = connection.describe("shards", doc! {}, ANSWER_TIME_MAX)?;
+fn replica_sets(connection: &MongoConnection) -> Result<Vec<String>, MongoCallError> {
+    match MongoTopology::detect(connection)? {
+        MongoTopology::Sharded => {
+            let shards = connection.read_config_collection("shards", doc! {}, COMMAND_TIMEOUT)?;
             shards.iter().map(|shard| Ok(shard.get_str("host")?.to_owned())).collect()
         }
-        Topology::ReplicaSet(hello) => {
+        MongoTopology::ReplicaSet(hello) => {
             let hosts =
                 ["hosts", "passives"].into_iter().filter_map(|list| hello.get_array(list).ok()).flatten();
             let hosts: Vec<&str> = hosts.filter_map(|host| host.as_str()).collect();

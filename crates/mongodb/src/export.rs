@@ -5,55 +5,61 @@
 //! are stopped.
 
 use crate::cluster;
-use crate::connection::{Connection, Level};
+use crate::connection::{MongoConnection, ReadIsolation};
+use crate::error::MongoCallError;
 use crate::layout::{
-    BY_KEY, BY_MARK, Head, Place, ROWS, Span, after, holders, is_lane, key_of, parse, value_of, version_of,
+    BY_INDEX_ENTRY, BY_KEY, DocumentKind, HeadDocument, KeyRange, ROWS, after, is_lane, key_of, parse,
+    value_of, version_of, writers_range,
 };
-use crate::limits::{ANSWER_TIME_MAX, EXPORT_ROWS_MAX};
-use crate::lookups::within;
-use crate::store::Target;
-use crate::trouble::Trouble;
+use crate::limits::{COMMAND_TIMEOUT, EXPORT_ROWS_MAX};
+use crate::lookups::range_filter;
+use crate::store::MongoContext;
 use mongodb::bson::{Document, RawDocumentBuf, doc};
 use stentor_engine::LogId;
-use stentor_store::{Fault, OwnedRow, Owner, Row};
+use stentor_store::{OwnedRow, RowOwner, StoreError, StoredRow};
 
 /// One state of the store.
-struct Snapshot {
-    level: Level,
+struct ExportSnapshot {
+    level: ReadIsolation,
     /// Every commit changes one of these: the revision of the cluster's document, and the numbers of all lanes.
     counters: (Option<Document>, Vec<RawDocumentBuf>),
 }
 
-impl Snapshot {
-    fn take(connection: &Connection) -> Result<Self, Trouble> {
-        let filter = within("m", &[holders()]);
-        let lanes = doc! { "find": ROWS, "filter": filter, "hint": BY_MARK, "sort": { "_id": 1 }, "projection": { "n": 1 } };
+impl ExportSnapshot {
+    fn take(connection: &MongoConnection) -> Result<Self, MongoCallError> {
+        let filter = range_filter("m", &[writers_range()]);
+        let lanes = doc! { "find": ROWS, "filter": filter, "hint": BY_INDEX_ENTRY, "sort": { "_id": 1 }, "projection": { "n": 1 } };
         // This read goes to all shards, so its time includes every acknowledged write.
-        let level =
-            Level::Snapshot(connection.find(lanes.clone(), Level::Committed, ANSWER_TIME_MAX).wait()?.time);
-        let revision = cluster::fields(connection, doc! { "revision": 1 }, level, ANSWER_TIME_MAX)?;
+        let read_isolation = ReadIsolation::Snapshot(
+            connection.find(lanes.clone(), ReadIsolation::Committed, COMMAND_TIMEOUT).wait()?.time,
+        );
+        let revision = cluster::fields(connection, doc! { "revision": 1 }, read_isolation, COMMAND_TIMEOUT)?;
         Ok(Self {
-            level,
-            counters: (revision, connection.find(lanes, level, ANSWER_TIME_MAX).wait()?.documents),
+            level: read_isolation,
+            counters: (revision, connection.find(lanes, read_isolation, COMMAND_TIMEOUT).wait()?.documents),
         })
     }
 
     /// The first documents of a span. Only an empty page is the last.
-    fn page(&mut self, connection: &Connection, span: &Span) -> Result<Vec<RawDocumentBuf>, Trouble> {
+    fn page(
+        &mut self,
+        connection: &MongoConnection,
+        key_range: &KeyRange,
+    ) -> Result<Vec<RawDocumentBuf>, MongoCallError> {
         let find = doc! {
             "find": ROWS,
-            "filter": within("_id", std::slice::from_ref(span)),
+            "filter": range_filter("_id", std::slice::from_ref(key_range)),
             "hint": BY_KEY,
             "sort": { "_id": 1 },
             "limit": EXPORT_ROWS_MAX,
             "batchSize": EXPORT_ROWS_MAX,
             "singleBatch": true,
         };
-        let found = connection.find(find, self.level, ANSWER_TIME_MAX).wait();
-        if matches!(found, Err(Trouble::Outdated(_))) {
+        let found = connection.find(find, self.level, COMMAND_TIMEOUT).wait();
+        if matches!(found, Err(MongoCallError::Outdated(_))) {
             let present = Self::take(connection)?;
             if present.counters != self.counters {
-                return Err(Trouble::Final(
+                return Err(MongoCallError::Permanent(
                     "MongoDB no longer has the state with which this backup began, and servers have written since: \
                      stop them for the backup, or raise minSnapshotHistoryWindowInSeconds on all shards"
                         .to_owned(),
@@ -65,60 +71,63 @@ impl Snapshot {
     }
 }
 
-/// See [`stentor_store::Reader::rows`].
-pub(crate) fn rows(target: &Target, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
-    let mut snapshot = target.patiently(|| Snapshot::take(&target.connection))?;
-    let mut current = Current::default();
-    for mut span in target.placement().spans() {
+/// See [`stentor_store::StoreReader::rows`].
+pub(crate) fn rows(
+    mongo_context: &MongoContext,
+    each: &mut dyn FnMut(OwnedRow) -> bool,
+) -> Result<(), StoreError> {
+    let mut snapshot = mongo_context.with_retries(|| ExportSnapshot::take(&mongo_context.connection))?;
+    let mut owner_cursor = OwnerCursor::default();
+    for mut span in mongo_context.placement().spans() {
         loop {
-            let page = target.patiently(|| snapshot.page(&target.connection, &span))?;
+            let page = mongo_context.with_retries(|| snapshot.page(&mongo_context.connection, &span))?;
             let Some(last) = page.last() else { break };
             span.0 = after(key_of(last)?);
             for document in &page {
-                if !current.read(document)?.into_iter().flatten().all(&mut *each) {
+                if !owner_cursor.read(document)?.into_iter().flatten().all(&mut *each) {
                     return Ok(());
                 }
             }
         }
     }
-    current.end().map(each);
+    owner_cursor.end().map(each);
     Ok(())
 }
 
 /// The owner whose documents are being read. Its head comes first.
 #[derive(Default)]
-struct Current {
-    owner: Option<Owner>,
-    head: Head,
+struct OwnerCursor {
+    owner: Option<RowOwner>,
+    head: HeadDocument,
 }
 
-impl Current {
+impl OwnerCursor {
     /// The tail of the previous owner if this document is another's, and the row of this document if it is one.
-    fn read(&mut self, document: &RawDocumentBuf) -> Result<[Option<OwnedRow>; 2], Fault> {
+    fn read(&mut self, document: &RawDocumentBuf) -> Result<[Option<OwnedRow>; 2], StoreError> {
         if is_lane(key_of(document)?) {
             return Ok([None, None]);
         }
-        let (owner, place) = parse(document)?;
+        let (owner, document_kind) = parse(document)?;
         let tail = if self.owner.as_ref() == Some(&owner) { None } else { self.end() };
         self.owner.get_or_insert_with(|| owner.clone());
-        let row = match place {
-            Place::Head => {
-                self.head = Head::read(document)?;
+        let row = match document_kind {
+            DocumentKind::HeadDocument => {
+                self.head = HeadDocument::read(document)?;
                 None
             }
-            Place::Entry { generation, id } if generation == self.head.generation => {
+            DocumentKind::Entry { generation, id } if generation == self.head.generation => {
                 self.head.tail = self.head.tail.max(id);
-                Some(Row::Entry {
+                Some(StoredRow::Entry {
                     id,
                     contact: document.get_str("c").ok().map(Into::into),
                     value: value_of(document)?,
                 })
             }
-            Place::Record { collection, key } => {
+            DocumentKind::Record { collection, key } => {
                 let (version, value) = (version_of(document)?, value_of(document)?);
-                Some(Row::Record { collection: collection.into(), key: key.into(), version, value })
+                Some(StoredRow::Record { collection: collection.into(), key: key.into(), version, value })
             }
-            Place::Entry { .. } | Place::Mark | Place::Erasure { .. } => None,
+            DocumentKind::Entry { .. } | DocumentKind::IndexEntry | DocumentKind::Erasure { .. } => None,
         };
         Ok([tail, row.map(|row| OwnedRow { owner, row })])
     }
@@ -126,6 +135,8 @@ impl Current {
     /// The owner's last row.
     fn end(&mut self) -> Option<OwnedRow> {
         let Self { owner, head } = std::mem::take(self);
-        owner.filter(|_| head.tail > LogId(0)).map(|owner| OwnedRow { owner, row: Row::Tail(head.tail) })
+        owner
+            .filter(|_| head.tail > LogId(0))
+            .map(|owner| OwnedRow { owner, row: StoredRow::Tail(head.tail) })
     }
 }

@@ -1,42 +1,42 @@
 //! What the lanes of a server remember of owners. Nobody else writes to a slot in the same epoch, so an ordinary message
 //! needs no read before its write.
 
-use crate::layout::{Head, Holder, Keys};
-use crate::limits::HEADS_KEPT;
+use crate::layout::{DocumentKeys, HeadDocument, WriterId};
+use crate::limits::HEAD_CACHE_SIZE;
 use std::collections::HashMap;
 use stentor_engine::{Epoch, LogId};
 
 /// The stored state of an owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct OwnerState {
     /// `None` if the owner has no rows.
-    pub(crate) head: Option<Head>,
+    pub(crate) head: Option<HeadDocument>,
     /// The greatest id that its log ever had.
     pub(crate) tail: LogId,
 }
 
 /// The writer, and the epoch of the slot. What was known in one tenure says nothing about another.
-pub(crate) type Tenure = (Holder, Epoch);
+pub(crate) type OwnerEpoch = (WriterId, Epoch);
 
 /// The owners that have written last. When the newer half is full, the older one is forgotten.
 #[derive(Default)]
-pub(crate) struct Heads {
-    newer: HashMap<Keys, (Tenure, Known)>,
-    older: HashMap<Keys, (Tenure, Known)>,
+pub(crate) struct OwnerStateCache {
+    newer: HashMap<DocumentKeys, (OwnerEpoch, OwnerState)>,
+    older: HashMap<DocumentKeys, (OwnerEpoch, OwnerState)>,
 }
 
-impl Heads {
+impl OwnerStateCache {
     /// Forgets an owner that is about to be written. So nothing is remembered of a write with an unknown result.
-    pub(crate) fn take(&mut self, keys: &Keys, tenure: Tenure) -> Option<Known> {
+    pub(crate) fn take(&mut self, keys: &DocumentKeys, owner_epoch: OwnerEpoch) -> Option<OwnerState> {
         let (newer, older) = (self.newer.remove(keys), self.older.remove(keys));
-        newer.or(older).filter(|(kept, _)| *kept == tenure).map(|(_, known)| known)
+        newer.or(older).filter(|(kept, _)| *kept == owner_epoch).map(|(_, owner_state)| owner_state)
     }
 
     /// Remembers an owner after its commit.
-    pub(crate) fn put(&mut self, keys: Keys, tenure: Tenure, known: Known) {
-        if self.newer.len() >= HEADS_KEPT {
+    pub(crate) fn put(&mut self, keys: DocumentKeys, owner_epoch: OwnerEpoch, owner_state: OwnerState) {
+        if self.newer.len() >= HEAD_CACHE_SIZE {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(keys, (tenure, known));
+        self.newer.insert(keys, (owner_epoch, owner_state));
     }
 }

@@ -1,68 +1,71 @@
 //! The writing side. A batch is split by shard, and its parts commit at the same time, each in a transaction of its own.
 //! A transaction over several shards would cost twice as much.
 
-use crate::cluster::Cluster;
-use crate::connection::Level;
-use crate::heads::{Known, Tenure};
-use crate::layout::Holder;
-use crate::limits::{ANSWER_TIME_MAX, BATCH_INTERVAL_MAX, BATCH_SHARDS_MAX};
-use crate::lookups::Lookups;
-use crate::part::{Claimed, Part, Statements};
-use crate::plan::Writes;
+use crate::cluster::ClusterDocument;
+use crate::connection::ReadIsolation;
+use crate::error::{MongoCallError, MongoRetry};
+use crate::heads::{OwnerEpoch, OwnerState};
+use crate::layout::WriterId;
+use crate::limits::{BATCH_INTERVAL_MAX, BATCH_SHARDS_MAX, COMMAND_TIMEOUT};
+use crate::lookups::RowLoader;
+use crate::plan::OwnerWrites;
 use crate::reader::MongoReader;
-use crate::store::Target;
+use crate::shard_writer::{ClaimResult, ShardWriter, WriteStatements};
+use crate::store::MongoContext;
 use crate::sweeper::MongoSweeper;
-use crate::trouble::{Pause, Trouble};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use stentor_engine::limits::BATCH_SETS_MAX;
-use stentor_engine::{Batch, CommitError, Epoch, Key, Table};
+use stentor_engine::{CommitError, EntityKey, Epoch, RoutingTable, WriteBatch};
 use stentor_store::limits::LANES_MAX;
-use stentor_store::rules::by_owner;
-use stentor_store::{Backend, Batching, Failure, Fault, OwnedRow, Owner, Reader, Refusal, Row, Sweeper};
+use stentor_store::rules::group_by_owner;
+use stentor_store::{
+    BatchLimits, LogSweeper, OwnedRow, RejectedOwner, RowOwner, StoreBackend, StoreError, StoreFailure,
+    StoreReader, StoredRow,
+};
 
 pub(crate) struct MongoLane {
-    target: Arc<Target>,
-    holder: Holder,
+    target: Arc<MongoContext>,
+    writer: WriterId,
     number: u16,
     /// By the slot of their documents.
-    parts: BTreeMap<u16, Part>,
+    parts: BTreeMap<u16, ShardWriter>,
     /// `None` if the table must be read before the next transaction.
-    table: Option<Arc<Table>>,
+    table: Option<Arc<RoutingTable>>,
     /// The number of the last batch, and its answer.
-    last: (u64, Vec<Refusal>),
-    failure: Option<Failure>,
+    last: (u64, Vec<RejectedOwner>),
+    failure: Option<StoreFailure>,
 }
 
 /// One owner in a batch.
-struct Job<'a> {
-    writes: Writes<'a>,
+struct OwnerJob<'a> {
+    writes: OwnerWrites<'a>,
     /// The epochs of its sets. A restore has none.
     epochs: Vec<Epoch>,
     result: Option<Result<(), CommitError>>,
 }
 
 /// The owners in a transaction, by their position in the batch, with what becomes of each if it commits.
-type Verdicts = Vec<(usize, Result<(Tenure, Known), CommitError>)>;
+type OwnerResults = Vec<(usize, Result<(OwnerEpoch, OwnerState), CommitError>)>;
 
 /// Why an attempt has left owners without a result.
-enum Stop {
-    Trouble(Trouble),
-    Failure(Failure),
+enum AttemptError {
+    Database(MongoCallError),
+    Failure(StoreFailure),
 }
 
-impl From<Trouble> for Stop {
-    fn from(trouble: Trouble) -> Self {
-        Self::Trouble(trouble)
+impl From<MongoCallError> for AttemptError {
+    fn from(error: MongoCallError) -> Self {
+        Self::Database(error)
     }
 }
 
 impl MongoLane {
-    pub(crate) fn new(target: Arc<Target>, holder: Holder, number: u16) -> Self {
+    pub(crate) fn new(mongo_context: Arc<MongoContext>, writer: WriterId, number: u16) -> Self {
         Self {
-            target,
-            holder,
+            target: mongo_context,
+            writer,
             number,
             parts: BTreeMap::new(),
             table: None,
@@ -73,91 +76,94 @@ impl MongoLane {
 
     /// Gives every job its result. A transaction that is too large is halved, and an owner who is too large alone is
     /// refused after a few retries.
-    fn settle(&mut self, jobs: &mut [Job<'_>]) {
+    fn commit_jobs(&mut self, jobs: &mut [OwnerJob<'_>]) {
         let target = Arc::clone(&self.target);
-        let mut pause = Pause::new(&target.connection, target.config.patience);
-        let (mut doubtful, mut owners_max) = (BTreeMap::new(), jobs.len());
+        let mut mongo_retry = MongoRetry::new(&target.connection, target.config.retry_timeout);
+        let (mut unconfirmed, mut owners_max) = (BTreeMap::new(), jobs.len());
         while self.failure.is_none() && jobs.iter().any(|job| job.result.is_none()) {
-            self.failure = match self.attempt(jobs, owners_max, &mut doubtful) {
+            self.failure = match self.attempt(jobs, owners_max, &mut unconfirmed) {
                 Ok(()) => None,
-                Err(Stop::Failure(failure)) => Some(failure),
-                Err(Stop::Trouble(Trouble::TooLarge(_))) if owners_max > 1 => {
+                Err(AttemptError::Failure(failure)) => Some(failure),
+                Err(AttemptError::Database(MongoCallError::TooLarge(_))) if owners_max > 1 => {
                     owners_max = owners_max.div_ceil(2);
                     None
                 }
-                Err(Stop::Trouble(error @ Trouble::TooLarge(_))) => {
-                    if let Err(error) = pause.wait(error)
+                Err(AttemptError::Database(error @ MongoCallError::TooLarge(_))) => {
+                    if let Err(error) = mongo_retry.wait(error)
                         && let Some(alone) = jobs.iter_mut().find(|job| job.result.is_none())
                     {
                         alone.result = Some(Err(CommitError::Store(error.to_string())));
                     }
                     None
                 }
-                Err(Stop::Trouble(trouble)) => pause
+                Err(AttemptError::Database(trouble)) => mongo_retry
                     .wait(trouble)
                     .err()
-                    .map(|trouble| Failure::Broken(target.config.failed(trouble).to_string())),
+                    .map(|trouble| StoreFailure::Broken(target.config.database_error(trouble).to_string())),
             };
         }
         if self.failure.is_none() {
-            pause.succeeded();
+            mongo_retry.succeeded();
         }
         let error = self.failure.as_ref().map(|failure| match failure {
-            Failure::Fenced(_) => CommitError::Fenced,
-            Failure::Broken(reason) | Failure::WentBack(reason) => CommitError::Store(reason.clone()),
+            StoreFailure::Fenced(_) => CommitError::Fenced,
+            StoreFailure::Broken(reason) | StoreFailure::WentBack(reason) => {
+                CommitError::Store(reason.clone())
+            }
         });
         for job in jobs.iter_mut().filter(|job| job.result.is_none()) {
             job.result = error.clone().map(Err);
         }
     }
 
-    /// `doubtful` has the transactions without an answer. They are cleared up before anything is planned again.
+    /// `unconfirmed` has the transactions without an answer. They are cleared up before anything is planned again.
     fn attempt(
         &mut self,
-        jobs: &mut [Job<'_>],
+        jobs: &mut [OwnerJob<'_>],
         owners_max: usize,
-        doubtful: &mut BTreeMap<u16, Verdicts>,
-    ) -> Result<(), Stop> {
-        while let Some(slot) = doubtful.keys().next().copied() {
+        unconfirmed: &mut BTreeMap<u16, OwnerResults>,
+    ) -> Result<(), AttemptError> {
+        while let Some(slot) = unconfirmed.keys().next().copied() {
             let is_committed = self.claim(slot)?;
-            doubtful
+            unconfirmed
                 .remove(&slot)
                 .filter(|_| is_committed)
                 .into_iter()
                 .for_each(|sent| self.apply(sent, jobs));
         }
         let groups = self.group(jobs, owners_max)?;
-        let is_fenced =
-            |table: &Table| jobs.iter().any(|job| job.result.is_none() && self.tenure(job, table).is_none());
+        let is_fenced = |table: &RoutingTable| {
+            jobs.iter().any(|job| job.result.is_none() && self.owner_epoch(job, table).is_none())
+        };
         // A member that gains slots finds out here.
         let table = match self.table.as_ref().filter(|table| !is_fenced(table)) {
             Some(table) => Arc::clone(table),
             None => self.read_table()?,
         };
         let mut calls = Vec::new();
-        for (slot, (statements, verdicts)) in self.plan(jobs, &groups, &table)? {
+        for (slot, (statements, results)) in self.plan(jobs, &groups, &table)? {
             let Some(part) = self.parts.get_mut(&slot) else { continue };
-            doubtful.insert(slot, verdicts);
+            unconfirmed.insert(slot, results);
             calls.push((slot, part.begin(&self.target.connection, table.version(), statements)));
         }
         let mut outcome = Ok(());
         for (slot, call) in calls {
             let Some(part) = self.parts.get_mut(&slot) else { continue };
             match call.and_then(|call| part.finish(&self.target.connection, call)) {
-                Ok(()) => doubtful.remove(&slot).into_iter().for_each(|sent| self.apply(sent, jobs)),
-                Err(trouble) => outcome = Err(trouble.into()),
+                Ok(()) => unconfirmed.remove(&slot).into_iter().for_each(|sent| self.apply(sent, jobs)),
+                Err(error) => outcome = Err(error.into()),
             }
         }
         outcome
     }
 
     /// The positions of the first open jobs, each with the slot of its part. All these parts are claimed.
-    fn group(&mut self, jobs: &[Job<'_>], owners_max: usize) -> Result<Vec<(usize, u16)>, Stop> {
+    fn group(&mut self, jobs: &[OwnerJob<'_>], owners_max: usize) -> Result<Vec<(usize, u16)>, AttemptError> {
         let placement = self.target.placement();
         let open = jobs.iter().enumerate().filter(|(_, job)| job.result.is_none()).take(owners_max);
         let groups: Vec<_> = open.map(|(at, job)| (at, placement.anchor(job.writes.owner.slot()))).collect();
         for (_, slot) in &groups {
-            if !self.parts.get(slot).is_some_and(Part::is_claimed) {
+            if !self.parts.get(slot).is_some_and(ShardWriter::is_claimed) {
                 self.claim(*slot)?;
             }
         }
@@ -165,110 +171,114 @@ impl MongoLane {
     }
 
     /// Returns true if the part's last transaction was committed, although it had no answer.
-    fn claim(&mut self, slot: u16) -> Result<bool, Stop> {
+    fn claim(&mut self, slot: u16) -> Result<bool, AttemptError> {
         self.table = None;
-        let part = self.parts.entry(slot).or_insert_with(|| Part::new(slot, self.holder, self.number));
-        match part.claim(&self.target.connection)? {
-            Claimed::Unchanged => Ok(false),
-            Claimed::Committed => Ok(true),
-            Claimed::Gone | Claimed::Behind => {
+        let shard_writer =
+            self.parts.entry(slot).or_insert_with(|| ShardWriter::new(slot, self.writer, self.number));
+        match shard_writer.claim(&self.target.connection)? {
+            ClaimResult::Unchanged => Ok(false),
+            ClaimResult::Committed => Ok(true),
+            ClaimResult::Missing | ClaimResult::Behind => {
                 self.read_table()?;
-                Err(Stop::Failure(Failure::WentBack(format!(
+                Err(AttemptError::Failure(StoreFailure::WentBack(format!(
                     "the database at {} has gone back to an earlier state: it lacks commits of this server that were \
                      acknowledged",
-                    self.target.config.place()
+                    self.target.config.location()
                 ))))
             }
-            Claimed::Ahead => Err(Stop::Failure(out_of_turn())),
+            ClaimResult::Ahead => Err(AttemptError::Failure(out_of_order_error())),
         }
     }
 
     /// Fails if the holder of this lane was removed.
-    fn read_table(&mut self) -> Result<Arc<Table>, Stop> {
-        let cluster = Cluster::read(&self.target.connection, ANSWER_TIME_MAX)?;
-        if cluster.has(self.holder) {
+    fn read_table(&mut self) -> Result<Arc<RoutingTable>, AttemptError> {
+        let cluster = ClusterDocument::read(&self.target.connection, COMMAND_TIMEOUT)?;
+        if cluster.has_writer(self.writer) {
             return Ok(Arc::clone(self.table.insert(Arc::new(cluster.table))));
         }
         self.parts.values().for_each(|part| part.remove(&self.target.connection));
-        Err(Stop::Failure(Failure::Fenced(match self.holder {
-            Holder::Member(_) => "this member was fenced",
-            Holder::Alone(_) => "another server has opened the store",
+        Err(AttemptError::Failure(StoreFailure::Fenced(match self.writer {
+            WriterId::Member(_) => "this member was fenced",
+            WriterId::Standalone(_) => "another server has opened the store",
         })))
     }
 
     /// `None` if the job's slot does not belong to this member in the epoch of all its sets.
-    fn tenure(&self, job: &Job<'_>, table: &Table) -> Option<Tenure> {
-        let Holder::Member(member) = self.holder else { return Some((self.holder, Epoch(0))) };
+    fn owner_epoch(&self, job: &OwnerJob<'_>, table: &RoutingTable) -> Option<OwnerEpoch> {
+        let WriterId::Member(member) = self.writer else { return Some((self.writer, Epoch(0))) };
         let owner = table.owner(job.writes.owner.slot());
         let is_own = owner.member == Some(member) && job.epochs.iter().all(|epoch| *epoch == owner.epoch);
-        is_own.then_some((self.holder, owner.epoch))
+        is_own.then_some((self.writer, owner.epoch))
     }
 
     /// The transaction of each part.
     fn plan(
         &self,
-        jobs: &[Job<'_>],
+        jobs: &[OwnerJob<'_>],
         groups: &[(usize, u16)],
-        table: &Table,
-    ) -> Result<BTreeMap<u16, (Statements, Verdicts)>, Trouble> {
+        table: &RoutingTable,
+    ) -> Result<BTreeMap<u16, (WriteStatements, OwnerResults)>, MongoCallError> {
         let prepare = |(at, _): &(usize, u16)| {
             let job = jobs.get(*at)?;
-            let tenure = self.tenure(job, table)?;
-            Some((&job.writes, tenure, self.target.heads.lock().take(&job.writes.keys, tenure)))
+            let owner_epoch = self.owner_epoch(job, table)?;
+            Some((&job.writes, owner_epoch, self.target.heads.lock().take(&job.writes.keys, owner_epoch)))
         };
         let owners: Vec<_> = groups.iter().map(prepare).collect();
-        let plans =
-            Lookups::new(&self.target.connection, Level::Committed).complete(&owners, |owner, lookups| {
-                let Some((writes, tenure, known)) = owner else { return Ok(Err(CommitError::Fenced)) };
-                Ok(writes.plan(*known, lookups)?.map(|plan| (*tenure, plan)))
-            })?;
-        let mut parts: BTreeMap<u16, (Statements, Verdicts)> = BTreeMap::new();
+        let plans = RowLoader::new(&self.target.connection, ReadIsolation::Committed).complete(
+            &owners,
+            |owner, row_loader| {
+                let Some((writes, owner_epoch, known)) = owner else { return Ok(Err(CommitError::Fenced)) };
+                Ok(writes.plan(*known, row_loader)?.map(|plan| (*owner_epoch, plan)))
+            },
+        )?;
+        let mut parts: BTreeMap<u16, (WriteStatements, OwnerResults)> = BTreeMap::new();
         for ((at, slot), plan) in groups.iter().zip(plans) {
-            let (statements, verdicts) = parts.entry(*slot).or_default();
-            let plan = plan.unwrap_or_else(|fault| Err(CommitError::Store(fault.to_string())));
-            let verdict = plan.map(|(tenure, (own, known))| {
+            let (statements, results) = parts.entry(*slot).or_default();
+            let plan = plan.unwrap_or_else(|error| Err(CommitError::Store(error.to_string())));
+            let verdict = plan.map(|(owner_epoch, (own, known))| {
                 statements.extend(own);
-                (tenure, known)
+                (owner_epoch, known)
             });
-            verdicts.push((*at, verdict));
+            results.push((*at, verdict));
         }
         Ok(parts)
     }
 
     /// Records the results of a committed transaction.
-    fn apply(&self, verdicts: Verdicts, jobs: &mut [Job<'_>]) {
+    fn apply(&self, results: OwnerResults, jobs: &mut [OwnerJob<'_>]) {
         let mut heads = self.target.heads.lock();
-        for (at, verdict) in verdicts {
+        for (at, verdict) in results {
             let Some(job) = jobs.get_mut(at) else { continue };
-            job.result =
-                Some(verdict.map(|(tenure, known)| heads.put(job.writes.keys.clone(), tenure, known)));
+            job.result = Some(
+                verdict.map(|(owner_epoch, known)| heads.put(job.writes.keys.clone(), owner_epoch, known)),
+            );
         }
     }
 }
 
-fn out_of_turn() -> Failure {
-    Failure::Broken("this is not the lane's next batch: somebody else writes there".to_owned())
+fn out_of_order_error() -> StoreFailure {
+    StoreFailure::Broken("this is not the lane's next batch: somebody else writes there".to_owned())
 }
 
-impl Backend for MongoLane {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+impl StoreBackend for MongoLane {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         // A server without a cluster need not number its batches.
-        if matches!(self.holder, Holder::Member(_)) && self.failure.is_none() {
+        if matches!(self.writer, WriterId::Member(_)) && self.failure.is_none() {
             match batch.number.checked_sub(self.last.0) {
                 Some(0) if batch.number > 0 => return self.last.1.clone(),
                 Some(1) => {}
-                _ => self.failure = Some(out_of_turn()),
+                _ => self.failure = Some(out_of_order_error()),
             }
         }
-        let mut epochs: HashMap<&Key, Vec<Epoch>> = HashMap::new();
+        let mut epochs: HashMap<&EntityKey, Vec<Epoch>> = HashMap::new();
         batch.sets.iter().for_each(|set| epochs.entry(&set.owner).or_default().push(set.epoch));
-        let owners = by_owner(batch);
+        let owners = group_by_owner(batch);
         let mut jobs = Vec::with_capacity(owners.len());
         for (owner, sets) in &owners {
             let epochs = epochs.remove(owner).unwrap_or_default();
-            jobs.push(Job { writes: Writes::of(owner, sets), epochs, result: None });
+            jobs.push(OwnerJob { writes: OwnerWrites::from_sets(owner, sets), epochs, result: None });
         }
-        self.settle(&mut jobs);
+        self.commit_jobs(&mut jobs);
         let refused = owners
             .iter()
             .zip(jobs)
@@ -277,31 +287,32 @@ impl Backend for MongoLane {
         self.last.1.clone()
     }
 
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        let mut owners: BTreeMap<&Owner, Vec<&Row>> = BTreeMap::new();
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
+        let mut owners: BTreeMap<&RowOwner, Vec<&StoredRow>> = BTreeMap::new();
         rows.iter().for_each(|row| owners.entry(&row.owner).or_default().push(&row.row));
-        let writes = owners.into_iter().map(|(owner, rows)| Writes::restoring(owner.clone(), &rows));
+        let writes = owners.into_iter().map(|(owner, rows)| OwnerWrites::from_rows(owner.clone(), &rows));
         let mut jobs: Vec<_> =
-            writes.map(|writes| Job { writes, epochs: Vec::new(), result: None }).collect();
-        self.settle(&mut jobs);
-        jobs.into_iter().try_for_each(|Job { writes, result, .. }| {
+            writes.map(|writes| OwnerJob { writes, epochs: Vec::new(), result: None }).collect();
+        self.commit_jobs(&mut jobs);
+        jobs.into_iter().try_for_each(|OwnerJob { writes, result, .. }| {
             result
                 .unwrap_or(Ok(()))
-                .map_err(|error| Fault::Engine(format!("{}: {error}", writes.owner.address)))
+                .map_err(|error| StoreError::Engine(format!("{}: {error}", writes.owner.address)))
         })
     }
 
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         Box::new(MongoReader(Arc::clone(&self.target)))
     }
 
-    fn failure(&self) -> Option<Failure> {
+    fn failure(&self) -> Option<StoreFailure> {
         self.failure.clone()
     }
 
-    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
-        let further =
-            |number| Box::new(Self::new(Arc::clone(&self.target), self.holder, number)) as Box<dyn Backend>;
+    fn extra_lanes(&self) -> Vec<Box<dyn StoreBackend>> {
+        let further = |number| {
+            Box::new(Self::new(Arc::clone(&self.target), self.writer, number)) as Box<dyn StoreBackend>
+        };
         (self.number + 1..self.target.config.lanes.min(LANES_MAX)).map(further).collect()
     }
 
@@ -310,12 +321,12 @@ impl Backend for MongoLane {
     }
 
     /// Each shard gets a transaction, and that costs as much as fifty rows.
-    fn batching(&self) -> Batching {
+    fn batch_limits(&self) -> BatchLimits {
         let sets_max = BATCH_SETS_MAX * self.target.placement().shards().clamp(1, BATCH_SHARDS_MAX);
-        Batching { enough: sets_max / 2, sets_max, interval_max: BATCH_INTERVAL_MAX }
+        BatchLimits { sets_target: sets_max / 2, sets_max, interval_max: BATCH_INTERVAL_MAX }
     }
 
-    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+    fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {
         Some(Box::new(MongoSweeper(Arc::clone(&self.target))))
     }
 }

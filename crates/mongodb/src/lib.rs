@@ -4,12 +4,12 @@
 //! - `store.rs`: the handle. `config.rs`: its settings. `setup.rs`: creates the collections. `durability.rs`: finds
 //!   deployments that could lose acknowledged writes.
 //! - `layout.rs`: the keys and documents. `placement.rs`: which slots are on the same shard.
-//! - `lane.rs`: commits a batch in one part for each shard. `part.rs`: the transaction of a part. `plan.rs`: the
+//! - `lane.rs`: commits a batch in one part for each shard. `shard_writer.rs`: the transaction of a part. `plan.rs`: the
 //!   statements for an owner's writes. `heads.rs`: what lanes remember of owners.
 //! - `register.rs`: leases and the routing table. `cluster.rs`: their document. `fence.rs`: stops the previous owners
 //!   of slots.
 //! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: reads for many owners at once.
-//! - `connection.rs`: the driver, behind calls that block. `trouble.rs`: the errors after which a retry makes sense.
+//! - `connection.rs`: the driver, behind calls that block. `error.rs`: the errors after which a retry makes sense.
 //!   `routers.rs`: avoids routers that do not reach the shards.
 //!
 //! The contract tests of all engines are in the crate `store`.
@@ -18,6 +18,7 @@ mod cluster;
 mod config;
 mod connection;
 mod durability;
+mod error;
 mod export;
 mod fence;
 mod heads;
@@ -26,17 +27,16 @@ mod layout;
 mod level;
 pub mod limits;
 mod lookups;
-mod part;
 mod placement;
 mod plan;
 mod reader;
 mod register;
 mod routers;
 mod setup;
+mod shard_writer;
 mod store;
 mod sweeper;
-mod trouble;
 
-pub use config::{MongoConfig, MongoError};
+pub use config::{MongoConfig, MongoOpenError};
 pub use durability::risks;
-pub use store::Mongo;
+pub use store::MongoStore;

@@ -1,142 +1,163 @@
 //! Turns the writes of one owner into statements without conditions. Expectations, marks and the head are decided here,
 //! from rows that were read before the transaction. That is safe because only one lane writes an owner at a time.
 
-use crate::heads::Known;
-use crate::layout::{ERASED, Head, Keys, Span, binary, id_of, key_of, mark_text, value_of, version_of};
+use crate::heads::OwnerState;
+use crate::layout::{
+    DocumentKeys, ERASED, HeadDocument, KeyRange, binary, id_of, index_key_text, key_of, value_of, version_of,
+};
 use crate::limits::VALUE_BYTES_MAX;
-use crate::lookups::{Gap, Lookups, Scan, all};
-use crate::part::Statements;
+use crate::lookups::{LookupError, RangeScan, RowLoader, all};
+use crate::shard_writer::WriteStatements;
 use mongodb::bson::rawdoc;
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, CommitError, Key, LogId, Write};
-use stentor_store::limits::{ERASED_AT_ONCE, LOG_ID_MAX};
-use stentor_store::rules::{Cell, Change, Changed, Facts, Folded, Source, Version};
-use stentor_store::{Fault, Owner, Row};
+use stentor_engine::{Collection, CommitError, EntityKey, LogId, StoreWrite};
+use stentor_store::limits::{INLINE_ERASE_MAX, LOG_ID_MAX};
+use stentor_store::rules::{
+    ChangedRows, FoldedRecord, FoldedVersion, FoldedWrites, IndexedState, OwnerRows, RecordChange,
+};
+use stentor_store::{RowOwner, StoreError, StoredRow};
 
 /// The writes of one owner.
-pub(crate) struct Writes<'a> {
-    pub(crate) owner: Owner,
-    pub(crate) keys: Keys,
+pub(crate) struct OwnerWrites<'a> {
+    pub(crate) owner: RowOwner,
+    pub(crate) keys: DocumentKeys,
     /// An error if they are refused whatever is stored.
-    folded: Result<Folded<'a>, CommitError>,
-    changed: Changed,
+    folded: Result<FoldedWrites<'a>, CommitError>,
+    changed: ChangedRows,
 }
 
 /// The statements for an owner, and its state after them.
-pub(crate) type Plan = (Statements, Known);
+pub(crate) type WritePlan = (WriteStatements, OwnerState);
 
-impl<'a> Writes<'a> {
-    pub(crate) fn of(owner: &Key, sets: &[&'a [Write]]) -> Self {
+impl<'a> OwnerWrites<'a> {
+    pub(crate) fn from_sets(owner: &EntityKey, sets: &[&'a [StoreWrite]]) -> Self {
         let writes = || sets.iter().copied().flatten();
-        let folded =
-            writes().try_for_each(|write| fits(write.bytes())).and_then(|()| Folded::of(owner, writes()));
-        Self::new(owner.into(), folded, Changed::by(writes()))
+        let folded = writes()
+            .try_for_each(|write| check_value_size(write.bytes()))
+            .and_then(|()| FoldedWrites::from_writes(owner, writes()));
+        Self::new(owner.into(), folded, ChangedRows::from_writes(writes()))
     }
 
     /// The writes that add rows of an export.
-    pub(crate) fn restoring(owner: Owner, rows: &[&'a Row]) -> Self {
-        let (mut folded, mut changed) = (Folded::default(), Changed::default());
+    pub(crate) fn from_rows(owner: RowOwner, rows: &[&'a StoredRow]) -> Self {
+        let (mut folded, mut changed) = (FoldedWrites::default(), ChangedRows::default());
         let added = rows.iter().try_for_each(|row| {
-            changed.restored(row);
+            changed.add_restored(row);
             restore(&mut folded, row)
         });
         Self::new(owner, added.map(|()| folded), changed)
     }
 
-    fn new(owner: Owner, folded: Result<Folded<'a>, CommitError>, changed: Changed) -> Self {
-        Self { keys: Keys::of(&owner), owner, folded, changed }
+    fn new(owner: RowOwner, folded: Result<FoldedWrites<'a>, CommitError>, changed: ChangedRows) -> Self {
+        Self { keys: DocumentKeys::new(&owner), owner, folded, changed }
     }
 
-    /// The plan, or the reason for the owner's refusal. `known` is what the server remembers of the owner.
+    /// The plan, or the reason for the owner's refusal. `owner_state` is what the server remembers of the owner.
     pub(crate) fn plan(
         &self,
-        known: Option<Known>,
-        lookups: &Lookups<'_>,
-    ) -> Result<Result<Plan, CommitError>, Gap> {
+        owner_state: Option<OwnerState>,
+        row_loader: &RowLoader<'_>,
+    ) -> Result<Result<WritePlan, CommitError>, LookupError> {
         let folded = match &self.folded {
             Ok(folded) => folded,
             Err(error) => return Ok(Err(error.clone())),
         };
-        let known = known.map_or_else(|| read_known(&self.keys, lookups), Ok)?;
-        let draft = Draft { keys: &self.keys, folded, known, lookups, is_guessed: false.into() };
-        if !draft.is_expected()? {
+        let owner_state = owner_state.map_or_else(|| read_owner_state(&self.keys, row_loader), Ok)?;
+        let write_planner = WritePlanner {
+            keys: &self.keys,
+            folded,
+            known: owner_state,
+            lookups: row_loader,
+            is_guessed: false.into(),
+        };
+        if !write_planner.is_expected()? {
             return Ok(Err(CommitError::Conflict));
         }
-        let old = known.head.unwrap_or_default();
-        let facts = old.facts.after(&self.owner, &self.changed, &draft)?;
-        let mut statements = Statements::default();
-        let generation = draft.erase(&mut statements)?;
-        if draft.is_guessed.get() {
-            return Err(Gap::Missing);
+        let old = owner_state.head.unwrap_or_default();
+        let facts = old.facts.after(&self.owner, &self.changed, &write_planner)?;
+        let mut statements = WriteStatements::default();
+        let generation = write_planner.erase(&mut statements)?;
+        if write_planner.is_guessed.get() {
+            return Err(LookupError::Missing);
         }
-        draft.write_records(&mut statements);
-        draft.write_entries(generation, &mut statements);
-        self.write_marks(&old.facts, &facts, &mut statements);
-        let known = draft.write_head(Head { generation, facts, ..old }, &mut statements);
-        Ok(Ok((statements, known)))
+        write_planner.write_records(&mut statements);
+        write_planner.write_entries(generation, &mut statements);
+        self.write_index_entries(&old.facts, &facts, &mut statements);
+        let owner_state =
+            write_planner.write_head(HeadDocument { generation, facts, ..old }, &mut statements);
+        Ok(Ok((statements, owner_state)))
     }
 
     /// An owner has one document for each kind of mark.
-    fn write_marks(&self, before: &Facts, after: &Facts, statements: &mut Statements) {
+    fn write_index_entries(
+        &self,
+        before: &IndexedState,
+        after: &IndexedState,
+        statements: &mut WriteStatements,
+    ) {
         if before == after {
             return;
         }
-        let (old, new) = (before.marks(&self.owner), after.marks(&self.owner));
-        let kept: Vec<String> = new.iter().map(|mark| self.keys.mark(mark)).collect();
+        let (old, new) = (before.index_entries(&self.owner), after.index_entries(&self.owner));
+        let kept: Vec<String> = new.iter().map(|mark| self.keys.index_entry(mark)).collect();
         statements
             .deleted
-            .extend(old.iter().map(|mark| self.keys.mark(mark)).filter(|key| !kept.contains(key)));
+            .extend(old.iter().map(|mark| self.keys.index_entry(mark)).filter(|key| !kept.contains(key)));
         for (mark, key) in new.iter().zip(kept).filter(|(mark, _)| !old.contains(mark)) {
-            statements.replace(key, rawdoc! { "m": mark_text(&mark.key()) });
+            statements.replace(key, rawdoc! { "m": index_key_text(&mark.key()) });
         }
     }
 }
 
-fn fits(value_bytes: usize) -> Result<(), CommitError> {
+fn check_value_size(value_bytes: usize) -> Result<(), CommitError> {
     let too_long = || {
         CommitError::Store(format!("a value has {value_bytes} bytes, but MongoDB takes {VALUE_BYTES_MAX}"))
     };
     (value_bytes <= VALUE_BYTES_MAX).then_some(()).ok_or_else(too_long)
 }
 
-fn restore<'a>(folded: &mut Folded<'a>, row: &'a Row) -> Result<(), CommitError> {
+fn restore<'a>(folded: &mut FoldedWrites<'a>, row: &'a StoredRow) -> Result<(), CommitError> {
     match row {
-        Row::Entry { id, .. } | Row::Tail(id) if id.0 > LOG_ID_MAX => {
+        StoredRow::Entry { id, .. } | StoredRow::Tail(id) if id.0 > LOG_ID_MAX => {
             return Err(CommitError::Store("the id of an entry is too great".to_owned()));
         }
-        Row::Record { collection, key, version, value } => {
-            fits(value.len())?;
-            let cell = Cell { expected: None, version: Version::Known(*version), change: Change::Put(value) };
-            folded.records.insert((collection, key), cell);
+        StoredRow::Record { collection, key, version, value } => {
+            check_value_size(value.len())?;
+            let folded_record = FoldedRecord {
+                expected: None,
+                version: FoldedVersion::Known(*version),
+                change: RecordChange::Put(value),
+            };
+            folded.records.insert((collection, key), folded_record);
         }
-        Row::Entry { id, contact, value } => {
-            fits(value.len())?;
+        StoredRow::Entry { id, contact, value } => {
+            check_value_size(value.len())?;
             folded.entries.insert(*id, Some((value, contact.as_deref())));
             folded.tail = folded.tail.max(*id);
         }
-        Row::Tail(id) => folded.tail = folded.tail.max(*id),
+        StoredRow::Tail(id) => folded.tail = folded.tail.max(*id),
     }
     Ok(())
 }
 
-fn read_known(keys: &Keys, lookups: &Lookups<'_>) -> Result<Known, Gap> {
-    let head = lookups.head(keys)?;
-    Ok(Known { head, tail: head.map_or(Ok(LogId(0)), |head| lookups.tail(keys, &head))? })
+fn read_owner_state(keys: &DocumentKeys, row_loader: &RowLoader<'_>) -> Result<OwnerState, LookupError> {
+    let head = row_loader.head(keys)?;
+    Ok(OwnerState { head, tail: head.map_or(Ok(LogId(0)), |head| row_loader.tail(keys, &head))? })
 }
 
 /// The writes of an owner over its stored rows.
-struct Draft<'a> {
-    keys: &'a Keys,
-    folded: &'a Folded<'a>,
-    known: Known,
-    lookups: &'a Lookups<'a>,
+struct WritePlanner<'a> {
+    keys: &'a DocumentKeys,
+    folded: &'a FoldedWrites<'a>,
+    known: OwnerState,
+    lookups: &'a RowLoader<'a>,
     /// True if a missing row was taken as absent, to find out what else must be read.
     is_guessed: std::cell::Cell<bool>,
 }
 
-impl Draft<'_> {
+impl WritePlanner<'_> {
     /// The stored head, if any stored row remains.
-    fn remaining(&self) -> Option<Head> {
+    fn remaining(&self) -> Option<HeadDocument> {
         self.known.head.filter(|_| !self.folded.is_erased)
     }
 
@@ -145,8 +166,8 @@ impl Draft<'_> {
         if self.folded.is_erased { LogId(0) } else { self.known.tail }
     }
 
-    fn is_expected(&self) -> Result<bool, Gap> {
-        let stored = |collection, key| -> Result<u64, Gap> {
+    fn is_expected(&self) -> Result<bool, LookupError> {
+        let stored = |collection, key| -> Result<u64, LookupError> {
             let record = if self.known.head.is_some() {
                 self.lookups.row(self.keys.record(collection, key))?
             } else {
@@ -174,7 +195,7 @@ impl Draft<'_> {
     }
 
     /// The first stored entry from this id on that the writes leave.
-    fn first_kept(&self, mut from: LogId) -> Result<Option<LogId>, Gap> {
+    fn first_retained(&self, mut from: LogId) -> Result<Option<LogId>, LookupError> {
         let Some(head) = self.remaining() else { return Ok(None) };
         let limit = self.folded.amended.len() + 1;
         loop {
@@ -183,7 +204,7 @@ impl Draft<'_> {
             }
             let found = self
                 .lookups
-                .scan(Scan::keys(self.keys.entries(head.generation, from, self.known.tail), limit))?;
+                .scan(RangeScan::keys(self.keys.entries(head.generation, from, self.known.tail), limit))?;
             let ids = found.into_iter().map(|entry| id_of(entry)).collect::<Result<Vec<_>, _>>()?;
             match (ids.iter().find(|id| !self.is_removed(**id)), ids.last()) {
                 (None, Some(last)) if ids.len() == limit => from = last.next(),
@@ -192,10 +213,10 @@ impl Draft<'_> {
         }
     }
 
-    fn or_guess<T: Default>(&self, read: Result<T, Gap>) -> Result<T, Fault> {
-        read.or_else(|gap| match gap {
-            Gap::Failed(fault) => Err(fault),
-            Gap::Missing => {
+    fn or_guess<T: Default>(&self, read: Result<T, LookupError>) -> Result<T, StoreError> {
+        read.or_else(|lookup_error| match lookup_error {
+            LookupError::Failed(error) => Err(error),
+            LookupError::Missing => {
                 self.is_guessed.set(true);
                 Ok(T::default())
             }
@@ -203,13 +224,14 @@ impl Draft<'_> {
     }
 
     /// Deletes the records and the newest entries of an erased owner. Returns the generation of its log.
-    fn erase(&self, statements: &mut Statements) -> Result<i64, Gap> {
+    fn erase(&self, statements: &mut WriteStatements) -> Result<i64, LookupError> {
         let Some(head) = self.known.head else { return Ok(0) };
         if !self.folded.is_erased {
             return Ok(head.generation);
         }
-        let left = self.lookups.newest(self.keys, &head, ERASED_AT_ONCE + 1)?.get(ERASED_AT_ONCE).copied();
-        let deleted: Span =
+        let left =
+            self.lookups.newest(self.keys, &head, INLINE_ERASE_MAX + 1)?.get(INLINE_ERASE_MAX).copied();
+        let deleted: KeyRange =
             self.keys.entries(head.generation, left.map_or(LogId(0), LogId::next), LogId::END);
         statements.cleared.extend([self.keys.records(), deleted]);
         if left.is_some() {
@@ -218,16 +240,16 @@ impl Draft<'_> {
         Ok(head.generation + i64::from(left.is_some()))
     }
 
-    fn write_records(&self, statements: &mut Statements) {
+    fn write_records(&self, statements: &mut WriteStatements) {
         for ((collection, key), cell) in &self.folded.records {
             let key = self.keys.record(collection, key);
             match (cell.change, cell.version) {
-                (Change::Put(value), Version::Added(writes)) if self.remaining().is_some() => {
+                (RecordChange::Put(value), FoldedVersion::Added(writes)) if self.remaining().is_some() => {
                     let change =
                         rawdoc! { "$set": { "v": binary(value) }, "$inc": { "n": writes.cast_signed() } };
                     statements.update(key, change, true);
                 }
-                (Change::Put(value), Version::Added(version) | Version::Known(version)) => {
+                (RecordChange::Put(value), FoldedVersion::Added(version) | FoldedVersion::Known(version)) => {
                     match self.remaining() {
                         Some(_) => statements
                             .replace(key, rawdoc! { "v": binary(value), "n": version.cast_signed() }),
@@ -236,13 +258,13 @@ impl Draft<'_> {
                             .push(rawdoc! { "_id": key, "v": binary(value), "n": version.cast_signed() }),
                     }
                 }
-                (Change::Delete, _) if self.remaining().is_some() => statements.deleted.push(key),
-                (Change::Delete | Change::None, _) => {}
+                (RecordChange::Delete, _) if self.remaining().is_some() => statements.deleted.push(key),
+                (RecordChange::Delete | RecordChange::None, _) => {}
             }
         }
     }
 
-    fn write_entries(&self, generation: i64, statements: &mut Statements) {
+    fn write_entries(&self, generation: i64, statements: &mut WriteStatements) {
         let tail = self.old_tail();
         let trimmed = self.folded.trimmed.iter().filter(|(first, _)| *first <= tail);
         statements.cleared.extend(trimmed.map(|(first, last)| self.keys.entries(generation, *first, *last)));
@@ -267,7 +289,7 @@ impl Draft<'_> {
     }
 
     /// Writes the head if it has changed, or if no entry would show the tail.
-    fn write_head(&self, mut head: Head, statements: &mut Statements) -> Known {
+    fn write_head(&self, mut head: HeadDocument, statements: &mut WriteStatements) -> OwnerState {
         let tail = self.old_tail().max(self.folded.tail);
         let is_shown = match tail > self.old_tail() {
             true => self.old_tail() > LogId(0) && matches!(self.folded.entries.get(&tail), Some(Some(_))),
@@ -276,48 +298,51 @@ impl Draft<'_> {
         if self.folded.is_erased || !is_shown {
             head.tail = tail;
         }
-        let is_needed = self.remaining().is_some() || self.folded.is_kept() || head.generation > 0;
+        let is_needed = self.remaining().is_some() || self.folded.has_rows() || head.generation > 0;
         let head = is_needed.then_some(head);
         match head {
             _ if head == self.known.head => {}
             Some(head) => statements.replace(self.keys.head(), head.document()),
             None => statements.deleted.push(self.keys.head()),
         }
-        Known { head, tail }
+        OwnerState { head, tail }
     }
 }
 
-impl Source for Draft<'_> {
-    fn has_records(&self, collection: Collection) -> Result<bool, Fault> {
+impl OwnerRows for WritePlanner<'_> {
+    fn has_records(&self, collection: Collection) -> Result<bool, StoreError> {
         let mut deleted = BTreeSet::new();
         for ((_, key), cell) in self.folded.records.iter().filter(|((name, _), _)| *name == collection.0) {
             match cell.change {
-                Change::Put(_) => return Ok(true),
-                Change::Delete | Change::None => deleted.insert(self.keys.record(collection.0, key)),
+                RecordChange::Put(_) => return Ok(true),
+                RecordChange::Delete | RecordChange::None => {
+                    deleted.insert(self.keys.record(collection.0, key))
+                }
             };
         }
         if self.remaining().is_none() {
             return Ok(false);
         }
-        let stored = self
-            .or_guess(self.lookups.scan(Scan::keys(self.keys.collection(collection.0), deleted.len() + 1)))?;
+        let stored = self.or_guess(
+            self.lookups.scan(RangeScan::keys(self.keys.collection(collection.0), deleted.len() + 1)),
+        )?;
         Ok(stored.into_iter().any(|record| key_of(record).is_ok_and(|key| !deleted.contains(key))))
     }
 
-    fn value(&self, collection: Collection, key: &str) -> Result<Option<Vec<u8>>, Fault> {
+    fn value(&self, collection: Collection, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(match self.folded.records.get(&(collection.0, key)).map(|cell| cell.change) {
-            Some(Change::Put(value)) => Some(value.to_vec()),
+            Some(RecordChange::Put(value)) => Some(value.to_vec()),
             None if self.remaining().is_some() => {
                 let stored = self.or_guess(self.lookups.row(self.keys.record(collection.0, key)))?;
                 // A damaged record is reported to the entity that reads it.
                 stored.and_then(|record| value_of(record).ok()).map(Vec::from)
             }
-            Some(Change::Delete | Change::None) | None => None,
+            Some(RecordChange::Delete | RecordChange::None) | None => None,
         })
     }
 
-    fn first_entry(&self, from: LogId) -> Result<Option<LogId>, Fault> {
+    fn first_entry(&self, from: LogId) -> Result<Option<LogId>, StoreError> {
         let written = self.folded.entries.range(from..).find_map(|(id, entry)| entry.map(|_| *id));
-        Ok(self.or_guess(self.first_kept(from))?.into_iter().chain(written).min())
+        Ok(self.or_guess(self.first_retained(from))?.into_iter().chain(written).min())
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::cluster::{KEY, REGISTER};
 use crate::connection::milliseconds;
-use crate::limits::{LEASE_TIME_MAX, PROBE_INTERVAL};
+use crate::limits::{LEASE_REQUEST_TIMEOUT, PROBE_INTERVAL};
 use futures_util::future::join_all;
 use mongodb::Database;
 use mongodb::bson::doc;
@@ -14,20 +14,20 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 /// The hosts of the URL, and which of them get no calls.
-pub(crate) struct Routers {
+pub(crate) struct MongosRouters {
     all: Vec<ServerAddress>,
     /// Never all of them.
     avoided: Mutex<Vec<ServerAddress>>,
     suspicion: Notify,
 }
 
-impl Routers {
+impl MongosRouters {
     pub(crate) fn new(all: Vec<ServerAddress>) -> Self {
         Self { all, avoided: Mutex::default(), suspicion: Notify::new() }
     }
 
     /// The servers to which a call may go now.
-    pub(crate) fn choice(&self) -> SelectionCriteria {
+    pub(crate) fn selection_criteria(&self) -> SelectionCriteria {
         let avoided = self.avoided.lock().clone();
         if avoided.is_empty() {
             return ReadPreference::Primary.into();
@@ -81,10 +81,10 @@ async fn probe(database: Database, router: ServerAddress) -> bool {
         "projection": { "_id": 1 },
         "singleBatch": true,
         "readConcern": { "level": "linearizable" },
-        "maxTimeMS": milliseconds(LEASE_TIME_MAX),
+        "maxTimeMS": milliseconds(LEASE_REQUEST_TIMEOUT),
     };
     let only = SelectionCriteria::Predicate(Arc::new(move |server| *server.address() == router));
     // The driver's future must not be dropped, so it runs on in a task.
     let call = tokio::spawn(async move { database.run_command(find).selection_criteria(only).await });
-    matches!(timeout(LEASE_TIME_MAX, call).await, Ok(Ok(Ok(_))))
+    matches!(timeout(LEASE_REQUEST_TIMEOUT, call).await, Ok(Ok(Ok(_))))
 }

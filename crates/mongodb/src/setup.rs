@@ -2,12 +2,12 @@
 //! several members at the same time.
 
 use crate::cluster::{self, KEY, REGISTER};
-use crate::connection::Connection;
-use crate::layout::{BY_CONTACT, BY_MARK, ROWS, slot_start};
+use crate::connection::MongoConnection;
+use crate::error::MongoCallError;
+use crate::layout::{BY_CONTACT, BY_INDEX_ENTRY, ROWS, slot_start};
 use crate::level;
-use crate::limits::{ANSWER_TIME_MAX, SETUP_TIME_MAX};
+use crate::limits::{COMMAND_TIMEOUT, SETUP_TIMEOUT};
 use crate::placement::{chunks, namespace};
-use crate::trouble::Trouble;
 use mongodb::bson::{Bson, Document, doc};
 use stentor_engine::{FormatLevel, Slot};
 
@@ -15,19 +15,19 @@ use stentor_engine::{FormatLevel, Slot};
 const WIRE_VERSION_MIN: i32 = 25;
 
 /// The kind of deployment.
-pub(crate) enum Topology {
+pub(crate) enum MongoTopology {
     Sharded,
     /// One replica set, with the answer of its primary to `hello`.
     ReplicaSet(Document),
 }
 
-impl Topology {
-    pub(crate) fn of(connection: &Connection) -> Result<Self, Trouble> {
-        Self::read(connection.admin(doc! { "hello": 1 }, ANSWER_TIME_MAX).wait()?)
+impl MongoTopology {
+    pub(crate) fn detect(connection: &MongoConnection) -> Result<Self, MongoCallError> {
+        Self::read(connection.admin(doc! { "hello": 1 }, COMMAND_TIMEOUT).wait()?)
     }
 
-    fn read(hello: Document) -> Result<Self, Trouble> {
-        let unsuitable = |reason: &str| Err(Trouble::Final(reason.to_owned()));
+    fn read(hello: Document) -> Result<Self, MongoCallError> {
+        let unsuitable = |reason: &str| Err(MongoCallError::Permanent(reason.to_owned()));
         match (hello.get_str("msg"), hello.contains_key("setName")) {
             _ if hello.get_i32("maxWireVersion")? < WIRE_VERSION_MIN => {
                 unsuitable("MongoDB 8.0 or later is needed")
@@ -43,47 +43,47 @@ impl Topology {
 }
 
 /// Returns true if the database has shards.
-pub(crate) fn run(connection: &Connection) -> Result<bool, Trouble> {
-    let is_sharded = matches!(Topology::of(connection)?, Topology::Sharded);
+pub(crate) fn run(connection: &MongoConnection) -> Result<bool, MongoCallError> {
+    let is_sharded = matches!(MongoTopology::detect(connection)?, MongoTopology::Sharded);
     if is_sharded {
         connection.watch_routers();
     }
     match level::read(connection)? {
         None => create(connection, is_sharded)?,
-        Some(found) if FormatLevel::READ.contains(found) => {}
+        Some(found) if FormatLevel::READABLE.contains(found) => {}
         Some(found) => {
-            return Err(Trouble::Final(format!(
+            return Err(MongoCallError::Permanent(format!(
                 "its collections have format level {found}, and this program reads {}: use a later version of this \
                  program",
-                FormatLevel::READ
+                FormatLevel::READABLE
             )));
         }
     }
     Ok(is_sharded)
 }
 
-fn create(connection: &Connection, is_sharded: bool) -> Result<(), Trouble> {
+fn create(connection: &MongoConnection, is_sharded: bool) -> Result<(), MongoCallError> {
     let indexes = [
         doc! { "name": BY_CONTACT, "key": { "c": 1, "_id": 1 }, "partialFilterExpression": { "c": { "$exists": true } } },
-        doc! { "name": BY_MARK, "key": { "m": 1 }, "sparse": true },
+        doc! { "name": BY_INDEX_ENTRY, "key": { "m": 1 }, "sparse": true },
     ];
-    connection.write(doc! { "createIndexes": ROWS, "indexes": indexes.to_vec() }, SETUP_TIME_MAX).wait()?;
+    connection.write(doc! { "createIndexes": ROWS, "indexes": indexes.to_vec() }, SETUP_TIMEOUT).wait()?;
     if is_sharded {
         let shard = doc! { "shardCollection": namespace(connection), "key": { "_id": 1 } };
-        connection.admin(shard, SETUP_TIME_MAX).wait()?;
-        spread(connection)?;
+        connection.admin(shard, SETUP_TIMEOUT).wait()?;
+        distribute_slots(connection)?;
     }
     // The last step, because it marks the store as complete.
     let first =
         doc! { "q": { "_id": KEY }, "u": { "$setOnInsert": cluster::first_revision() }, "upsert": true };
-    connection.write(doc! { "update": REGISTER, "updates": [first] }, SETUP_TIME_MAX).wait().map(drop)
+    connection.write(doc! { "update": REGISTER, "updates": [first] }, SETUP_TIMEOUT).wait().map(drop)
 }
 
 /// Gives each shard an equal range of slots. The balancer would leave the first hundreds of megabytes on one.
-fn spread(connection: &Connection) -> Result<(), Trouble> {
+fn distribute_slots(connection: &MongoConnection) -> Result<(), MongoCallError> {
     let first = chunks(connection)?.into_iter().next().map(|chunk| chunk.shard).unwrap_or_default();
     let filter = doc! { "_id": { "$ne": first }, "draining": { "$ne": true } };
-    let others = connection.describe("shards", filter, ANSWER_TIME_MAX)?;
+    let others = connection.read_config_collection("shards", filter, COMMAND_TIMEOUT)?;
     let mut others = others.iter().map(|shard| shard.get_str("_id")).collect::<Result<Vec<_>, _>>()?;
     others.sort_unstable();
     let bound = |share: usize| match u16::try_from(share * usize::from(Slot::COUNT) / (others.len() + 1)) {
@@ -97,7 +97,7 @@ fn spread(connection: &Connection) -> Result<(), Trouble> {
             "min": { "_id": bound(share) },
             "max": { "_id": bound(share + 1) },
         };
-        connection.admin(range, SETUP_TIME_MAX).wait()?;
+        connection.admin(range, SETUP_TIMEOUT).wait()?;
     }
     Ok(())
 }
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn unsuitable_server_is_refused_with_a_reason() {
         let refused =
-            |hello| Topology::read(hello).err().map(|trouble| trouble.to_string()).unwrap_or_default();
+            |hello| MongoTopology::read(hello).err().map(|error| error.to_string()).unwrap_or_default();
         assert_eq!(refused(doc! { "maxWireVersion": 25, "msg": "isdbgrid" }), "");
         assert_eq!(refused(doc! { "maxWireVersion": 27, "setName": "a" }), "");
         assert!(refused(doc! { "maxWireVersion": 25 }).contains("no replica set"));

@@ -1,42 +1,42 @@
 //! The handle of an open store.
 
 use crate::cluster::{self, KEY};
-use crate::config::{MongoConfig, MongoError};
-use crate::connection::{Connection, Level};
-use crate::fence::Fence;
-use crate::heads::Heads;
+use crate::config::{MongoConfig, MongoOpenError};
+use crate::connection::{MongoConnection, ReadIsolation};
+use crate::error::{MongoCallError, MongoRetry};
+use crate::fence::WriterFence;
+use crate::heads::OwnerStateCache;
 use crate::lane::MongoLane;
-use crate::layout::{Holder, binary};
-use crate::limits::{ANSWER_TIME_MAX, PLACEMENT_TIMES};
-use crate::placement::{self, Placement};
-use crate::register::{self, Edit};
+use crate::layout::{WriterId, binary};
+use crate::limits::{COMMAND_TIMEOUT, PLACEMENT_TIMES};
+use crate::placement::{self, ShardPlacement};
+use crate::register::{self, RegisterEdit};
 use crate::setup;
-use crate::trouble::{Pause, Trouble};
 use mongodb::bson::{Document, doc};
 use parking_lot::Mutex;
 use std::fmt;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::{RegisterReply, RegisterRequest};
-use stentor_store::{Backend, Fault, LaneId, Register, Secret, Shared};
+use stentor_engine::{RegistryRequest, RegistryResponse};
+use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend, StoreError, StoreSecret};
 
 /// A store in MongoDB. Clones share their connections. All calls block.
 #[derive(Clone)]
-pub struct Mongo(Arc<Target>);
+pub struct MongoStore(Arc<MongoContext>);
 
 /// What all handles, lanes and readers of a server share.
-pub(crate) struct Target {
+pub(crate) struct MongoContext {
     pub(crate) config: MongoConfig,
-    pub(crate) connection: Connection,
-    pub(crate) heads: Mutex<Heads>,
+    pub(crate) connection: MongoConnection,
+    pub(crate) heads: Mutex<OwnerStateCache>,
     /// With the time at which it is read again. `None` without shards.
-    placement: Mutex<(Arc<Placement>, Option<Instant>)>,
+    placement: Mutex<(Arc<ShardPlacement>, Option<Instant>)>,
 }
 
-impl Target {
+impl MongoContext {
     /// One caller now and then reads it again. The others do not wait for that.
-    pub(crate) fn placement(&self) -> Arc<Placement> {
+    pub(crate) fn placement(&self) -> Arc<ShardPlacement> {
         let mut kept = self.placement.lock();
         if kept.1.is_some_and(|due| due <= Instant::now()) {
             kept.1 = Some(Instant::now() + PLACEMENT_TIMES.0);
@@ -44,35 +44,48 @@ impl Target {
             let chunks = placement::chunks(&self.connection);
             kept = self.placement.lock();
             match chunks {
-                Ok(chunks) => kept.0 = Arc::new(Placement::of(&chunks)),
-                Err(trouble) => tracing::debug!(%trouble, "could not read which slots are on which shard"),
+                Ok(chunks) => kept.0 = Arc::new(ShardPlacement::from_chunks(&chunks)),
+                Err(error) => {
+                    tracing::debug!(trouble = %error, "could not read which slots are on which shard")
+                }
             }
         }
         Arc::clone(&kept.0)
     }
 
     /// Runs a call that is safe to repeat, for as long as the settings allow.
-    pub(crate) fn patiently<T>(&self, call: impl FnMut() -> Result<T, Trouble>) -> Result<T, Trouble> {
-        Pause::new(&self.connection, self.config.patience).repeat(call)
+    pub(crate) fn with_retries<T>(
+        &self,
+        call: impl FnMut() -> Result<T, MongoCallError>,
+    ) -> Result<T, MongoCallError> {
+        MongoRetry::new(&self.connection, self.config.retry_timeout).run(call)
     }
 }
 
-impl Mongo {
+impl MongoStore {
     /// Connects, and creates the collections of a new store. Waits for an unreachable database as long as
-    /// [`MongoConfig::patience`].
+    /// [`MongoConfig::retry_timeout`].
     ///
     /// # Errors
-    /// [`MongoError::Database`].
-    pub fn open(config: &MongoConfig) -> Result<Self, MongoError> {
-        let connection = Connection::open(config).map_err(|trouble| config.failed(trouble))?;
-        let prepared = Pause::new(&connection, config.patience).repeat(|| {
+    /// [`MongoOpenError::Database`].
+    pub fn open(config: &MongoConfig) -> Result<Self, MongoOpenError> {
+        let connection = MongoConnection::open(config).map_err(|error| config.database_error(error))?;
+        let prepared = MongoRetry::new(&connection, config.retry_timeout).run(|| {
             let is_sharded = setup::run(&connection)?;
             let chunks = if is_sharded { placement::chunks(&connection)? } else { Vec::new() };
-            Ok((Arc::new(Placement::of(&chunks)), is_sharded.then(|| Instant::now() + PLACEMENT_TIMES.0)))
+            Ok((
+                Arc::new(ShardPlacement::from_chunks(&chunks)),
+                is_sharded.then(|| Instant::now() + PLACEMENT_TIMES.0),
+            ))
         });
-        let placement = Mutex::new(prepared.map_err(|trouble| config.failed(trouble))?);
+        let placement = Mutex::new(prepared.map_err(|error| config.database_error(error))?);
         connection.set_open();
-        Ok(Self(Arc::new(Target { config: config.clone(), connection, heads: Mutex::default(), placement })))
+        Ok(Self(Arc::new(MongoContext {
+            config: config.clone(),
+            connection,
+            heads: Mutex::default(),
+            placement,
+        })))
     }
 
     /// The store of a server without a cluster. Slots and epochs are not checked, and the caller need not number its
@@ -80,16 +93,17 @@ impl Mongo {
     /// store, or a member joins.
     ///
     /// # Errors
-    /// [`MongoError::HasMembers`], or the database failed.
-    pub fn alone(&self) -> Result<Box<dyn Backend>, MongoError> {
-        let opened = self.patiently(|connection| {
-            register::edit(connection, ANSWER_TIME_MAX, |cluster| {
+    /// [`MongoOpenError::HasMembers`], or the database failed.
+    pub fn open_standalone(&self) -> Result<Box<dyn StoreBackend>, MongoOpenError> {
+        let opened = self.with_retries(|connection| {
+            register::edit(connection, COMMAND_TIMEOUT, |cluster| {
                 if let Some(member) = cluster.table.members().values().next() {
-                    return Ok(Break(Err(MongoError::HasMembers(member.info.name.to_string()))));
+                    return Ok(Break(Err(MongoOpenError::HasMembers(member.info.name.to_string()))));
                 }
-                let previous = cluster.alone.replace(cluster.revision).map(Holder::Alone);
-                cluster.fence = Fence::of(previous.into_iter(), std::iter::empty());
-                Ok(Continue((Edit::default(), Ok(Holder::Alone(cluster.revision)))))
+                let previous =
+                    cluster.standalone_revision.replace(cluster.revision).map(WriterId::Standalone);
+                cluster.fence = WriterFence::new(previous.into_iter(), std::iter::empty());
+                Ok(Continue((RegisterEdit::default(), Ok(WriterId::Standalone(cluster.revision)))))
             })
         });
         Ok(Box::new(MongoLane::new(Arc::clone(&self.0), opened??, 0)))
@@ -99,16 +113,16 @@ impl Mongo {
     /// joining.
     ///
     /// # Errors
-    /// [`MongoError::OtherCluster`], or the database failed.
-    pub fn claim(&self, name: &str) -> Result<(), MongoError> {
-        self.patiently(|connection| {
-            register::edit(connection, ANSWER_TIME_MAX, |cluster| {
+    /// [`MongoOpenError::OtherCluster`], or the database failed.
+    pub fn claim(&self, name: &str) -> Result<(), MongoOpenError> {
+        self.with_retries(|connection| {
+            register::edit(connection, COMMAND_TIMEOUT, |cluster| {
                 Ok(match cluster.document.get_str("name") {
                     Ok(kept) if kept == name => Break(Ok(())),
                     Ok(kept) if !cluster.table.members().is_empty() => {
-                        Break(Err(MongoError::OtherCluster(kept.to_owned())))
+                        Break(Err(MongoOpenError::OtherCluster(kept.to_owned())))
                     }
-                    _ => Continue((Edit::setting(doc! { "name": name }), Ok(()))),
+                    _ => Continue((RegisterEdit::setting(doc! { "name": name }), Ok(()))),
                 })
             })
         })?
@@ -118,23 +132,24 @@ impl Mongo {
     ///
     /// # Errors
     /// The database failed, or contains an invalid secret.
-    pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], MongoError> {
-        self.set_secret(doc! { "_id": KEY, "secret": { "$exists": false } }, Secret(offered))?;
-        Ok(self.kept_secret()?.map_or(offered, |kept| kept.0))
+    pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], MongoOpenError> {
+        self.set_secret(doc! { "_id": KEY, "secret": { "$exists": false } }, StoreSecret(offered))?;
+        Ok(self.stored_secret()?.map_or(offered, |kept| kept.0))
     }
 
     /// That secret, if a server has offered one.
     ///
     /// # Errors
     /// The same.
-    pub fn kept_secret(&self) -> Result<Option<Secret>, MongoError> {
-        self.patiently(|connection| {
-            let found = cluster::fields(connection, doc! { "secret": 1 }, Level::Confirmed, ANSWER_TIME_MAX)?;
+    pub fn stored_secret(&self) -> Result<Option<StoreSecret>, MongoOpenError> {
+        self.with_retries(|connection| {
+            let found =
+                cluster::fields(connection, doc! { "secret": 1 }, ReadIsolation::Confirmed, COMMAND_TIMEOUT)?;
             let Some(found) = found.filter(|found| found.contains_key("secret")) else { return Ok(None) };
             let secret = found.get_binary_generic("secret")?.as_slice().try_into();
             secret
-                .map(|secret| Some(Secret(secret)))
-                .map_err(|_| Trouble::Final("its secret does not have 32 bytes".to_owned()))
+                .map(|secret| Some(StoreSecret(secret)))
+                .map_err(|_| MongoCallError::Permanent("its secret does not have 32 bytes".to_owned()))
         })
     }
 
@@ -142,42 +157,45 @@ impl Mongo {
     ///
     /// # Errors
     /// The database failed.
-    pub fn replace_secret(&self, secret: Secret) -> Result<(), MongoError> {
+    pub fn replace_secret(&self, secret: StoreSecret) -> Result<(), MongoOpenError> {
         self.set_secret(doc! { "_id": KEY }, secret)
     }
 
-    fn set_secret(&self, condition: Document, secret: Secret) -> Result<(), MongoError> {
+    fn set_secret(&self, condition: Document, secret: StoreSecret) -> Result<(), MongoOpenError> {
         let change = doc! { "$set": { "secret": binary(&secret.0) } };
-        self.patiently(|connection| {
-            cluster::update(connection, condition.clone(), change.clone(), ANSWER_TIME_MAX)
+        self.with_retries(|connection| {
+            cluster::update(connection, condition.clone(), change.clone(), COMMAND_TIMEOUT)
         })
         .map(drop)
     }
 
-    fn patiently<T>(&self, mut call: impl FnMut(&Connection) -> Result<T, Trouble>) -> Result<T, MongoError> {
-        self.0.patiently(|| call(&self.0.connection)).map_err(|trouble| self.0.config.failed(trouble))
+    fn with_retries<T>(
+        &self,
+        mut call: impl FnMut(&MongoConnection) -> Result<T, MongoCallError>,
+    ) -> Result<T, MongoOpenError> {
+        self.0.with_retries(|| call(&self.0.connection)).map_err(|error| self.0.config.database_error(error))
     }
 }
 
-impl fmt::Debug for Mongo {
+impl fmt::Debug for MongoStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Mongo").field(&self.0.config.place()).finish()
+        f.debug_tuple("Mongo").field(&self.0.config.location()).finish()
     }
 }
 
-impl Register for Mongo {
-    fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
-        register::ask(&self.0.connection, request)
-            .unwrap_or_else(|trouble| RegisterReply::Failed(trouble.to_string()))
+impl ClusterRegister for MongoStore {
+    fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
+        register::handle_request(&self.0.connection, request)
+            .unwrap_or_else(|error| RegistryResponse::Failed(error.to_string()))
     }
 
-    fn beside(&self) -> Option<Box<dyn Register>> {
+    fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         Some(Box::new(self.clone()))
     }
 }
 
-impl Shared for Mongo {
-    fn backend(&self, lane: LaneId) -> Result<Box<dyn Backend>, Fault> {
-        Ok(Box::new(MongoLane::new(Arc::clone(&self.0), Holder::Member(lane.member), lane.lane)))
+impl SharedStore for MongoStore {
+    fn backend(&self, lane: LaneId) -> Result<Box<dyn StoreBackend>, StoreError> {
+        Ok(Box::new(MongoLane::new(Arc::clone(&self.0), WriterId::Member(lane.member), lane.lane)))
     }
 }

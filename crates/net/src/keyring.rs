@@ -1,6 +1,6 @@
 //! The certificates and keys of the hosts. The ports for clients, browsers and other servers share them.
 
-use crate::tickets::{DAY, TicketSecret};
+use crate::tickets::{DAY, TlsTicketSecret};
 use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, ProducesTickets, ResolvesServerCert, StoresServerSessions};
 use rustls::sign::CertifiedKey;
@@ -14,63 +14,63 @@ use stentor_auth::tls_server_end_point;
 /// What TLS needs to know about the domains of this server.
 pub trait CertificateSource: fmt::Debug + Send + Sync {
     /// The host whose certificate a domain shows to other servers: the domain itself, or the host of a service.
-    fn host_of(&self, domain: &str) -> Option<Box<str>>;
+    fn host_for_domain(&self, domain: &str) -> Option<Box<str>>;
 
     /// The certificate of a host. It comes before one that was given to
-    /// [`Certificates::new`](crate::Certificates::new). It is called in each handshake, so it must be quick.
-    fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>>;
+    /// [`TlsCertificates::new`](crate::TlsCertificates::new). It is called in each handshake, so it must be quick.
+    fn certificate_for_host(&self, host: &str) -> Option<Arc<CertifiedKey>>;
 
     /// The secret of a cluster's members. Without it, a client resumes TLS from the cache of this process.
-    fn ticket_secret(&self) -> Option<&TicketSecret> {
+    fn ticket_secret(&self) -> Option<&TlsTicketSecret> {
         None
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct Keyring {
+pub(crate) struct CertificateKeyring {
     /// The certificates that were given at the start, by the domain of their host.
-    pub given: HashMap<String, Arc<CertifiedKey>>,
+    pub configured: HashMap<String, Arc<CertifiedKey>>,
     /// The first of those hosts, and its certificate.
     pub first: (String, Arc<CertifiedKey>),
     pub source: Box<dyn CertificateSource>,
 }
 
-impl Keyring {
+impl CertificateKeyring {
     /// The certificate of a host.
-    pub(crate) fn of_host(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        self.source.certificate_of(host).or_else(|| self.given.get(host).cloned())
+    pub(crate) fn for_host(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        self.source.certificate_for_host(host).or_else(|| self.configured.get(host).cloned())
     }
 
     /// The certificate that a host, or one of its services, shows to other servers.
-    pub(crate) fn of_domain(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
-        self.of_host(&self.source.host_of(domain)?)
+    pub(crate) fn for_domain(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
+        self.for_host(&self.source.host_for_domain(domain)?)
     }
 
     /// The certificate for peers that name no domain, or an unknown one.
-    pub(crate) fn of_first(&self) -> Arc<CertifiedKey> {
-        self.source.certificate_of(&self.first.0).unwrap_or_else(|| Arc::clone(&self.first.1))
+    pub(crate) fn default_certificate(&self) -> Arc<CertifiedKey> {
+        self.source.certificate_for_host(&self.first.0).unwrap_or_else(|| Arc::clone(&self.first.1))
     }
 }
 
 /// The domain for a server name, which peers send in ASCII (RFC 6066 3).
-pub(crate) fn domain_in(name: &str) -> String {
+pub(crate) fn domain_from_sni(name: &str) -> String {
     stentor_xmpp::prepare_domainpart(name).map_or_else(|_| name.to_ascii_lowercase(), Into::into)
 }
 
 /// Finds a certificate by the server name in the handshake.
 #[derive(Debug)]
-pub(crate) struct Resolver {
-    pub keyring: Arc<Keyring>,
-    /// [`Keyring::of_host`] or [`Keyring::of_domain`].
-    pub find: fn(&Keyring, &str) -> Option<Arc<CertifiedKey>>,
+pub(crate) struct SniResolver {
+    pub keyring: Arc<CertificateKeyring>,
+    /// [`CertificateKeyring::for_host`] or [`CertificateKeyring::for_domain`].
+    pub find: fn(&CertificateKeyring, &str) -> Option<Arc<CertifiedKey>>,
     /// For peers that name no domain with a certificate. `None`: that of the first host.
     pub fallback: Option<Arc<CertifiedKey>>,
 }
 
-impl ResolvesServerCert for Resolver {
+impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let named = hello.server_name().and_then(|name| (self.find)(&self.keyring, &domain_in(name)));
-        Some(named.or_else(|| self.fallback.clone()).unwrap_or_else(|| self.keyring.of_first()))
+        let named = hello.server_name().and_then(|name| (self.find)(&self.keyring, &domain_from_sni(name)));
+        Some(named.or_else(|| self.fallback.clone()).unwrap_or_else(|| self.keyring.default_certificate()))
     }
 }
 
@@ -78,17 +78,20 @@ impl ResolvesServerCert for Resolver {
 /// 5929 4), and the source can replace that at any time. So this remembers the certificate, and lets the client resume
 /// only a TLS session that began with it.
 #[derive(Debug)]
-pub(crate) struct Shown {
-    resolver: Resolver,
+pub(crate) struct HandshakeCertificate {
+    resolver: SniResolver,
     sessions: Arc<dyn StoresServerSessions>,
     certificate: OnceLock<Arc<CertifiedKey>>,
     /// Set by the client's hello: true if the client has TLS 1.3.
     has_tls13: OnceLock<bool>,
 }
 
-impl Shown {
+impl HandshakeCertificate {
     /// Returns a copy of the settings for one handshake, and what that will show.
-    pub(crate) fn by(settings: &ServerConfig, resolver: Resolver) -> (Arc<ServerConfig>, Arc<Self>) {
+    pub(crate) fn for_handshake(
+        settings: &ServerConfig,
+        resolver: SniResolver,
+    ) -> (Arc<ServerConfig>, Arc<Self>) {
         let sessions = Arc::clone(&settings.session_storage);
         let shown =
             Arc::new(Self { resolver, sessions, certificate: OnceLock::new(), has_tls13: OnceLock::new() });
@@ -123,16 +126,16 @@ impl Shown {
     }
 
     /// The name of a session in the cache.
-    fn session(&self, id: &[u8]) -> Vec<u8> {
+    fn session_cache_key(&self, id: &[u8]) -> Vec<u8> {
         [id, self.signature()].concat()
     }
 
-    fn ticket_secret(&self) -> Option<&TicketSecret> {
+    fn ticket_secret(&self) -> Option<&TlsTicketSecret> {
         self.resolver.keyring.source.ticket_secret().filter(|_| self.has_tls13.get() == Some(&true))
     }
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for HandshakeCertificate {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         // RFC 8446 9.1: each client of TLS 1.3 has this suite.
         self.has_tls13.get_or_init(|| hello.cipher_suites().contains(&CipherSuite::TLS13_AES_128_GCM_SHA256));
@@ -141,17 +144,17 @@ impl ResolvesServerCert for Shown {
     }
 }
 
-impl StoresServerSessions for Shown {
+impl StoresServerSessions for HandshakeCertificate {
     fn put(&self, id: Vec<u8>, value: Vec<u8>) -> bool {
-        self.sessions.put(self.session(&id), value)
+        self.sessions.put(self.session_cache_key(&id), value)
     }
 
     fn get(&self, id: &[u8]) -> Option<Vec<u8>> {
-        self.sessions.get(&self.session(id))
+        self.sessions.get(&self.session_cache_key(id))
     }
 
     fn take(&self, id: &[u8]) -> Option<Vec<u8>> {
-        self.sessions.take(&self.session(id))
+        self.sessions.take(&self.session_cache_key(id))
     }
 
     fn can_cache(&self) -> bool {
@@ -159,7 +162,7 @@ impl StoresServerSessions for Shown {
     }
 }
 
-impl ProducesTickets for Shown {
+impl ProducesTickets for HandshakeCertificate {
     fn enabled(&self) -> bool {
         self.ticket_secret().is_some()
     }

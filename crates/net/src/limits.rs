@@ -21,16 +21,16 @@ pub const IDLE_OUTPUT_BYTES_MAX: usize = 32 * 1024;
 pub const UNREQUESTED_MAX: usize = 8;
 /// With fewer stanzas, the client is asked after this time, so that it acknowledges a burst once. A message is sent
 /// together with a request, unless there was one within this time.
-pub const REQUEST_AFTER: Duration = Duration::from_millis(1_500);
+pub const ACK_REQUEST_DELAY: Duration = Duration::from_millis(1_500);
 /// Output bytes that a client has not read, at which its input is no longer read. So it cannot make the server keep
 /// the answers to many requests.
-pub const OUTPUT_BYTES_HOLD: usize = 64 * 1024;
+pub const OUTPUT_HIGH_WATER_BYTES: usize = 64 * 1024;
 /// The largest output buffer that an arbiter keeps for its next session.
 pub const SPARE_OUTPUT_BYTES_MAX: usize = 32 * 1024;
 /// Input bytes that are read and ignored after a stream has ended. If some stayed unread, closing the connection
 /// would reset it, and the client would lose the stream error (RFC 9293 3.6.1).
 pub const LINGER_BYTES_MAX: usize = 1024 * 1024;
-/// Failed authentications of one address within [`FAILURES_FORGOTTEN`]. Beyond that, no more attempts are allowed.
+/// Failed authentications of one address within [`FAILURES_WINDOW`]. Beyond that, no more attempts are allowed.
 pub const FAILURES_MAX: u32 = 30;
 /// Failures for one account from one address.
 pub const PAIR_FAILURES_MAX: u32 = 10;
@@ -46,38 +46,38 @@ pub const ACCOUNT_DELAY: Duration = Duration::from_secs(2);
 /// for a free name, and too little to find out which accounts exist.
 pub const TAKEN_NAMES_MAX: u32 = 10;
 /// The period for counting connections that end without authentication.
-pub const FRUITLESS_WINDOW: Duration = Duration::from_secs(60);
+pub const UNAUTHENTICATED_CLOSES_WINDOW: Duration = Duration::from_secs(60);
 /// The period for counting registrations.
 pub const REGISTRATIONS_WINDOW: Duration = Duration::from_secs(3_600);
 /// The period for counting failed authentications.
-pub const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
+pub const FAILURES_WINDOW: Duration = Duration::from_secs(60);
 /// How long an address from which an account authenticated stays known for it.
-pub const KNOWN_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
+pub const KNOWN_ADDRESS_TTL: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// The time of its own after which a client is slow to log in. If all places of an address are held by such clients,
 /// its further connections are refused.
-pub const SLOW_LOGIN: Duration = Duration::from_secs(3);
+pub const SLOW_LOGIN_THRESHOLD: Duration = Duration::from_secs(3);
 /// How long the server may keep a login waiting. Further time counts towards the client's time limits.
-pub const EXCUSED_MAX: Duration = Duration::from_secs(300);
+pub const SERVER_WAIT_MAX: Duration = Duration::from_secs(300);
 /// If the server kept a client waiting for this long, the end of its connection does not count against its address.
-pub const GAVE_UP_AFTER: Duration = Duration::from_secs(1);
+pub const SERVER_WAIT_EXEMPTION_MIN: Duration = Duration::from_secs(1);
 /// The shortest time until a time limit of a client is checked again.
-pub const TIMER_AGAIN_MIN: Duration = Duration::from_millis(100);
+pub const RECHECK_DELAY_MIN: Duration = Duration::from_millis(100);
 /// Steps of logins in one round of an arbiter's tasks. A login has about 15, and takes about a millisecond in all.
-pub const LOGIN_TURNS: usize = 32;
+pub const LOGIN_PERMITS: usize = 32;
 /// A long round has a step for each such time.
-pub const LOGIN_TURN_EVERY: Duration = Duration::from_millis(2);
+pub const LOGIN_PERMIT_INTERVAL: Duration = Duration::from_millis(2);
 /// The most steps in a long round.
-pub const LOGIN_TURNS_MAX: usize = 128;
+pub const LOGIN_PERMITS_MAX: usize = 128;
 /// Waiting sessions that hand over their stanzas in one round. Each may have a full window.
-pub const STANZA_TURNS: usize = 32;
+pub const STANZA_PERMITS: usize = 32;
 /// The bytes of input that count as one stanza in the order of turns.
-pub const TURN_BYTES: usize = 256;
+pub const PERMIT_COST_BYTES: usize = 256;
 /// The most stanzas that a turn counts, which is a session's window.
-pub const TURN_COST_MAX: usize = stentor_engine::limits::INBOUND_STANZAS_MAX;
+pub const PERMIT_COST_MAX: usize = stentor_engine::limits::INBOUND_STANZAS_MAX;
 /// The pause until an arbiter that is behind checks again.
-pub const BEHIND_PAUSE: Duration = Duration::from_millis(1);
+pub const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a session of a busy member waits for its user's next entity. To reconnect would only add to the work.
-pub const ATTACH_TIME_BUSY_MAX: Duration = Duration::from_secs(120);
+pub const BUSY_ATTACH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Addresses that are remembered for each kind of count. Beyond that, the older half is forgotten. The addresses from
 /// which accounts have authenticated get room for two for each possible stream, if that is more.
 pub const ADDRESSES_MAX: usize = 100_000;
@@ -86,14 +86,14 @@ pub const ADDRESSES_MAX: usize = 100_000;
 pub const BACKLOG: i32 = 65_535;
 /// The longest time for a load balancer's PROXY header. The protocol asks for at least 3 seconds, so that TCP can send
 /// it again.
-pub const PROXY_HEADER_TIME: Duration = Duration::from_secs(3);
+pub const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bytes of a PROXY header. Most have less than 100. Cloud services add fields of some hundred.
 pub const PROXY_HEADER_BYTES_MAX: usize = 4 * 1024;
 /// Connections of one port that wait for their PROXY header. Further ones wait to be accepted.
-pub const PROXY_HEADERS_AWAITED_MAX: usize = 4_096;
+pub const PENDING_PROXY_HEADERS_MAX: usize = 4_096;
 /// How long the first bytes of a connection are awaited, to see whether they are an unexpected PROXY header. All peers
 /// speak first, so none is delayed.
-pub const FIRST_BYTES_TIME: Duration = Duration::from_millis(100);
+pub const FIRST_BYTES_TIMEOUT: Duration = Duration::from_millis(100);
 /// Bytes of the head of an HTTP request. Browsers stay below that with all their headers.
 pub const HTTP_HEAD_BYTES_MAX: usize = 8 * 1024;
 /// Buffered bytes between a BOSH client and its session.
@@ -108,10 +108,10 @@ pub const BOSH_CONNECTIONS_PER_STREAM: usize = 2;
 /// Connections for BOSH of one address.
 pub const BOSH_ADDRESS_MAX: usize = 512;
 /// The silence after which a WebSocket client gets a ping. Proxies close connections that are silent for a minute.
-pub const PING_AFTER: Duration = Duration::from_secs(30);
+pub const WEBSOCKET_PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long accepting pauses when the process has no file descriptor left.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-const _: () = assert!(OUTPUT_BYTES_HOLD < OUTPUT_BYTES_MAX);
+const _: () = assert!(OUTPUT_HIGH_WATER_BYTES < OUTPUT_BYTES_MAX);
 const _: () = assert!(PAIR_FAILURES_MAX < FAILURES_MAX);
 const _: () = assert!(PAIR_FAILURES_COUNTED <= PAIR_FAILURES_MAX);

@@ -1,22 +1,22 @@
 //! Accepting connections.
 
-use crate::addresses::{Entered, Unauthenticated};
-use crate::arrivals::{Arrival, Arrivals};
+use crate::acceptor::{AcceptedConnection, ConnectionAcceptor};
+use crate::addresses::{ConnectionGuard, PreAuthGuard};
 use crate::limits::BACKLOG;
-use crate::proxy::Proxy;
-use crate::session::{Services, Session};
+use crate::proxy::TrustedProxy;
+use crate::session::{Session, SessionServices};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
-use stentor_runtime::{Rarely, Runtime};
+use stentor_runtime::{LogThrottle, Runtime};
 use tokio::net::{TcpListener, TcpStream};
 
 /// When TLS begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Security {
+pub enum TlsMode {
     /// By STARTTLS, which is required (RFC 6120 5).
     StartTls,
     /// With the first byte (XEP-0368).
@@ -50,41 +50,41 @@ pub fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpList
 
 /// A reserved port, to which clients cannot connect yet.
 #[derive(Debug)]
-pub struct Port {
+pub struct ReservedPort {
     socket: Socket,
-    security: Security,
-    balancers: Vec<Proxy>,
+    security: TlsMode,
+    balancers: Vec<TrustedProxy>,
 }
 
-impl Port {
+impl ReservedPort {
     /// Reserves a port. Connections from the addresses of `balancers` must begin with a PROXY header.
     ///
     /// # Errors
     /// The address is in use, or does not belong to this machine.
-    pub fn bind(address: SocketAddr, security: Security, balancers: &[Proxy]) -> io::Result<Self> {
-        Ok(Self { socket: bind(address)?, security, balancers: balancers.to_vec() })
+    pub fn bind(address: SocketAddr, tls_mode: TlsMode, balancers: &[TrustedProxy]) -> io::Result<Self> {
+        Ok(Self { socket: bind(address)?, security: tls_mode, balancers: balancers.to_vec() })
     }
 
     /// Opens the port to clients. Must run in tokio.
     ///
     /// # Errors
     /// Another process, which had reserved the same port, has opened it first.
-    pub fn listen(self) -> io::Result<Listener> {
+    pub fn listen(self) -> io::Result<PortListener> {
         let Self { socket, security, balancers } = self;
         socket.listen(BACKLOG)?;
-        Ok(Listener { socket: TcpListener::from_std(socket.into())?, security, balancers })
+        Ok(PortListener { socket: TcpListener::from_std(socket.into())?, security, balancers })
     }
 }
 
 /// A port on which client streams are accepted.
 #[derive(Debug)]
-pub struct Listener {
+pub struct PortListener {
     socket: TcpListener,
-    security: Security,
-    balancers: Vec<Proxy>,
+    security: TlsMode,
+    balancers: Vec<TrustedProxy>,
 }
 
-impl Listener {
+impl PortListener {
     /// The listener's address.
     ///
     /// # Errors
@@ -94,13 +94,13 @@ impl Listener {
     }
 
     /// The security of the connections: if TLS begins with the first byte.
-    pub(crate) fn security(&self) -> Security {
+    pub(crate) fn security(&self) -> TlsMode {
         self.security
     }
 
     /// The connections of this port.
-    pub(crate) fn arrivals(&self) -> Arrivals<'_> {
-        Arrivals::new(&self.socket, &self.balancers)
+    pub(crate) fn acceptor(&self) -> ConnectionAcceptor<'_> {
+        ConnectionAcceptor::new(&self.socket, &self.balancers)
     }
 
     /// Accepts connections until the future is dropped. Each is served on the arbiter with the fewest connections. If
@@ -108,38 +108,41 @@ impl Listener {
     pub(crate) async fn serve(
         &self,
         runtime: &Runtime,
-        enter: impl Fn(IpAddr, Instant) -> Option<(Entered, Unauthenticated)>,
+        enter: impl Fn(IpAddr, Instant) -> Option<(ConnectionGuard, PreAuthGuard)>,
         whose: &str,
-        serve: impl Fn(TcpStream, IpAddr, (Entered, Unauthenticated), Arc<AtomicUsize>) + Clone + Send + 'static,
+        serve: impl Fn(TcpStream, IpAddr, (ConnectionGuard, PreAuthGuard), Arc<AtomicUsize>)
+        + Clone
+        + Send
+        + 'static,
     ) {
-        let (mut arrivals, mut refused) = (self.arrivals(), Rarely::default());
+        let (mut arrivals, mut refused) = (self.acceptor(), LogThrottle::default());
         loop {
-            let Arrival { socket, peer, address } = arrivals.next().await;
-            if self.security == Security::Proxied && !Proxy::is_among(&self.balancers, peer) {
-                if let Some(unsaid) = refused.happened(Instant::now()) {
-                    tracing::warn!(%peer, unsaid, "a port without TLS is only for load balancers; refused a connection");
+            let AcceptedConnection { socket, peer, address } = arrivals.accept().await;
+            if self.security == TlsMode::Proxied && !TrustedProxy::is_trusted(&self.balancers, peer) {
+                if let Some(suppressed) = refused.check(Instant::now()) {
+                    tracing::warn!(%peer, unsaid = suppressed, "a port without TLS is only for load balancers; refused a connection");
                 }
                 continue;
             }
-            let Some(entered) = enter(address, Instant::now()) else {
-                if let Some(unsaid) = refused.happened(Instant::now()) {
-                    tracing::warn!(whose, %address, unsaid, "too many connections; refused one");
+            let Some(guard) = enter(address, Instant::now()) else {
+                if let Some(suppressed) = refused.check(Instant::now()) {
+                    tracing::warn!(whose, %address, unsaid = suppressed, "too many connections; refused one");
                 }
                 continue;
             };
             let serve = serve.clone();
             arrivals
-                .place(runtime, socket, address, move |socket, load| serve(socket, address, entered, load));
+                .dispatch(runtime, socket, address, move |socket, load| serve(socket, address, guard, load));
         }
     }
 
     /// Accepts client connections until the future is dropped.
-    pub async fn run(&self, runtime: &Runtime, services: &Arc<Services>) {
+    pub async fn run(&self, runtime: &Runtime, services: &Arc<SessionServices>) {
         let (security, shared) = (self.security, Arc::clone(services));
         let start = move |socket, address, entered, load| {
             Session::start(socket, address, security, entered, Arc::clone(&shared), load);
         };
-        let enter = |address, now| services.addresses.enter_or_wait(address, now);
+        let enter = |address, now| services.addresses.admit_or_wait(address, now);
         self.serve(runtime, enter, "a client", start).await;
     }
 }

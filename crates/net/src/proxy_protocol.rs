@@ -3,8 +3,8 @@
 //!
 //! The settings say who sends a header. Section 2 forbids to guess that from the bytes.
 
-use crate::limits::{FIRST_BYTES_TIME, PROXY_HEADER_BYTES_MAX, PROXY_HEADER_TIME};
-use crate::proxy::Proxy;
+use crate::limits::{FIRST_BYTES_TIMEOUT, PROXY_HEADER_BYTES_MAX, PROXY_HEADER_TIMEOUT};
+use crate::proxy::TrustedProxy;
 use proxy_header::{Error, ParseConfig, ProxyHeader};
 use std::net::IpAddr;
 use tokio::io::AsyncReadExt;
@@ -12,25 +12,29 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The first bytes of both versions. Neither XML, TLS nor HTTP begins like this.
-const BEGINNINGS: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r"];
+const SIGNATURES: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r"];
 /// Section 2: a header usually fits in the smallest TCP segment.
 const SEGMENT_BYTES: usize = 536;
 
 /// Why a connection of a load balancer is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadHeader {
+pub(crate) enum ProxyHeaderError {
     #[error("the connection does not begin with a valid header")]
     Invalid,
     #[error("the header has more than {PROXY_HEADER_BYTES_MAX} bytes")]
     TooLong,
-    #[error("no whole header came within {} seconds", PROXY_HEADER_TIME.as_secs())]
-    Slow,
+    #[error("no whole header came within {} seconds", PROXY_HEADER_TIMEOUT.as_secs())]
+    TimedOut,
 }
 
 /// Reads the header of a connection from the load balancer `balancer`, and no byte more. Returns the client's address,
 /// or `None` if the connection was only a health check.
-pub(crate) async fn client(socket: &mut TcpStream, balancer: IpAddr) -> Result<Option<IpAddr>, BadHeader> {
-    let header = timeout(PROXY_HEADER_TIME, read(socket)).await.unwrap_or(Err(BadHeader::Slow))?;
+pub(crate) async fn client(
+    socket: &mut TcpStream,
+    balancer: IpAddr,
+) -> Result<Option<IpAddr>, ProxyHeaderError> {
+    let header =
+        timeout(PROXY_HEADER_TIMEOUT, read(socket)).await.unwrap_or(Err(ProxyHeaderError::TimedOut))?;
     let Some(named) = header else { return Ok(None) };
     // 2.1, 2.2: with UNKNOWN or LOCAL, the connection is the load balancer's own.
     let address = named.map_or(balancer, |address| address.to_canonical());
@@ -38,21 +42,21 @@ pub(crate) async fn client(socket: &mut TcpStream, balancer: IpAddr) -> Result<O
         return Ok(Some(address));
     }
     // A health check must not use up the limits of its address. Most send nothing after the header.
-    let more = timeout(PROXY_HEADER_TIME, socket.peek(&mut [0])).await;
+    let more = timeout(PROXY_HEADER_TIMEOUT, socket.peek(&mut [0])).await;
     Ok(matches!(more, Ok(Ok(1..))).then_some(address))
 }
 
 /// Skips the header of a connection from one of `balancers`, if it has one. This is only for a port that makes no use of
 /// the client's address. Returns false if the connection is to be closed.
-pub async fn skip_proxy_header(socket: &mut TcpStream, balancers: &[Proxy]) -> bool {
+pub async fn skip_proxy_header(socket: &mut TcpStream, balancers: &[TrustedProxy]) -> bool {
     let Ok(peer) = socket.peer_addr().map(|peer| peer.ip()) else { return false };
-    !Proxy::is_among(balancers, peer)
-        || !is_next(socket).await
+    !TrustedProxy::is_trusted(balancers, peer)
+        || !starts_with_header(socket).await
         || matches!(client(socket, peer).await, Ok(Some(_)))
 }
 
 /// Reads a header, and returns the address in it, if it has one. `None` if the connection ends first.
-async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, BadHeader> {
+async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, ProxyHeaderError> {
     let (mut header, mut segment) = (Vec::new(), [0; SEGMENT_BYTES]);
     loop {
         let Ok(arrived @ 1..) = socket.peek(&mut segment).await else { return Ok(None) };
@@ -71,23 +75,23 @@ async fn read(socket: &mut TcpStream) -> Result<Option<Option<IpAddr>>, BadHeade
 }
 
 /// The address in the header at the beginning of these bytes, and the header's length. `None` if it is not whole.
-fn parse(bytes: &[u8]) -> Result<Option<(Option<IpAddr>, usize)>, BadHeader> {
+fn parse(bytes: &[u8]) -> Result<Option<(Option<IpAddr>, usize)>, ProxyHeaderError> {
     match ProxyHeader::parse(bytes, ParseConfig { include_tlvs: false, allow_v1: true, allow_v2: true }) {
         Ok((header, length @ ..=PROXY_HEADER_BYTES_MAX)) => {
             Ok(Some((header.proxied_address().map(|ends| ends.source.ip()), length)))
         }
         Err(Error::BufferTooShort) if bytes.len() < PROXY_HEADER_BYTES_MAX => Ok(None),
-        Ok(_) | Err(Error::BufferTooShort) => Err(BadHeader::TooLong),
-        Err(_) => Err(BadHeader::Invalid),
+        Ok(_) | Err(Error::BufferTooShort) => Err(ProxyHeaderError::TooLong),
+        Err(_) => Err(ProxyHeaderError::Invalid),
     }
 }
 
 /// True if the next bytes of a connection are a header. They stay unread. A header that comes later is invalid XML,
 /// TLS or HTTP, and ends the connection.
-pub(crate) async fn is_next(socket: &TcpStream) -> bool {
+pub(crate) async fn starts_with_header(socket: &TcpStream) -> bool {
     let mut first = [0; 6];
-    let peeked = timeout(FIRST_BYTES_TIME, socket.peek(&mut first)).await;
-    matches!(peeked, Ok(Ok(6))) && BEGINNINGS.contains(&first.as_slice())
+    let peeked = timeout(FIRST_BYTES_TIMEOUT, socket.peek(&mut first)).await;
+    matches!(peeked, Ok(Ok(6))) && SIGNATURES.contains(&first.as_slice())
 }
 
 #[cfg(test)]
@@ -106,7 +110,7 @@ mod tests {
     }
 
     /// Sends the bytes at once, and one by one. `expected` has the client's address and the bytes that stay unread.
-    fn check(sent: &[u8], expected: Result<Option<(&str, &str)>, BadHeader>) {
+    fn check(sent: &[u8], expected: Result<Option<(&str, &str)>, ProxyHeaderError>) {
         let expected = expected.map(|it| it.map(|(address, rest)| (address.to_owned(), rest.to_owned())));
         for part_bytes in [usize::MAX, 1] {
             let found = actix_rt::System::new().block_on(async {
@@ -153,11 +157,14 @@ mod tests {
 
     #[test]
     fn invalid_header_is_refused() {
-        check(b"<stream:stream>", Err(BadHeader::Invalid));
-        check(b"PROXY TCP4 192.0.2.777 10.0.0.2 1 2\r\n", Err(BadHeader::Invalid));
-        check(&[b"PROXY UNKNOWN".as_slice(), &[b' '; 100]].concat(), Err(BadHeader::Invalid));
-        check(&binary(0x22, 0x11, &[&[0; 12]]), Err(BadHeader::Invalid));
-        check(&[&binary(0x21, 0x11, &[&[0; 11]]), b"<a>".as_slice()].concat(), Err(BadHeader::Invalid));
-        check(&binary(0x21, 0x11, &[&[0; PROXY_HEADER_BYTES_MAX]]), Err(BadHeader::TooLong));
+        check(b"<stream:stream>", Err(ProxyHeaderError::Invalid));
+        check(b"PROXY TCP4 192.0.2.777 10.0.0.2 1 2\r\n", Err(ProxyHeaderError::Invalid));
+        check(&[b"PROXY UNKNOWN".as_slice(), &[b' '; 100]].concat(), Err(ProxyHeaderError::Invalid));
+        check(&binary(0x22, 0x11, &[&[0; 12]]), Err(ProxyHeaderError::Invalid));
+        check(
+            &[&binary(0x21, 0x11, &[&[0; 11]]), b"<a>".as_slice()].concat(),
+            Err(ProxyHeaderError::Invalid),
+        );
+        check(&binary(0x21, 0x11, &[&[0; PROXY_HEADER_BYTES_MAX]]), Err(ProxyHeaderError::TooLong));
     }
 }

@@ -12,9 +12,9 @@ pub(crate) const DAY: u32 = 86_400;
 
 /// The secret from which all members derive the keys of tickets.
 #[derive(Debug)]
-pub struct TicketSecret(hmac::Key);
+pub struct TlsTicketSecret(hmac::Key);
 
-impl TicketSecret {
+impl TlsTicketSecret {
     /// Derives it from a secret that the members share for another purpose.
     pub fn new(shared: &[u8; 32]) -> Self {
         let own = hmac::sign(&hmac::Key::new(HMAC_SHA256, shared), b"stentor TLS tickets");
@@ -66,12 +66,12 @@ mod tests {
 
     #[test]
     fn ticket_opens_only_unchanged_and_in_time() {
-        let (secret, day) = (TicketSecret::new(&[1; 32]), u64::from(DAY));
+        let (secret, day) = (TlsTicketSecret::new(&[1; 32]), u64::from(DAY));
         let ticket = secret.seal(9 * day, b"certificate", b"session").unwrap();
         assert_eq!(secret.open(11 * day - 1, b"certificate", &ticket).unwrap(), b"session");
         assert_eq!(secret.open(11 * day, b"certificate", &ticket), None);
         assert_eq!(secret.open(9 * day, b"another", &ticket), None);
-        assert_eq!(TicketSecret::new(&[2; 32]).open(9 * day, b"certificate", &ticket), None);
+        assert_eq!(TlsTicketSecret::new(&[2; 32]).open(9 * day, b"certificate", &ticket), None);
         for at in 0..ticket.len() {
             let mut changed = ticket.clone();
             changed[at] ^= 1;

@@ -1,7 +1,9 @@
 //! TLS with a certificate for each virtual host. The host is found by SNI (RFC 6066 3), and certificates are replaced
 //! without a restart.
 
-use crate::keyring::{CertificateSource, Keyring, Resolver, Shown, domain_in};
+use crate::keyring::{
+    CertificateKeyring, CertificateSource, HandshakeCertificate, SniResolver, domain_from_sni,
+};
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, ring};
@@ -29,7 +31,7 @@ pub struct HostCertificate {
     pub key: PrivateKeyDer<'static>,
     /// The authorities that may issue certificates for this host's users (EXTERNAL). Without any, clients are not
     /// asked for a certificate.
-    pub client_authorities: RootCertStore,
+    pub client_cas: RootCertStore,
     /// The revocation lists of these authorities (RFC 5280 5). Without a list, an authority has revoked no
     /// certificate. With an outdated list, none of its certificates is accepted.
     pub client_crls: Vec<CertificateRevocationListDer<'static>>,
@@ -39,7 +41,7 @@ pub struct HostCertificate {
 
 /// The oldest version of TLS that is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OldestTls {
+pub enum MinTlsVersion {
     /// RFC 5246, with AEAD suites and the extended master secret only.
     V1_2,
     /// RFC 8446.
@@ -61,43 +63,43 @@ pub enum TlsError {
 }
 
 /// All certificates. They are shared, and always replaced as a whole.
-pub struct Certificates {
-    current: ArcSwap<Configs>,
+pub struct TlsCertificates {
+    current: ArcSwap<TlsConfigs>,
 }
 
-struct Configs {
-    keyring: Arc<Keyring>,
-    hosts: HashMap<String, Host>,
+struct TlsConfigs {
+    keyring: Arc<CertificateKeyring>,
+    hosts: HashMap<String, HostTlsConfig>,
     /// For clients that send no name or an unknown one.
-    first: Host,
+    first: HostTlsConfig,
     /// For TLS from the first byte, where the client names its host in the handshake.
     direct: Arc<ServerConfig>,
     /// For browsers, which are not asked for a certificate.
     web: Arc<ServerConfig>,
     /// For STARTTLS with a host that was not given. It has no authorities for its clients.
-    further: Arc<ServerConfig>,
+    default_starttls: Arc<ServerConfig>,
 }
 
-fn resolver(keyring: &Arc<Keyring>, fallback: Option<Arc<CertifiedKey>>) -> Resolver {
-    Resolver { keyring: Arc::clone(keyring), find: Keyring::of_host, fallback }
+fn resolver(keyring: &Arc<CertificateKeyring>, fallback: Option<Arc<CertifiedKey>>) -> SniResolver {
+    SniResolver { keyring: Arc::clone(keyring), find: CertificateKeyring::for_host, fallback }
 }
 
 #[derive(Clone)]
-struct Host {
+struct HostTlsConfig {
     domain: String,
     starttls: Arc<ServerConfig>,
-    clients: Option<Arc<dyn ClientCertVerifier>>,
+    client_verifier: Option<Arc<dyn ClientCertVerifier>>,
     reads_common_names: bool,
 }
 
 /// A handshake, with the certificates at its beginning. Others may replace them meanwhile.
-pub(crate) struct Handshake {
-    configs: Arc<Configs>,
+pub(crate) struct TlsHandshake {
+    configs: Arc<TlsConfigs>,
     config: Arc<ServerConfig>,
-    shown: Arc<Shown>,
+    certificate: Arc<HandshakeCertificate>,
 }
 
-impl Certificates {
+impl TlsCertificates {
     /// Uses these certificates. The first is the default.
     ///
     /// # Errors
@@ -105,9 +107,9 @@ impl Certificates {
     pub fn new(
         hosts: Vec<HostCertificate>,
         source: Box<dyn CertificateSource>,
-        oldest: OldestTls,
+        min_version: MinTlsVersion,
     ) -> Result<Self, TlsError> {
-        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, source, oldest)?) })
+        Ok(Self { current: ArcSwap::from_pointee(configs(hosts, source, min_version)?) })
     }
 
     /// Replaces the certificates for later connections. Open connections keep theirs.
@@ -116,34 +118,36 @@ impl Certificates {
     }
 
     /// The domain and the certificate of each host that was given.
-    pub fn given(&self) -> Vec<(String, CertificateDer<'static>)> {
+    pub fn configured(&self) -> Vec<(String, CertificateDer<'static>)> {
         let configs = self.current.load();
-        let hosts = configs.keyring.given.iter();
+        let hosts = configs.keyring.configured.iter();
         hosts.filter_map(|(domain, key)| Some((domain.clone(), key.cert.first()?.clone()))).collect()
     }
 
     /// For STARTTLS on a stream to this host.
-    pub(crate) fn starttls(&self, host: &str) -> Handshake {
+    pub(crate) fn starttls(&self, host: &str) -> TlsHandshake {
         let configs = self.current.load_full();
-        let key = configs.keyring.of_host(host);
+        let key = configs.keyring.for_host(host);
         let settings = match configs.hosts.get(host) {
             Some(given) => &given.starttls,
-            None if key.is_some() => &configs.further,
+            None if key.is_some() => &configs.default_starttls,
             None => &configs.first.starttls,
         };
-        let (config, shown) = Shown::by(settings, resolver(&configs.keyring, key));
-        Handshake { configs, config, shown }
+        let (config, certificate) =
+            HandshakeCertificate::for_handshake(settings, resolver(&configs.keyring, key));
+        TlsHandshake { configs, config, certificate }
     }
 
     /// For TLS from the first byte (XEP-0368).
-    pub(crate) fn direct(&self) -> Handshake {
+    pub(crate) fn direct(&self) -> TlsHandshake {
         let configs = self.current.load_full();
-        let (config, shown) = Shown::by(&configs.direct, resolver(&configs.keyring, None));
-        Handshake { configs, config, shown }
+        let (config, certificate) =
+            HandshakeCertificate::for_handshake(&configs.direct, resolver(&configs.keyring, None));
+        TlsHandshake { configs, config, certificate }
     }
 
     /// For other servers.
-    pub(crate) fn keyring(&self) -> Arc<Keyring> {
+    pub(crate) fn keyring(&self) -> Arc<CertificateKeyring> {
         Arc::clone(&self.current.load().keyring)
     }
 
@@ -153,28 +157,31 @@ impl Certificates {
     }
 }
 
-impl Handshake {
+impl TlsHandshake {
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.config)
     }
 
     /// The results of the handshake that the stream needs.
     pub(crate) fn info(&self, connection: &rustls::ServerConnection) -> TlsInfo {
-        let sni = connection.server_name().map(domain_in);
-        let client = connection.peer_certificates().and_then(|chain| self.client(chain));
-        TlsInfo { bindings: bindings(connection, &self.shown), client, sni }
+        let sni = connection.server_name().map(domain_from_sni);
+        let client = connection.peer_certificates().and_then(|chain| self.client_identities(chain));
+        TlsInfo { bindings: bindings(connection, &self.certificate), client, sni }
     }
 
     /// The users in a client's certificate. An authority is only trusted for the users of the host that lists it. So
     /// each host's result counts only for its own users.
-    fn client(&self, chain: &[CertificateDer<'_>]) -> Option<ClientIdentities> {
+    fn client_identities(&self, chain: &[CertificateDer<'_>]) -> Option<ClientIdentities> {
         let (leaf, intermediates) = chain.split_first()?;
         let readers = self.configs.hosts.values().filter(|host| host.reads_common_names);
         let identities = ClientIdentities::from_certificate(leaf, readers.map(|host| &*host.domain)).ok()?;
         let now = UnixTime::now();
         let trusts = |domain: &str| {
-            let clients = self.configs.hosts.get(domain).and_then(|host| host.clients.as_ref());
-            clients.is_some_and(|clients| clients.verify_client_cert(leaf, intermediates, now).is_ok())
+            let client_verifier =
+                self.configs.hosts.get(domain).and_then(|host| host.client_verifier.as_ref());
+            client_verifier.is_some_and(|client_verifier| {
+                client_verifier.verify_client_cert(leaf, intermediates, now).is_ok()
+            })
         };
         Some(identities.retain_domains(trusts))
     }
@@ -182,15 +189,15 @@ impl Handshake {
 
 /// No channel bindings on TLS 1.2. Clients would use `tls-unique` there (RFC 5802 6.1), which rustls does not offer,
 /// and then would not try to log in without it.
-fn bindings(connection: &rustls::ServerConnection, shown: &Shown) -> ChannelBindings {
+fn bindings(connection: &rustls::ServerConnection, certificate: &HandshakeCertificate) -> ChannelBindings {
     if connection.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
         return ChannelBindings::default();
     }
     let exporter = connection.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok();
-    ChannelBindings::new(exporter, shown.end_point())
+    ChannelBindings::new(exporter, certificate.end_point())
 }
 
-impl fmt::Debug for Certificates {
+impl fmt::Debug for TlsCertificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.current.load().hosts.keys()).finish()
     }
@@ -199,35 +206,36 @@ impl fmt::Debug for Certificates {
 fn configs(
     hosts: Vec<HostCertificate>,
     source: Box<dyn CertificateSource>,
-    oldest: OldestTls,
-) -> Result<Configs, TlsError> {
+    min_version: MinTlsVersion,
+) -> Result<TlsConfigs, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let mut all_authorities = RootCertStore::empty();
-    let mut given = Vec::new();
-    for HostCertificate { domain, chain, key, client_authorities, client_crls, client_common_names } in hosts
-    {
+    let mut configured = Vec::new();
+    for HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names } in hosts {
         let key = CertifiedKey::from_der(chain, key, &provider);
         let key = Arc::new(key.map_err(|error| TlsError::Certificate(domain.clone(), error))?);
-        all_authorities.roots.extend(client_authorities.roots.iter().cloned());
-        given.push((domain, key, client_authorities, client_crls, client_common_names));
+        all_authorities.roots.extend(client_cas.roots.iter().cloned());
+        configured.push((domain, key, client_cas, client_crls, client_common_names));
     }
-    let first =
-        given.first().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key))).ok_or(TlsError::None)?;
-    let keys = given.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
-    let keyring = Arc::new(Keyring { given: keys.collect(), first, source });
+    let first = configured
+        .first()
+        .map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)))
+        .ok_or(TlsError::None)?;
+    let keys = configured.iter().map(|(domain, key, ..)| (domain.clone(), Arc::clone(key)));
+    let keyring = Arc::new(CertificateKeyring { configured: keys.collect(), first, source });
     let mut hosts = Vec::new();
-    for (domain, _, authorities, crls, reads_common_names) in given {
-        let clients = verifier(authorities, crls, &provider)?;
-        let starttls = config(&keyring, clients.clone(), &[], oldest, &provider)?;
-        hosts.push(Host { domain, starttls, clients, reads_common_names });
+    for (domain, _, authorities, crls, reads_common_names) in configured {
+        let client_verifier = verifier(authorities, crls, &provider)?;
+        let starttls = config(&keyring, client_verifier.clone(), &[], min_version, &provider)?;
+        hosts.push(HostTlsConfig { domain, starttls, client_verifier, reads_common_names });
     }
     let first = hosts.first().cloned().ok_or(TlsError::None)?;
-    let clients = verifier(all_authorities, Vec::new(), &provider)?;
-    let direct = config(&keyring, clients, &[b"xmpp-client"], oldest, &provider)?;
-    let web = config(&keyring, None, &[b"http/1.1"], oldest, &provider)?;
+    let client_verifier = verifier(all_authorities, Vec::new(), &provider)?;
+    let direct = config(&keyring, client_verifier, &[b"xmpp-client"], min_version, &provider)?;
+    let web = config(&keyring, None, &[b"http/1.1"], min_version, &provider)?;
     let hosts = hosts.into_iter().map(|host| (host.domain.clone(), host)).collect();
-    let further = config(&keyring, None, &[], oldest, &provider)?;
-    Ok(Configs { keyring, hosts, first, direct, web, further })
+    let default_starttls = config(&keyring, None, &[], min_version, &provider)?;
+    Ok(TlsConfigs { keyring, hosts, first, direct, web, default_starttls })
 }
 
 /// Checks certificates of clients. `None` without authorities.
@@ -247,27 +255,27 @@ fn verifier(
 }
 
 /// The accepted versions of TLS.
-pub(crate) fn versions(oldest: OldestTls) -> &'static [&'static rustls::SupportedProtocolVersion] {
+pub(crate) fn versions(min_version: MinTlsVersion) -> &'static [&'static rustls::SupportedProtocolVersion] {
     static BOTH: [&rustls::SupportedProtocolVersion; 2] = [&rustls::version::TLS13, &rustls::version::TLS12];
-    match oldest {
-        OldestTls::V1_2 => &BOTH,
-        OldestTls::V1_3 => BOTH.get(..1).unwrap_or(&BOTH),
+    match min_version {
+        MinTlsVersion::V1_2 => &BOTH,
+        MinTlsVersion::V1_3 => BOTH.get(..1).unwrap_or(&BOTH),
     }
 }
 
 fn config(
-    keyring: &Arc<Keyring>,
+    keyring: &Arc<CertificateKeyring>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
     alpn: &[&[u8]],
-    oldest: OldestTls,
+    min_version: MinTlsVersion,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(Arc::clone(provider))
-        .with_protocol_versions(versions(oldest))
+        .with_protocol_versions(versions(min_version))
         .map_err(|error| TlsError::Setup(error.to_string()))?;
     let builder = match clients {
         None => builder.with_no_client_auth(),
-        Some(clients) => builder.with_client_cert_verifier(Arc::new(Asking(clients))),
+        Some(clients) => builder.with_client_cert_verifier(Arc::new(OptionalClientVerifier(clients))),
     };
     let mut config = builder.with_cert_resolver(Arc::new(resolver(keyring, None)));
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
@@ -280,12 +288,12 @@ fn config(
     Ok(Arc::new(config))
 }
 
-/// Asks clients for a certificate, and accepts any whose key they have. `Handshake::client` finds its owner after the
+/// Asks clients for a certificate, and accepts any whose key they have. `TlsHandshake::client_identities` finds its owner after the
 /// handshake. So a client with a foreign or expired certificate can still log in by password.
 #[derive(Debug)]
-struct Asking(Arc<dyn ClientCertVerifier>);
+struct OptionalClientVerifier(Arc<dyn ClientCertVerifier>);
 
-impl ClientCertVerifier for Asking {
+impl ClientCertVerifier for OptionalClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         false
     }

@@ -8,37 +8,37 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, ServerConnection};
 use stentor_stream::TlsInfo;
 
-use crate::tls::{Certificates, HostCertificate, OldestTls};
-use crate::{CertificateSource, TicketSecret};
+use crate::tls::{HostCertificate, MinTlsVersion, TlsCertificates};
+use crate::{CertificateSource, TlsTicketSecret};
 
 /// A server whose hosts have no services. It may have a certificate for all of them.
 #[derive(Clone, Debug, Default)]
-struct Source(Arc<Mutex<Option<Arc<CertifiedKey>>>>);
+struct FakeCertificateSource(Arc<Mutex<Option<Arc<CertifiedKey>>>>);
 
-impl CertificateSource for Source {
-    fn host_of(&self, domain: &str) -> Option<Box<str>> {
+impl CertificateSource for FakeCertificateSource {
+    fn host_for_domain(&self, domain: &str) -> Option<Box<str>> {
         Some(domain.into())
     }
 
-    fn certificate_of(&self, _: &str) -> Option<Arc<CertifiedKey>> {
+    fn certificate_for_host(&self, _: &str) -> Option<Arc<CertifiedKey>> {
         self.0.lock().unwrap().clone()
     }
 }
 
 /// A member of a cluster.
 #[derive(Debug)]
-struct Member(TicketSecret);
+struct ClusterCertificateSource(TlsTicketSecret);
 
-impl CertificateSource for Member {
-    fn host_of(&self, domain: &str) -> Option<Box<str>> {
+impl CertificateSource for ClusterCertificateSource {
+    fn host_for_domain(&self, domain: &str) -> Option<Box<str>> {
         Some(domain.into())
     }
 
-    fn certificate_of(&self, _: &str) -> Option<Arc<CertifiedKey>> {
+    fn certificate_for_host(&self, _: &str) -> Option<Arc<CertifiedKey>> {
         None
     }
 
-    fn ticket_secret(&self) -> Option<&TicketSecret> {
+    fn ticket_secret(&self) -> Option<&TlsTicketSecret> {
         Some(&self.0)
     }
 }
@@ -49,7 +49,7 @@ fn host(domain: &str, name: &str) -> HostCertificate {
         domain: domain.to_owned(),
         chain: vec![made.cert.der().clone()],
         key: PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap(),
-        client_authorities: RootCertStore::empty(),
+        client_cas: RootCertStore::empty(),
         client_crls: Vec::new(),
         client_common_names: false,
     }
@@ -78,7 +78,7 @@ fn client_with(
 /// Connects with TLS from the first byte, and asks for `name`. Checks the server's certificate, and returns the
 /// information for the stream.
 fn connect(
-    certificates: &Certificates,
+    certificates: &TlsCertificates,
     config: &Arc<ClientConfig>,
     name: &str,
 ) -> (TlsInfo, ClientConnection) {
@@ -103,7 +103,8 @@ fn connect(
 fn unicode_domain_has_its_own_certificate() {
     let hosts = vec![host("example.org", "example.org"), host("münchen.example", "xn--mnchen-3ya.example")];
     let known: Vec<_> = hosts.iter().flat_map(|host| host.chain.clone()).collect();
-    let certificates = Certificates::new(hosts, Box::new(Source::default()), OldestTls::V1_2).unwrap();
+    let certificates =
+        TlsCertificates::new(hosts, Box::new(FakeCertificateSource::default()), MinTlsVersion::V1_2).unwrap();
     for (name, domain) in [("example.org", "example.org"), ("XN--mnchen-3ya.example", "münchen.example")] {
         assert_eq!(connect(&certificates, &client(&known), name).0.sni.as_deref(), Some(domain));
     }
@@ -113,9 +114,10 @@ fn unicode_domain_has_its_own_certificate() {
 #[test]
 fn replaced_certificate_ends_resumption() {
     let (old, new, source) =
-        (host("a.example", "a.example"), host("a.example", "a.example"), Source::default());
+        (host("a.example", "a.example"), host("a.example", "a.example"), FakeCertificateSource::default());
     let client = client(&[old.chain.clone(), new.chain.clone()].concat());
-    let certificates = Certificates::new(vec![old], Box::new(source.clone()), OldestTls::V1_2).unwrap();
+    let certificates =
+        TlsCertificates::new(vec![old], Box::new(source.clone()), MinTlsVersion::V1_2).unwrap();
     let next = || connect(&certificates, &client, "a.example").1;
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Full));
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));
@@ -130,20 +132,24 @@ fn only_tls_1_3_resumes_at_another_member() {
     use HandshakeKind::{Full, Resumed};
     use rustls::version::{TLS12, TLS13};
     let (shared, other) = (host("a.example", "a.example"), host("a.example", "a.example"));
-    let member = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
+    let source = |secret: u8, HostCertificate { chain, key, .. }: &HostCertificate| {
         let host =
             HostCertificate { chain: chain.clone(), key: key.clone_key(), ..host("a.example", "a.example") };
-        Certificates::new(vec![host], Box::new(Member(TicketSecret::new(&[secret; 32]))), OldestTls::V1_2)
-            .unwrap()
+        TlsCertificates::new(
+            vec![host],
+            Box::new(ClusterCertificateSource(TlsTicketSecret::new(&[secret; 32]))),
+            MinTlsVersion::V1_2,
+        )
+        .unwrap()
     };
     for (version, second, expected) in [
-        (&TLS13, member(1, &shared), Resumed),
-        (&TLS13, member(2, &shared), Full),
-        (&TLS13, member(1, &other), Full),
-        (&TLS12, member(1, &shared), Full),
+        (&TLS13, source(1, &shared), Resumed),
+        (&TLS13, source(2, &shared), Full),
+        (&TLS13, source(1, &other), Full),
+        (&TLS12, source(1, &shared), Full),
     ] {
         let client = client_with(&[version], &[shared.chain.clone(), other.chain.clone()].concat());
-        assert_eq!(connect(&member(1, &shared), &client, "a.example").1.handshake_kind(), Some(Full));
+        assert_eq!(connect(&source(1, &shared), &client, "a.example").1.handshake_kind(), Some(Full));
         assert_eq!(connect(&second, &client, "a.example").1.handshake_kind(), Some(expected), "{version:?}");
     }
 }

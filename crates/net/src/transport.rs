@@ -3,47 +3,47 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use stentor_runtime::Socket;
+use stentor_runtime::MovableSocket;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
 /// A transport on its way to another arbiter.
-pub(crate) enum Moving {
+pub(crate) enum DetachedTransport {
     /// With TLS.
-    Tls(std::net::TcpStream, Box<TlsStream<Socket>>),
+    Tls(std::net::TcpStream, Box<TlsStream<MovableSocket>>),
     /// Without TLS, which ends at a proxy.
     Clear(std::net::TcpStream),
     /// A pipe, which belongs to no arbiter.
     Pipe(DuplexStream),
 }
 
-impl Moving {
+impl DetachedTransport {
     /// Registers the transport with this arbiter.
-    pub(crate) fn arrive(self) -> io::Result<Transport> {
+    pub(crate) fn attach(self) -> io::Result<SessionTransport> {
         match self {
             Self::Tls(socket, mut tls) => {
-                tls.get_mut().0.arrive(socket)?;
-                Ok(Transport::Tls(tls))
+                tls.get_mut().0.attach(socket)?;
+                Ok(SessionTransport::Tls(tls))
             }
-            Self::Clear(socket) => Ok(Transport::clear(TcpStream::from_std(socket)?)),
-            Self::Pipe(pipe) => Ok(Transport::Pipe(pipe)),
+            Self::Clear(socket) => Ok(SessionTransport::clear(TcpStream::from_std(socket)?)),
+            Self::Pipe(pipe) => Ok(SessionTransport::Pipe(pipe)),
         }
     }
 }
 
 /// The transport of a stream.
-pub(crate) enum Transport {
-    Clear(Socket),
-    Handshake(Box<Accept<Socket>>),
-    Tls(Box<TlsStream<Socket>>),
+pub(crate) enum SessionTransport {
+    Clear(MovableSocket),
+    Handshake(Box<Accept<MovableSocket>>),
+    Tls(Box<TlsStream<MovableSocket>>),
     /// A pipe to another part of this process.
     Pipe(DuplexStream),
     Closed,
 }
 
-impl Transport {
+impl SessionTransport {
     /// A connection without TLS.
     pub(crate) fn clear(socket: TcpStream) -> Self {
         Self::Clear(socket.into())
@@ -53,11 +53,11 @@ impl Transport {
     ///
     /// # Errors
     /// A handshake is under way, or the system refused. The connection is lost.
-    pub(crate) fn leave(&mut self) -> io::Result<Moving> {
+    pub(crate) fn detach(&mut self) -> io::Result<DetachedTransport> {
         match std::mem::replace(self, Self::Closed) {
-            Self::Tls(mut tls) => Ok(Moving::Tls(tls.get_mut().0.leave()?, tls)),
-            Self::Clear(mut socket) => Ok(Moving::Clear(socket.leave()?)),
-            Self::Pipe(pipe) => Ok(Moving::Pipe(pipe)),
+            Self::Tls(mut tls) => Ok(DetachedTransport::Tls(tls.get_mut().0.detach()?, tls)),
+            Self::Clear(mut socket) => Ok(DetachedTransport::Clear(socket.detach()?)),
+            Self::Pipe(pipe) => Ok(DetachedTransport::Pipe(pipe)),
             Self::Handshake(_) | Self::Closed => Err(io::ErrorKind::NotConnected.into()),
         }
     }

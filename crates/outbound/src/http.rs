@@ -21,19 +21,19 @@ use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use tokio::sync::mpsc;
 
-use crate::limits::{IDLE_CONNECTIONS_MAX, IDLE_TIME};
+use crate::limits::{IDLE_CONNECTIONS_MAX, IDLE_TIMEOUT};
 use crate::{is_public, tls_client};
 
 /// A pool of connections to HTTP services. Its copies share their connections. It needs a Tokio runtime.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
-    client: Client<HttpsConnector<HttpConnector<Reach>>, Either<Full<Bytes>, Parts>>,
-    reach: Reach,
+    client: Client<HttpsConnector<HttpConnector<DestinationPolicy>>, Either<Full<Bytes>, StreamingBody>>,
+    policy: DestinationPolicy,
 }
 
 /// The services that a client calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum DestinationPolicy {
     /// Those that the operator names, by HTTP/1.1.
     Named,
     /// The same by HTTP/2.
@@ -43,7 +43,7 @@ pub enum Reach {
 }
 
 /// Resolves names. The connection goes to the addresses that were checked.
-impl tower_service::Service<Name> for Reach {
+impl tower_service::Service<Name> for DestinationPolicy {
     type Response = std::vec::IntoIter<SocketAddr>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
@@ -53,10 +53,10 @@ impl tower_service::Service<Name> for Reach {
     }
 
     fn call(&mut self, name: Name) -> Self::Future {
-        let reach = *self;
+        let policy = *self;
         Box::pin(async move {
             let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let allowed: Vec<_> = found.filter(|it| reach != Self::Public || is_public(it.ip())).collect();
+            let allowed: Vec<_> = found.filter(|it| policy != Self::Public || is_public(it.ip())).collect();
             if allowed.is_empty() { Err(io::Error::other(NOT_PUBLIC)) } else { Ok(allowed.into_iter()) }
         })
     }
@@ -66,7 +66,7 @@ const NOT_PUBLIC: &str = "the URL must have https and a public address";
 
 /// A request got no whole answer. The service may have carried it out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub enum HttpCallError {
     /// The connection could not be made, or broke.
     #[error("{0}")]
     Connection(String),
@@ -84,59 +84,59 @@ impl HttpClient {
     /// # Errors
     /// Those of [`tls_client`].
     pub fn new(authority: Option<&Path>) -> Result<Self, String> {
-        Self::reaching(Reach::Named, authority)
+        Self::with_policy(DestinationPolicy::Named, authority)
     }
 
     /// The same for these services.
     ///
     /// # Errors
     /// The same.
-    pub fn reaching(reach: Reach, authority: Option<&Path>) -> Result<Self, String> {
-        let mut tcp = HttpConnector::new_with_resolver(reach);
+    pub fn with_policy(policy: DestinationPolicy, authority: Option<&Path>) -> Result<Self, String> {
+        let mut tcp = HttpConnector::new_with_resolver(policy);
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         let tls = HttpsConnectorBuilder::new().with_tls_config(tls_client(authority)?).https_or_http();
-        let connector = match reach {
-            Reach::NamedHttp2 => tls.enable_http2().wrap_connector(tcp),
-            Reach::Named | Reach::Public => tls.enable_http1().wrap_connector(tcp),
+        let connector = match policy {
+            DestinationPolicy::NamedHttp2 => tls.enable_http2().wrap_connector(tcp),
+            DestinationPolicy::Named | DestinationPolicy::Public => tls.enable_http1().wrap_connector(tcp),
         };
         let client = Client::builder(TokioExecutor::new())
             .timer(TokioTimer::new())
             .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE_TIME)
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
-            .http2_only(reach == Reach::NamedHttp2)
+            .http2_only(policy == DestinationPolicy::NamedHttp2)
             // All requests share one connection, so a dead one must be noticed.
-            .http2_keep_alive_interval(IDLE_TIME)
+            .http2_keep_alive_interval(IDLE_TIMEOUT)
             .build(connector);
-        Ok(Self { client, reach })
+        Ok(Self { client, policy })
     }
 
-    /// Sends a request, and reads the whole answer, whatever its status. `time_max` covers all of it. The answer is a text,
+    /// Sends a request, and reads the whole answer, whatever its status. `timeout` covers all of it. The answer is a text,
     /// so a byte-order mark is removed.
     ///
     /// # Errors
-    /// See [`CallError`]. No error quotes the request, which may hold a secret.
+    /// See [`HttpCallError`]. No error quotes the request, which may hold a secret.
     pub async fn call(
         &self,
         request: Request<Bytes>,
-        time_max: Duration,
+        timeout: Duration,
         body_bytes_max: usize,
-    ) -> Result<Response<Bytes>, CallError> {
+    ) -> Result<Response<Bytes>, HttpCallError> {
         let exchange = async {
             let (head, mut body) = self.send(request).await?.into_parts();
             let body = body.read_all(body_bytes_max).await?;
             let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
             Ok(Response::from_parts(head, body.slice_ref(text)))
         };
-        tokio::time::timeout(time_max, exchange).await.unwrap_or(Err(CallError::TimedOut(time_max)))
+        tokio::time::timeout(timeout, exchange).await.unwrap_or(Err(HttpCallError::TimedOut(timeout)))
     }
 
     /// Sends a request, and waits for the head of the answer. The caller limits the time.
     ///
     /// # Errors
     /// The connection could not be made, or broke.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<AnswerBody>, CallError> {
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<ResponseBody>, HttpCallError> {
         self.exchange(request.map(|body| Either::Left(Full::new(body)))).await
     }
 
@@ -144,41 +144,41 @@ impl HttpClient {
     ///
     /// # Errors
     /// The same.
-    pub async fn send_parts(
+    pub async fn send_streaming(
         &self,
         mut request: Request<mpsc::Receiver<Bytes>>,
         bytes: u64,
-    ) -> Result<Response<AnswerBody>, CallError> {
+    ) -> Result<Response<ResponseBody>, HttpCallError> {
         request.headers_mut().insert(CONTENT_LENGTH, bytes.into());
-        self.exchange(request.map(|parts| Either::Right(Parts(parts)))).await
+        self.exchange(request.map(|streaming_body| Either::Right(StreamingBody(streaming_body)))).await
     }
 
     async fn exchange(
         &self,
-        mut request: Request<Either<Full<Bytes>, Parts>>,
-    ) -> Result<Response<AnswerBody>, CallError> {
+        mut request: Request<Either<Full<Bytes>, StreamingBody>>,
+    ) -> Result<Response<ResponseBody>, HttpCallError> {
         let (uri, host) = (request.uri(), request.uri().host().unwrap_or_default());
         // The resolver never sees a host that is an address.
         let is_private = host.trim_matches(['[', ']']).parse().is_ok_and(|address| !is_public(address));
-        if self.reach == Reach::Public && (is_private || uri.scheme_str() != Some("https")) {
-            return Err(CallError::Connection(NOT_PUBLIC.to_owned()));
+        if self.policy == DestinationPolicy::Public && (is_private || uri.scheme_str() != Some("https")) {
+            return Err(HttpCallError::Connection(NOT_PUBLIC.to_owned()));
         }
         // Web firewalls refuse a request without it.
         let program = HeaderValue::from_static(concat!("Stentor/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().entry(USER_AGENT).or_insert(program);
-        Ok(self.client.request(request).await.map_err(|error| broken(&error))?.map(AnswerBody))
+        Ok(self.client.request(request).await.map_err(|error| connection_error(&error))?.map(ResponseBody))
     }
 }
 
 /// The body of an answer, as it arrives.
 #[derive(Debug)]
-pub struct AnswerBody(Incoming);
+pub struct ResponseBody(Incoming);
 
-impl AnswerBody {
+impl ResponseBody {
     /// The next bytes. `None` at the end.
-    pub async fn next_part(&mut self) -> Option<Result<Bytes, CallError>> {
+    pub async fn next_chunk(&mut self) -> Option<Result<Bytes, HttpCallError>> {
         // Only trailers are no data, and they come last.
-        let frame = self.0.frame().await?.map_err(|error| broken(&error));
+        let frame = self.0.frame().await?.map_err(|error| connection_error(&error));
         frame.map(|frame| frame.into_data().ok()).transpose()
     }
 
@@ -186,20 +186,20 @@ impl AnswerBody {
     ///
     /// # Errors
     /// They are too many, or the connection broke.
-    pub async fn read_all(&mut self, bytes_max: usize) -> Result<Bytes, CallError> {
+    pub async fn read_all(&mut self, bytes_max: usize) -> Result<Bytes, HttpCallError> {
         match Limited::new(&mut self.0, bytes_max).collect().await {
             Ok(body) => Ok(body.to_bytes()),
-            Err(error) if error.is::<LengthLimitError>() => Err(CallError::TooLarge(bytes_max)),
-            Err(error) => Err(broken(&*error)),
+            Err(error) if error.is::<LengthLimitError>() => Err(HttpCallError::TooLarge(bytes_max)),
+            Err(error) => Err(connection_error(&*error)),
         }
     }
 }
 
 /// The body of a request that is sent while it arrives.
 #[derive(Debug)]
-struct Parts(mpsc::Receiver<Bytes>);
+struct StreamingBody(mpsc::Receiver<Bytes>);
 
-impl Body for Parts {
+impl Body for StreamingBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -212,9 +212,9 @@ impl Body for Parts {
 }
 
 /// Keeps the innermost cause, such as "Connection refused". The outer ones only say "client error".
-fn broken(error: &(dyn Error + 'static)) -> CallError {
+fn connection_error(error: &(dyn Error + 'static)) -> HttpCallError {
     let cause = std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error);
-    CallError::Connection(cause.to_string())
+    HttpCallError::Connection(cause.to_string())
 }
 
 #[cfg(test)]
@@ -224,7 +224,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// Calls a server that sends `answer`, and then keeps the connection open.
-    async fn call(answer: &'static str, time_max: Duration) -> Result<(u16, Bytes), CallError> {
+    async fn call(answer: &'static str, timeout: Duration) -> Result<(u16, Bytes), HttpCallError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let request = Request::get(format!("http://{}/", listener.local_addr().unwrap()));
         tokio::spawn(async move {
@@ -238,14 +238,14 @@ mod tests {
             std::future::pending::<()>().await;
         });
         let client = HttpClient::new(None).unwrap();
-        let answer = client.call(request.body(Bytes::new()).unwrap(), time_max, 4).await?;
+        let answer = client.call(request.body(Bytes::new()).unwrap(), timeout, 4).await?;
         Ok((answer.status().as_u16(), answer.into_body()))
     }
 
     #[tokio::test]
     async fn answers_are_read_within_their_limits() {
         let (long, short) = (Duration::from_secs(60), Duration::from_millis(50));
-        for (answer, time_max, expected) in [
+        for (answer, timeout, expected) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue", long, Ok((200, Bytes::from("true")))),
             (
                 "HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: 0\r\n\r\n",
@@ -253,10 +253,10 @@ mod tests {
                 Ok((302, Bytes::new())),
             ),
             ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\u{feff}1", long, Ok((200, Bytes::from("1")))),
-            ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfalse", long, Err(CallError::TooLarge(4))),
-            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntr", short, Err(CallError::TimedOut(short))),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfalse", long, Err(HttpCallError::TooLarge(4))),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntr", short, Err(HttpCallError::TimedOut(short))),
         ] {
-            assert_eq!(call(answer, time_max).await, expected, "{answer}");
+            assert_eq!(call(answer, timeout).await, expected, "{answer}");
         }
     }
 }

@@ -9,7 +9,7 @@ mod public;
 mod retry_after;
 mod tls;
 
-pub use http::{AnswerBody, CallError, HttpClient, Reach};
+pub use http::{DestinationPolicy, HttpCallError, HttpClient, ResponseBody};
 pub use hyper::{Method, Request, Response, StatusCode, Uri, header};
 pub use public::is_public;
 pub use retry_after::retry_after;

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 use crate::{Response, header};
 
 /// The pause that an answer asks for, as seconds or as a date. A date in the past asks for none.
-pub fn retry_after<B>(answer: &Response<B>, now: SystemTime) -> Option<Duration> {
-    let value = answer.headers().get(header::RETRY_AFTER)?.to_str().ok()?;
+pub fn retry_after<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
+    let value = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?;
     let until = || Some(httpdate::parse_http_date(value).ok()?.duration_since(now).unwrap_or_default());
     value.parse().ok().map(Duration::from_secs).or_else(until)
 }
@@ -26,8 +26,8 @@ mod tests {
             ("-1", None),
             ("soon", None),
         ] {
-            let answer = Response::builder().header(header::RETRY_AFTER, value).body(()).unwrap();
-            assert_eq!(retry_after(&answer, now), expected.map(Duration::from_secs), "{value}");
+            let response = Response::builder().header(header::RETRY_AFTER, value).body(()).unwrap();
+            assert_eq!(retry_after(&response, now), expected.map(Duration::from_secs), "{value}");
         }
     }
 }

@@ -11,32 +11,32 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use crate::limits::AUTHORITIES_BYTES_MAX;
+use crate::limits::CA_FILE_BYTES_MAX;
 
-/// TLS settings that trust the certificates in the file `authority`, or those of the system if there is none. The file
+/// TLS settings that trust the certificates in the file `ca_file`, or those of the system if there is none. The file
 /// may have the service's own certificate.
 ///
 /// # Errors
 /// The file cannot be read or has no certificate. The text names the file.
-pub fn tls_client(authority: Option<&Path>) -> Result<ClientConfig, String> {
-    config(authority, true)
+pub fn tls_client(ca_file: Option<&Path>) -> Result<ClientConfig, String> {
+    config(ca_file, true)
 }
 
 /// Like [`tls_client`], but the certificate may be for any name. So the authority must sign for nobody else.
 ///
 /// # Errors
 /// The same.
-pub fn tls_client_for_any_name(authority: &Path) -> Result<ClientConfig, String> {
-    config(Some(authority), false)
+pub fn tls_client_for_any_name(ca_file: &Path) -> Result<ClientConfig, String> {
+    config(Some(ca_file), false)
 }
 
-fn config(authority: Option<&Path>, checks_name: bool) -> Result<ClientConfig, String> {
+fn config(ca_file: Option<&Path>, checks_name: bool) -> Result<ClientConfig, String> {
     let read = |path: &Path| {
         let unusable = |why: &dyn Display| format!("{}: {why}", path.display());
-        let text = stentor_files::read(path, AUTHORITIES_BYTES_MAX).map_err(|why| unusable(&why))?;
+        let text = stentor_files::read(path, CA_FILE_BYTES_MAX).map_err(|why| unusable(&why))?;
         stentor_files::certificates(&text.bytes).map_err(|why| unusable(&why))
     };
-    let verifier = Arc::new(Verifier::new(authority.map(read).transpose()?, checks_name));
+    let verifier = Arc::new(ServiceCertVerifier::new(ca_file.map(read).transpose()?, checks_name));
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let tls = tls.map_err(|error| error.to_string())?.dangerous();
@@ -45,26 +45,26 @@ fn config(authority: Option<&Path>, checks_name: bool) -> Result<ClientConfig, S
 
 /// Checks a service's certificate. rustls alone refuses one from `openssl req -x509`, which calls itself an authority.
 #[derive(Debug)]
-struct Verifier {
+struct ServiceCertVerifier {
     roots: RootCertStore,
     /// The certificates in the operator's file.
-    listed: Vec<CertificateDer<'static>>,
+    pinned: Vec<CertificateDer<'static>>,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl Verifier {
-    fn new(listed: Option<Vec<CertificateDer<'static>>>, checks_name: bool) -> Self {
+impl ServiceCertVerifier {
+    fn new(pinned: Option<Vec<CertificateDer<'static>>>, checks_name: bool) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(
-            listed.clone().unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
+            pinned.clone().unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
         );
         let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
-        Self { roots, listed: listed.unwrap_or_default(), checks_name, algorithms }
+        Self { roots, pinned: pinned.unwrap_or_default(), checks_name, algorithms }
     }
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for ServiceCertVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -76,7 +76,7 @@ impl ServerCertVerifier for Verifier {
         use CertificateError::{
             Expired, ExpiredContext, NotValidForNameContext, NotValidYet, NotValidYetContext,
         };
-        let (parsed, is_listed) = (ParsedCertificate::try_from(own)?, self.listed.contains(own));
+        let (parsed, is_listed) = (ParsedCertificate::try_from(own)?, self.pinned.contains(own));
         let all = self.algorithms.all;
         match verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, all) {
             // The dates are checked first. A listed certificate needs no signer.
@@ -141,7 +141,7 @@ mod tests {
         // The verdicts with the check of the name, and without it.
         let check = |listed: &CertificateDer<'static>, shown: &CertificateDer<'_>| {
             [true, false].map(|checks_name| {
-                let verifier = Verifier::new(Some(vec![listed.clone()]), checks_name);
+                let verifier = ServiceCertVerifier::new(Some(vec![listed.clone()]), checks_name);
                 verifier
                     .verify_server_cert(shown, &[], &"db.example".try_into().unwrap(), &[], UnixTime::now())
                     .is_ok()
@@ -160,16 +160,13 @@ mod tests {
                 "{names:?} {last_year}"
             );
         }
-        let ((authority, issuer), (other, _)) = (self_signed(&[], 3000), self_signed(&[], 3000));
+        let ((ca_file, issuer), (other, _)) = (self_signed(&[], 3000), self_signed(&[], 3000));
         for (names, expected) in [(vec!["db.example".to_owned()], [true, true]), (vec![], [false, true])] {
             let signed = CertificateParams::new(names)
                 .unwrap()
                 .signed_by(&KeyPair::generate().unwrap(), &issuer)
                 .unwrap();
-            assert_eq!(
-                (check(&authority, signed.der()), check(&other, signed.der())),
-                (expected, [false; 2])
-            );
+            assert_eq!((check(&ca_file, signed.der()), check(&other, signed.der())), (expected, [false; 2]));
         }
     }
 }

@@ -2,24 +2,24 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use stentor_entities::protocol::push::{Device, Notification, Registered};
+use stentor_entities::protocol::push::{AppRegistration, PushDevice, PushNotification};
 use stentor_outbound::HttpClient;
 use tokio::sync::Mutex;
 
-use crate::Outcome;
+use crate::PushCallResult;
 use crate::app::{now, post};
-use crate::content::{alert, data, fitted, is_set, is_urgent, time_to_live};
-use crate::jwt::Signer;
+use crate::content::{alert, data, is_set, is_urgent, serialize_within_limit, time_to_live};
+use crate::jwt::JwtSigner;
 
 const URL: &str = "https://api.push.apple.com";
 /// For the builds of developers, which register with the `mode` `dev`.
-const SANDBOX: &str = "https://api.sandbox.push.apple.com";
+const SANDBOX_URL: &str = "https://api.sandbox.push.apple.com";
 /// Seconds for which a token is used. Apple demands 20 to 60 minutes.
-const TOKEN_LASTS: u64 = 40 * 60;
+const TOKEN_TTL_SECONDS: u64 = 40 * 60;
 
-pub(crate) struct Apns {
+pub(crate) struct ApnsClient {
     url: Option<String>,
-    key: Signer,
+    key: JwtSigner,
     key_id: String,
     team_id: String,
     topic: String,
@@ -27,20 +27,20 @@ pub(crate) struct Apns {
     bearer: Mutex<(u64, String)>,
 }
 
-impl Apns {
+impl ApnsClient {
     pub(crate) fn new(
         pem: &[u8],
         (key_id, team_id): (String, String),
         topic: String,
         url: Option<&str>,
     ) -> Result<Self, String> {
-        let (url, key) = (url.map(str::to_owned), Signer::es256(pem)?);
+        let (url, key) = (url.map(str::to_owned), JwtSigner::es256(pem)?);
         Ok(Self { url, key, key_id, team_id, topic, bearer: Mutex::default() })
     }
 
-    async fn bearer(&self) -> Result<String, Outcome> {
+    async fn bearer(&self) -> Result<String, PushCallResult> {
         let (mut bearer, now) = (self.bearer.lock().await, now());
-        if now.abs_diff(bearer.0) >= TOKEN_LASTS {
+        if now.abs_diff(bearer.0) >= TOKEN_TTL_SECONDS {
             let token = self.key.sign(Some(&self.key_id), &json!({ "iss": self.team_id, "iat": now }))?;
             *bearer = (now, format!("bearer {token}"));
         }
@@ -50,12 +50,12 @@ impl Apns {
     pub(crate) async fn send(
         &self,
         client: &HttpClient,
-        to: &Registered,
-        notification: &Notification,
-    ) -> Result<Outcome, Outcome> {
+        to: &AppRegistration,
+        notification: &PushNotification,
+    ) -> Result<PushCallResult, PushCallResult> {
         let device = &to.device;
         let origin =
-            self.url.as_deref().unwrap_or(if device.get("mode") == Some("dev") { SANDBOX } else { URL });
+            self.url.as_deref().unwrap_or(if device.get("mode") == Some("dev") { SANDBOX_URL } else { URL });
         let url = format!(
             "{origin}/3/device/{}",
             utf8_percent_encode(device.id().unwrap_or_default(), NON_ALPHANUMERIC)
@@ -73,18 +73,19 @@ impl Apns {
         let id = notification.id.as_deref().filter(|id| id.bytes().all(|byte| byte.is_ascii_graphic()));
         headers.extend(id.map(|id| ("apns-collapse-id", id)));
         let (answer, json) =
-            post(client, &url, &headers, fitted(notification, |it| payload(device, it))).await?;
+            post(client, &url, &headers, serialize_within_limit(notification, |it| payload(device, it)))
+                .await?;
         let reason = json.get("reason").and_then(Value::as_str);
         // A device that has registered again since that time exists.
         let is_renewed = json.get("timestamp").and_then(Value::as_u64).is_some_and(|ended| ended < to.since);
         let is_gone = answer.status() == 410 && matches!(reason, Some("Unregistered" | "ExpiredToken"));
-        Ok(Outcome::of(&answer, reason).gone_if(is_gone && !is_renewed))
+        Ok(PushCallResult::from_response(&answer, reason).gone_if(is_gone && !is_renewed))
     }
 }
 
 /// iOS seldom starts an app for a notification that shows nothing. So one without a text has a general one, which the app
 /// may replace.
-fn payload(device: &Device, notification: &Notification) -> Value {
+fn payload(device: &PushDevice, notification: &PushNotification) -> Value {
     let aps = alert(device, notification).map_or(json!({ "content-available": 1 }), |text| {
         let is_mutable = notification.last_message_body.is_none() || is_set(device, "mutable_content");
         json!({

@@ -5,18 +5,20 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use serde_json::Value;
-use stentor_entities::protocol::push::{Notification, Registered, Verdict};
-use stentor_outbound::{HttpClient, Reach, Request, Response, retry_after};
+use stentor_entities::protocol::push::{AppRegistration, PushNotification, PushVerdict};
+use stentor_outbound::{DestinationPolicy, HttpClient, Request, Response, retry_after};
 use tokio::sync::Semaphore;
 
-use crate::apns::Apns;
-use crate::fcm::Fcm;
-use crate::limits::{ANSWER_BYTES_MAX, CALL_TIME, CALLS_MAX, KEY_BYTES_MAX, PAUSE_MAX, SHOWN_MAX};
-use crate::web_push::WebPush;
+use crate::apns::ApnsClient;
+use crate::fcm::FcmClient;
+use crate::limits::{
+    CALL_TIMEOUT, CALLS_MAX, DISPLAYED_CHARS_MAX, KEY_BYTES_MAX, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX,
+};
+use crate::web_push::WebPushClient;
 
 /// A kind of push service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Service {
+pub enum PushServiceKind {
     /// Firebase Cloud Messaging, HTTP v1.
     Fcm,
     /// Apple Push Notification service.
@@ -26,7 +28,7 @@ pub enum Service {
     WebPush,
 }
 
-impl Service {
+impl PushServiceKind {
     /// Each with its name in the settings and in registrations.
     pub const NAMED: &[(&str, Self)] =
         &[("fcm", Self::Fcm), ("apns", Self::Apns), ("webpush", Self::WebPush)];
@@ -39,9 +41,9 @@ impl Service {
 
 /// The settings that calls need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AppSettings {
+pub struct PushAppSettings {
     /// The kind of service.
-    pub service: Service,
+    pub service: PushServiceKind,
     /// The service account of FCM as JSON, or else a P-256 key in PEM.
     pub key_file: PathBuf,
     /// For APNs: the id of the key.
@@ -62,63 +64,63 @@ pub struct AppSettings {
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct PushCallResult {
     /// Its meaning.
-    pub verdict: Verdict,
+    pub verdict: PushVerdict,
     /// The answer in words. It has no token and no URL of a device.
-    pub answer: String,
+    pub response: String,
 }
 
-impl Outcome {
-    pub(crate) fn misconfigured(answer: impl ToString) -> Self {
-        Self { verdict: Verdict::Misconfigured, answer: answer.to_string() }
+impl PushCallResult {
+    pub(crate) fn misconfigured(response: impl ToString) -> Self {
+        Self { verdict: PushVerdict::Misconfigured, response: response.to_string() }
     }
 
-    pub(crate) fn later(answer: impl ToString) -> Self {
-        Self { verdict: Verdict::Later(0), answer: answer.to_string() }
+    pub(crate) fn retry_later(response: impl ToString) -> Self {
+        Self { verdict: PushVerdict::Later(0), response: response.to_string() }
     }
 
     /// The meaning that an answer has for all services. `reason` is the service's own word for it.
-    pub(crate) fn of(answer: &Response<Bytes>, reason: Option<&str>) -> Self {
-        let status = answer.status();
+    pub(crate) fn from_response(response: &Response<Bytes>, reason: Option<&str>) -> Self {
+        let status = response.status();
         let verdict = match status.as_u16() {
-            200..300 => Verdict::Accepted,
+            200..300 => PushVerdict::Accepted,
             408 | 429 | 500.. => {
-                let pause = retry_after(answer, SystemTime::now()).unwrap_or_default().min(PAUSE_MAX);
-                Verdict::Later(pause.as_millis() as u64)
+                let pause = retry_after(response, SystemTime::now()).unwrap_or_default().min(RETRY_AFTER_MAX);
+                PushVerdict::Later(pause.as_millis() as u64)
             }
-            _ => Verdict::Misconfigured,
+            _ => PushVerdict::Misconfigured,
         };
         let reason = reason.or(status.canonical_reason()).unwrap_or_default().chars();
         let reason: String =
-            reason.filter(|it| it.is_ascii_graphic() || *it == ' ').take(SHOWN_MAX).collect();
-        Self { verdict, answer: format!("{} {reason}", status.as_u16()) }
+            reason.filter(|it| it.is_ascii_graphic() || *it == ' ').take(DISPLAYED_CHARS_MAX).collect();
+        Self { verdict, response: format!("{} {reason}", status.as_u16()) }
     }
 
     pub(crate) fn gone_if(self, is_gone: bool) -> Self {
-        Self { verdict: if is_gone { Verdict::Gone } else { self.verdict }, ..self }
+        Self { verdict: if is_gone { PushVerdict::Gone } else { self.verdict }, ..self }
     }
 }
 
-enum Kind {
-    Fcm(Box<Fcm>),
-    Apns(Apns),
-    WebPush(WebPush),
+enum PushBackend {
+    Fcm(Box<FcmClient>),
+    Apns(ApnsClient),
+    WebPush(WebPushClient),
 }
 
 /// An app with its key and its connections.
-pub struct App {
-    kind: Kind,
+pub struct PushApp {
+    backend: PushBackend,
     client: HttpClient,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
-impl App {
+impl PushApp {
     /// Reads the key.
     ///
     /// # Errors
     /// The name of the setting that is wrong, and the reason. It quotes no key.
-    pub fn new(settings: &AppSettings) -> Result<Self, (&'static str, String)> {
+    pub fn new(settings: &PushAppSettings) -> Result<Self, (&'static str, String)> {
         let unusable = |why: String| ("key_file", format!("{} {why}", settings.key_file.display()));
         let key = stentor_files::read(&settings.key_file, KEY_BYTES_MAX);
         let key = key.map_err(|why| unusable(format!("cannot be read: {why}")))?.bytes;
@@ -128,39 +130,51 @@ impl App {
                 .ok_or_else(|| (name, format!("is missing, and {} needs it", settings.service.name())))
         };
         let url = settings.url.as_deref().map(|url| url.trim_end_matches('/'));
-        let (kind, reach) = match settings.service {
-            Service::Fcm => (Kind::Fcm(Box::new(Fcm::new(&key, url).map_err(unusable)?)), Reach::Named),
-            Service::Apns => {
+        let (backend, policy) = match settings.service {
+            PushServiceKind::Fcm => (
+                PushBackend::Fcm(Box::new(FcmClient::new(&key, url).map_err(unusable)?)),
+                DestinationPolicy::Named,
+            ),
+            PushServiceKind::Apns => {
                 let ids = (needed("key_id", &settings.key_id)?, needed("team_id", &settings.team_id)?);
-                let apns = Apns::new(&key, ids, needed("topic", &settings.topic)?, url).map_err(unusable)?;
-                (Kind::Apns(apns), Reach::NamedHttp2)
+                let apns =
+                    ApnsClient::new(&key, ids, needed("topic", &settings.topic)?, url).map_err(unusable)?;
+                (PushBackend::Apns(apns), DestinationPolicy::NamedHttp2)
             }
-            Service::WebPush => {
-                let web = WebPush::new(&key, needed("contact", &settings.contact)?).map_err(unusable)?;
-                (Kind::WebPush(web), if settings.private_addresses { Reach::Named } else { Reach::Public })
+            PushServiceKind::WebPush => {
+                let web =
+                    WebPushClient::new(&key, needed("contact", &settings.contact)?).map_err(unusable)?;
+                (
+                    PushBackend::WebPush(web),
+                    if settings.private_addresses {
+                        DestinationPolicy::Named
+                    } else {
+                        DestinationPolicy::Public
+                    },
+                )
             }
         };
-        let client =
-            HttpClient::reaching(reach, settings.authority.as_deref()).map_err(|why| ("authority", why))?;
-        Ok(Self { kind, client, places: Semaphore::new(CALLS_MAX) })
+        let client = HttpClient::with_policy(policy, settings.authority.as_deref())
+            .map_err(|why| ("authority", why))?;
+        Ok(Self { backend, client, permits: Semaphore::new(CALLS_MAX) })
     }
 
     /// For Web Push: the key with which a browser subscribes, as its `applicationServerKey`.
     pub fn public_key(&self) -> Option<&str> {
-        if let Kind::WebPush(web) = &self.kind { Some(&web.public_key) } else { None }
+        if let PushBackend::WebPush(web) = &self.backend { Some(&web.public_key) } else { None }
     }
 
     /// Sends one notification.
-    pub async fn send(&self, to: &Registered, notification: &Notification) -> Outcome {
-        let Ok(Ok(_place)) = tokio::time::timeout(CALL_TIME, self.places.acquire()).await else {
-            return Outcome::later(format!("{CALLS_MAX} calls are under way"));
+    pub async fn send(&self, to: &AppRegistration, notification: &PushNotification) -> PushCallResult {
+        let Ok(Ok(_place)) = tokio::time::timeout(CALL_TIMEOUT, self.permits.acquire()).await else {
+            return PushCallResult::retry_later(format!("{CALLS_MAX} calls are under way"));
         };
-        let outcome = match &self.kind {
-            Kind::Fcm(fcm) => fcm.send(&self.client, &to.device, notification).await,
-            Kind::Apns(apns) => apns.send(&self.client, to, notification).await,
-            Kind::WebPush(web) => web.send(&self.client, &to.device, notification).await,
+        let result = match &self.backend {
+            PushBackend::Fcm(fcm) => fcm.send(&self.client, &to.device, notification).await,
+            PushBackend::Apns(apns) => apns.send(&self.client, to, notification).await,
+            PushBackend::WebPush(web) => web.send(&self.client, &to.device, notification).await,
         };
-        outcome.unwrap_or_else(|failure| failure)
+        result.unwrap_or_else(|failure| failure)
     }
 }
 
@@ -170,13 +184,14 @@ pub(crate) async fn post(
     url: &str,
     headers: &[(&str, &str)],
     body: impl Into<Bytes>,
-) -> Result<(Response<Bytes>, Value), Outcome> {
+) -> Result<(Response<Bytes>, Value), PushCallResult> {
     let request =
         headers.iter().fold(Request::post(url), |request, (name, value)| request.header(*name, *value));
-    let request = request.body(body.into()).map_err(Outcome::misconfigured)?;
-    let answer = client.call(request, CALL_TIME, ANSWER_BYTES_MAX).await.map_err(Outcome::later)?;
-    let json = serde_json::from_slice(answer.body()).unwrap_or_default();
-    Ok((answer, json))
+    let request = request.body(body.into()).map_err(PushCallResult::misconfigured)?;
+    let response =
+        client.call(request, CALL_TIMEOUT, RESPONSE_BYTES_MAX).await.map_err(PushCallResult::retry_later)?;
+    let json = serde_json::from_slice(response.body()).unwrap_or_default();
+    Ok((response, json))
 }
 
 /// Seconds since 1970 UTC.

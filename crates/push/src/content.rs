@@ -1,24 +1,24 @@
 //! The parts of a notification that all services share, and the options of MongooseIM's apps.
 
 use serde_json::{Map, Value, json};
-use stentor_entities::protocol::push::{Device, Notification};
+use stentor_entities::protocol::push::{PushDevice, PushNotification};
 
 use crate::limits::{PAYLOAD_BYTES_MAX, TIME_TO_LIVE};
 
 /// Seconds after which a call is over.
-const RINGING: u64 = 60;
+const CALL_TTL_SECONDS: u64 = 60;
 
 /// The keys that the app itself reads.
-pub(crate) fn data(notification: &Notification) -> Map<String, Value> {
+pub(crate) fn data(notification: &PushNotification) -> Map<String, Value> {
     if let Value::Object(data) = json!(notification) { data } else { Map::new() }
 }
 
-pub(crate) fn is_set(device: &Device, option: &str) -> bool {
+pub(crate) fn is_set(device: &PushDevice, option: &str) -> bool {
     matches!(device.get(option), Some("true" | "1"))
 }
 
 /// The text that a phone shows without the app's help. `None` if it shows nothing.
-pub(crate) fn alert<'a>(device: &Device, notification: &'a Notification) -> Option<&'a str> {
+pub(crate) fn alert<'a>(device: &PushDevice, notification: &'a PushNotification) -> Option<&'a str> {
     let general = match notification.kind.as_str() {
         _ if is_set(device, "silent") => return None,
         "connect" => return None,
@@ -29,18 +29,21 @@ pub(crate) fn alert<'a>(device: &Device, notification: &'a Notification) -> Opti
     Some(notification.last_message_body.as_deref().unwrap_or(general))
 }
 
-pub(crate) fn is_urgent(device: &Device, notification: &Notification) -> bool {
+pub(crate) fn is_urgent(device: &PushDevice, notification: &PushNotification) -> bool {
     device.get("priority") != Some("normal") && notification.kind != "connect"
 }
 
 /// Seconds for which the service keeps the notification.
-pub(crate) fn time_to_live(device: &Device, notification: &Notification) -> u64 {
+pub(crate) fn time_to_live(device: &PushDevice, notification: &PushNotification) -> u64 {
     let wanted = device.get("time_to_live").and_then(|it| it.parse().ok()).unwrap_or(TIME_TO_LIVE);
-    wanted.min(if notification.kind == "call" { RINGING } else { 28 * TIME_TO_LIVE })
+    wanted.min(if notification.kind == "call" { CALL_TTL_SECONDS } else { 28 * TIME_TO_LIVE })
 }
 
 /// The JSON that `write` makes, without its `null`s. The text is shortened until that fits, and then ends with dots.
-pub(crate) fn fitted(notification: &Notification, write: impl Fn(&Notification) -> Value) -> String {
+pub(crate) fn serialize_within_limit(
+    notification: &PushNotification,
+    write: impl Fn(&PushNotification) -> Value,
+) -> String {
     let mut notification = notification.clone();
     loop {
         let json = without_nulls(write(&notification)).to_string();
@@ -65,17 +68,19 @@ mod tests {
 
     #[test]
     fn long_text_is_cut_at_a_character() {
-        for (letter, count, is_cut) in
+        for (character, count, is_cut) in
             [("a", 1_900, false), ("a", 4_096, true), ("日", 1_300, true), ("\"", 3_000, true)]
         {
-            let notification =
-                Notification { last_message_body: Some(letter.repeat(count)), ..Notification::default() };
-            let json = fitted(
+            let notification = PushNotification {
+                last_message_body: Some(character.repeat(count)),
+                ..PushNotification::default()
+            };
+            let json = serialize_within_limit(
                 &notification,
                 |it| json!({ "data": data(it), "body": it.last_message_body, "no": null }),
             );
             let shown: Value = serde_json::from_str(&json).unwrap();
-            assert_eq!(shown["body"].as_str().unwrap().ends_with('…'), is_cut, "{letter} {count}");
+            assert_eq!(shown["body"].as_str().unwrap().ends_with('…'), is_cut, "{character} {count}");
             assert!(
                 (3_800..=PAYLOAD_BYTES_MAX).contains(&json.len()) && shown.get("no").is_none(),
                 "{}",

@@ -2,47 +2,47 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use stentor_entities::protocol::push::{Device, Notification};
+use stentor_entities::protocol::push::{PushDevice, PushNotification};
 use stentor_outbound::HttpClient;
 use tokio::sync::Mutex;
 
-use crate::Outcome;
+use crate::PushCallResult;
 use crate::app::{now, post};
-use crate::content::{alert, data, fitted, is_urgent, time_to_live};
-use crate::jwt::Signer;
+use crate::content::{alert, data, is_urgent, serialize_within_limit, time_to_live};
+use crate::jwt::JwtSigner;
 
 const URL: &str = "https://fcm.googleapis.com";
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 /// Seconds for which a failed login is not tried again, and by which a token is renewed before its end.
-const PAUSE: u64 = 10;
-const MARGIN: u64 = 300;
+const LOGIN_RETRY_SECONDS: u64 = 10;
+const RENEWAL_MARGIN_SECONDS: u64 = 300;
 
 /// The file that Firebase's console hands out.
 #[derive(Deserialize)]
-struct ServiceAccount {
+struct FcmServiceAccount {
     project_id: String,
     client_email: String,
     token_uri: String,
     private_key: String,
 }
 
-pub(crate) struct Fcm {
+pub(crate) struct FcmClient {
     url: String,
     email: String,
     token_uri: String,
-    key: Signer,
+    key: JwtSigner,
     /// The result of the last login, and until when it counts.
-    login: Mutex<Option<(u64, Result<String, Outcome>)>>,
+    login: Mutex<Option<(u64, Result<String, PushCallResult>)>>,
 }
 
-impl Fcm {
+impl FcmClient {
     pub(crate) fn new(file: &[u8], url: Option<&str>) -> Result<Self, String> {
-        let account: ServiceAccount = serde_json::from_slice(file).map_err(|_| {
+        let account: FcmServiceAccount = serde_json::from_slice(file).map_err(|_| {
             "is no service account: JSON with project_id, client_email, token_uri and private_key".to_owned()
         })?;
         Ok(Self {
             url: format!("{}/v1/projects/{}/messages:send", url.unwrap_or(URL), account.project_id),
-            key: Signer::rs256(account.private_key.as_bytes())?,
+            key: JwtSigner::rs256(account.private_key.as_bytes())?,
             email: account.client_email,
             token_uri: account.token_uri,
             login: Mutex::default(),
@@ -50,28 +50,34 @@ impl Fcm {
     }
 
     /// The value of the header `authorization`.
-    async fn bearer(&self, client: &HttpClient) -> Result<String, Outcome> {
+    async fn bearer(&self, client: &HttpClient) -> Result<String, PushCallResult> {
         let mut login = self.login.lock().await;
         if let Some((_, known)) = login.as_ref().filter(|(until, _)| now() < *until) {
             return known.clone();
         }
         let new = self.log_in(client).await;
-        let lasts = new.as_ref().map_or(PAUSE, |(_, seconds)| seconds.saturating_sub(MARGIN));
+        let lasts = new
+            .as_ref()
+            .map_or(LOGIN_RETRY_SECONDS, |(_, seconds)| seconds.saturating_sub(RENEWAL_MARGIN_SECONDS));
         login.insert((now().saturating_add(lasts), new.map(|(bearer, _)| bearer))).1.clone()
     }
 
-    async fn log_in(&self, client: &HttpClient) -> Result<(String, u64), Outcome> {
+    async fn log_in(&self, client: &HttpClient) -> Result<(String, u64), PushCallResult> {
         let claims = json!({ "iss": self.email, "scope": SCOPE, "aud": self.token_uri, "iat": now(), "exp": now() + 3_600 });
         let form = form_urlencoded::Serializer::new(String::new())
             .append_pair("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer")
             .append_pair("assertion", &self.key.sign(None, &claims)?)
             .finish();
         let headers = [("content-type", "application/x-www-form-urlencoded")];
-        let (answer, json) = post(client, &self.token_uri, &headers, form).await?;
+        let (response, json) = post(client, &self.token_uri, &headers, form).await?;
         let text = |name| json.get(name).and_then(Value::as_str);
         let seconds = json.get("expires_in").and_then(Value::as_u64).unwrap_or(3_600);
-        let refusal = Outcome::of(&answer, text("error")).answer;
-        let failed = if answer.status().is_server_error() { Outcome::later } else { Outcome::misconfigured };
+        let refusal = PushCallResult::from_response(&response, text("error")).response;
+        let failed = if response.status().is_server_error() {
+            PushCallResult::retry_later
+        } else {
+            PushCallResult::misconfigured
+        };
         let token = text("access_token")
             .ok_or_else(|| failed(format!("{refusal}, to the service account's login")))?;
         Ok((format!("Bearer {token}"), seconds))
@@ -80,12 +86,13 @@ impl Fcm {
     pub(crate) async fn send(
         &self,
         client: &HttpClient,
-        device: &Device,
-        notification: &Notification,
-    ) -> Result<Outcome, Outcome> {
+        device: &PushDevice,
+        notification: &PushNotification,
+    ) -> Result<PushCallResult, PushCallResult> {
         let headers = [("authorization", &*self.bearer(client).await?), ("content-type", "application/json")];
         let (answer, json) =
-            post(client, &self.url, &headers, fitted(notification, |it| message(device, it))).await?;
+            post(client, &self.url, &headers, serialize_within_limit(notification, |it| message(device, it)))
+                .await?;
         if answer.status() == 401 {
             self.login.lock().await.take();
         }
@@ -94,12 +101,13 @@ impl Fcm {
             .filter_map(|it| it.get("errorCode"))
             .chain(json.pointer("/error/status"))
             .find_map(Value::as_str);
-        Ok(Outcome::of(&answer, code).gone_if(answer.status() == 404 && code == Some("UNREGISTERED")))
+        Ok(PushCallResult::from_response(&answer, code)
+            .gone_if(answer.status() == 404 && code == Some("UNREGISTERED")))
     }
 }
 
 /// Android shows a `notification` by itself, and then does not start the app. So only one with content has it.
-fn message(device: &Device, notification: &Notification) -> Value {
+fn message(device: &PushDevice, notification: &PushNotification) -> Value {
     let as_text = |value: Value| if value.is_string() { value } else { value.to_string().into() };
     let data: Map<_, _> =
         data(notification).into_iter().map(|(name, value)| (name, as_text(value))).collect();

@@ -6,15 +6,15 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, RSA_PKCS1_SHA256, RsaKeyPair};
 use serde_json::{Value, json};
 
-use crate::Outcome;
+use crate::PushCallResult;
 
 /// A private key.
-pub(crate) enum Signer {
+pub(crate) enum JwtSigner {
     Es256(EcdsaKeyPair),
     Rs256(RsaKeyPair),
 }
 
-impl Signer {
+impl JwtSigner {
     /// Reads a P-256 key. The error is the rest of a sentence about its file.
     pub(crate) fn es256(pem: &[u8]) -> Result<Self, String> {
         let der = stentor_files::private_key(pem).map_err(|why| format!("has no key: {why}"))?;
@@ -45,7 +45,7 @@ impl Signer {
     }
 
     /// A token with these claims.
-    pub(crate) fn sign(&self, key_id: Option<&str>, claims: &Value) -> Result<String, Outcome> {
+    pub(crate) fn sign(&self, key_id: Option<&str>, claims: &Value) -> Result<String, PushCallResult> {
         let algorithm = if matches!(self, Self::Es256(_)) { "ES256" } else { "RS256" };
         let header = key_id
             .map_or(json!({ "alg": algorithm, "typ": "JWT" }), |id| json!({ "alg": algorithm, "kid": id }));
@@ -58,7 +58,8 @@ impl Signer {
                 key.sign(&RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).map(|()| signature)
             }
         };
-        let signature = signature.map_err(|_| Outcome::later("the token could not be signed"))?;
+        let signature =
+            signature.map_err(|_| PushCallResult::retry_later("the token could not be signed"))?;
         Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 }

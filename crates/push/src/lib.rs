@@ -1,6 +1,6 @@
 //! Sends push notifications to the operator's own apps, by Firebase Cloud Messaging, Apple's service and Web Push.
 //!
-//! It knows no accounts, and repeats nothing. [`App::send`] makes one call, and says what the answer means. Only an answer
+//! It knows no accounts, and repeats nothing. [`PushApp::send`] makes one call, and says what the answer means. Only an answer
 //! about the device itself counts as "gone", so a wrong setting removes no registration.
 
 mod apns;
@@ -11,4 +11,4 @@ mod jwt;
 mod limits;
 mod web_push;
 
-pub use app::{App, AppSettings, Outcome, Service};
+pub use app::{PushApp, PushAppSettings, PushCallResult, PushServiceKind};

@@ -8,46 +8,46 @@ use ring::error::Unspecified;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::json;
-use stentor_entities::protocol::push::{Device, Notification};
+use stentor_entities::protocol::push::{PushDevice, PushNotification};
 use stentor_outbound::{HttpClient, Uri};
 
-use crate::Outcome;
+use crate::PushCallResult;
 use crate::app::{now, post};
-use crate::content::{data, fitted, is_urgent, time_to_live};
-use crate::jwt::Signer;
+use crate::content::{data, is_urgent, serialize_within_limit, time_to_live};
+use crate::jwt::JwtSigner;
 
 /// Seconds for which a proof counts. RFC 8292 2 allows a day.
-const PROOF_LASTS: u64 = 12 * 3_600;
+const VAPID_TTL_SECONDS: u64 = 12 * 3_600;
 /// RFC 8291 4: a message is one record.
 const RECORD_BYTES: u32 = 4_096;
 
-pub(crate) struct WebPush {
-    key: Signer,
+pub(crate) struct WebPushClient {
+    key: JwtSigner,
     pub public_key: String,
     contact: String,
 }
 
-impl WebPush {
+impl WebPushClient {
     pub(crate) fn new(pem: &[u8], contact: String) -> Result<Self, String> {
-        let key = Signer::es256(pem)?;
+        let key = JwtSigner::es256(pem)?;
         Ok(Self { public_key: key.public_key(), key, contact })
     }
 
     pub(crate) async fn send(
         &self,
         client: &HttpClient,
-        device: &Device,
-        notification: &Notification,
-    ) -> Result<Outcome, Outcome> {
+        device: &PushDevice,
+        notification: &PushNotification,
+    ) -> Result<PushCallResult, PushCallResult> {
         let url = device.id().unwrap_or_default();
         let origin =
             url.parse().ok().and_then(|uri: Uri| Some(format!("{}://{}", uri.scheme()?, uri.authority()?)));
-        let origin = origin.ok_or_else(|| Outcome::misconfigured("the endpoint is no URL"))?;
+        let origin = origin.ok_or_else(|| PushCallResult::misconfigured("the endpoint is no URL"))?;
         let proof = self
             .key
-            .sign(None, &json!({ "aud": origin, "exp": now() + PROOF_LASTS, "sub": self.contact }))?;
-        let body = encrypted(device, fitted(notification, |it| data(it).into()).into_bytes());
-        let body = body.map_err(|_| Outcome::misconfigured("p256dh or auth is no key"))?;
+            .sign(None, &json!({ "aud": origin, "exp": now() + VAPID_TTL_SECONDS, "sub": self.contact }))?;
+        let body = encrypt(device, serialize_within_limit(notification, |it| data(it).into()).into_bytes());
+        let body = body.map_err(|_| PushCallResult::misconfigured("p256dh or auth is no key"))?;
         let headers = [
             ("authorization", &*format!("vapid t={proof}, k={}", self.public_key)),
             ("content-encoding", "aes128gcm"),
@@ -56,7 +56,8 @@ impl WebPush {
             ("urgency", if is_urgent(device, notification) { "high" } else { "normal" }),
         ];
         let (answer, _) = post(client, url, &headers, body).await?;
-        Ok(Outcome::of(&answer, None).gone_if(matches!(answer.status().as_u16(), 404 | 410)))
+        Ok(PushCallResult::from_response(&answer, None)
+            .gone_if(matches!(answer.status().as_u16(), 404 | 410)))
     }
 }
 
@@ -67,7 +68,7 @@ fn derive<const N: usize>(salt: &[u8], secret: &[u8], info: &[u8]) -> Result<[u8
 }
 
 /// RFC 8291 3.4.
-fn encrypted(device: &Device, mut text: Vec<u8>) -> Result<Vec<u8>, Unspecified> {
+fn encrypt(device: &PushDevice, mut text: Vec<u8>) -> Result<Vec<u8>, Unspecified> {
     // Browsers write base64 for URLs, and some libraries the ordinary kind.
     let decoded = |field| {
         let text = device.get(field).ok_or(Unspecified)?.replace('+', "-").replace('/', "_");

@@ -2,60 +2,62 @@
 //! store has not answered. While there is too much, its sessions accept no further stanzas. So the time that a message
 //! waits inside the server does not grow with the number of clients that send.
 
-use crate::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX, BACKLOG_OF_ONE_MAX, LINKS_CHECKED_AFTER};
+use crate::limits::{BACKLOG_BYTES_PER_UNIT, BACKLOG_ITEM_WEIGHT_MAX, BACKLOG_MAX, LINK_CHECK_INTERVAL};
 use crate::local;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use stentor_engine::{Event, FromSession, Write, WriteSet};
+use stentor_engine::{EntityEvent, FromSession, StoreWrite, WriteSet};
 use stentor_xmpp::Stanza;
 
 thread_local! {
     static BACKLOG: Cell<usize> = const { Cell::new(0) };
     /// The write sets under way, oldest first.
-    static SETS: RefCell<VecDeque<Work>> = const { RefCell::new(VecDeque::new()) };
+    static SETS: RefCell<VecDeque<BacklogGuard>> = const { RefCell::new(VecDeque::new()) };
     /// Messages to other members since the links last had room.
     static SENT: Cell<usize> = const { Cell::new(0) };
 }
 
 /// A part of this arbiter's backlog. It counts until it is dropped, which must happen on the same thread.
 #[derive(Debug, Default)]
-pub(crate) struct Work(usize);
+pub(crate) struct BacklogGuard(usize);
 
-impl Work {
+impl BacklogGuard {
     fn new(weight: usize) -> Self {
         BACKLOG.set(BACKLOG.get() + weight);
         Self(weight)
     }
 
     /// Stanzas or writes of one account, with these sizes.
-    fn of_parts(sizes: impl ExactSizeIterator<Item = usize>) -> Self {
-        Self::new((sizes.len() + sizes.sum::<usize>() / BACKLOG_BYTES_EACH).min(BACKLOG_OF_ONE_MAX))
+    fn from_sizes(sizes: impl ExactSizeIterator<Item = usize>) -> Self {
+        Self::new((sizes.len() + sizes.sum::<usize>() / BACKLOG_BYTES_PER_UNIT).min(BACKLOG_ITEM_WEIGHT_MAX))
     }
 
     /// An event in a mailbox.
-    pub(crate) fn of(event: &Event) -> Self {
+    pub(crate) fn from_event(event: &EntityEvent) -> Self {
         match event {
-            Event::Session(_, FromSession::Inbound { stanzas, .. }) => {
-                Self::of_parts(stanzas.iter().map(Stanza::size))
+            EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) => {
+                Self::from_sizes(stanzas.iter().map(Stanza::size))
             }
             _ => Self::new(1),
         }
     }
 }
 
-impl Drop for Work {
+impl Drop for BacklogGuard {
     fn drop(&mut self) {
         BACKLOG.set(BACKLOG.get().saturating_sub(self.0));
     }
 }
 
 /// A write set goes to the store.
-pub(crate) fn writing(set: &WriteSet) {
-    SETS.with_borrow_mut(|sets| sets.push_back(Work::of_parts(set.writes.iter().map(Write::bytes))));
+pub(crate) fn record_write_started(set: &WriteSet) {
+    SETS.with_borrow_mut(|sets| {
+        sets.push_back(BacklogGuard::from_sizes(set.writes.iter().map(StoreWrite::bytes)))
+    });
 }
 
 /// The store has answered a write set. It need not be the oldest, but each gets one answer, so the sum stays right.
-pub(crate) fn written() {
+pub(crate) fn record_write_finished() {
     SETS.with_borrow_mut(VecDeque::pop_front);
 }
 
@@ -71,15 +73,15 @@ pub(crate) fn is_empty() -> bool {
 
 /// True if this arbiter has too much to do, or another member does not keep up with it.
 pub fn is_behind() -> bool {
-    BACKLOG.get() >= BACKLOG_MAX || has_crowded_link()
+    BACKLOG.get() >= BACKLOG_MAX || has_congested_link()
 }
 
 /// The links are behind locks, so they are only looked at after many messages.
-fn has_crowded_link() -> bool {
-    if SENT.get() < LINKS_CHECKED_AFTER {
+fn has_congested_link() -> bool {
+    if SENT.get() < LINK_CHECK_INTERVAL {
         return false;
     }
-    let is_crowded = local::with(|local| local.shared.has_crowded_link()).unwrap_or(false);
+    let is_crowded = local::with(|local| local.shared.has_congested_link()).unwrap_or(false);
     if !is_crowded {
         SENT.set(0);
     }
@@ -89,29 +91,35 @@ fn has_crowded_link() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stentor_engine::{Epoch, Key};
+    use stentor_engine::{EntityKey, Epoch};
     use stentor_xmpp::BareJid;
 
     fn set(writes: usize) -> WriteSet {
-        let owner = Key::User(BareJid::parse("juliet@example.org").unwrap());
-        WriteSet { owner, epoch: Epoch(1), ticket: 1, writes: vec![Write::Erase; writes], tie: None }
+        let owner = EntityKey::User(BareJid::parse("juliet@example.org").unwrap());
+        WriteSet {
+            owner,
+            epoch: Epoch(1),
+            ticket: 1,
+            writes: vec![StoreWrite::Erase; writes],
+            offer_role: None,
+        }
     }
 
     #[test]
     fn unanswered_writes_and_events_add_up() {
-        (1..BACKLOG_MAX).for_each(|_| writing(&set(1)));
+        (1..BACKLOG_MAX).for_each(|_| record_write_started(&set(1)));
         assert!(!is_behind());
-        let event = Work::of(&Event::Gathered);
+        let event = BacklogGuard::from_event(&EntityEvent::ReattachComplete);
         assert!(is_behind());
         drop(event);
         assert!(!is_behind());
-        (1..BACKLOG_MAX).for_each(|_| written());
+        (1..BACKLOG_MAX).for_each(|_| record_write_finished());
         assert_eq!(BACKLOG.get(), 0);
     }
 
     #[test]
     fn one_large_write_stops_nobody() {
-        writing(&set(2 * BACKLOG_MAX));
+        record_write_started(&set(2 * BACKLOG_MAX));
         assert!(!is_behind());
     }
 }

@@ -1,25 +1,25 @@
 //! Requests that entities pass to the server, such as the commands of an administrator's client.
 
-use crate::start::{Administration, Shared};
-use stentor_engine::Event;
+use crate::start::{RuntimeHandle, RuntimeShared};
+use stentor_engine::EntityEvent;
 use stentor_xmpp::Stanza;
 
 /// Receives a request. It is called on an arbiter, and must not block.
-pub type OnCall = Box<dyn Fn(Stanza) + Send + Sync>;
+pub type CallHandler = Box<dyn Fn(Stanza) + Send + Sync>;
 
-impl Shared {
+impl RuntimeShared {
     /// Sets the function that receives the requests from now on.
-    pub fn on_call(&self, receiver: OnCall) {
+    pub fn set_call_handler(&self, receiver: CallHandler) {
         // Only the first call counts.
-        let _ = self.called.set(receiver);
+        let _ = self.call_handler.set(receiver);
     }
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// Sends the answer to such a request to the client, account or room that it names, on whichever member that is.
-    pub fn answer_call(&self, answer: Stanza) {
-        if let Some(key) = answer.to().and_then(|to| self.hosts().reader_of(to)) {
-            self.shared.dispatch(key, Event::Relay(answer));
+    pub fn respond_to_call(&self, response: Stanza) {
+        if let Some(key) = response.to().and_then(|to| self.hosts().entity_or_host(to)) {
+            self.shared.dispatch(key, EntityEvent::Relay(response));
         }
     }
 }

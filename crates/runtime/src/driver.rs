@@ -1,30 +1,32 @@
 //! Carries out the decisions of `stentor_cluster::arbiter` in the server: with actors, their mailboxes and gates, and
 //! the threads of the store.
 
-use crate::asks::{Asker, Asks};
-use crate::entity_actor::{Dropped, EntityActor, Post};
-use crate::local::{Handle, Local, SessionMessage, now, post, post_entity};
-use crate::metrics::Figure;
-use crate::planted;
+use crate::entity_actor::{DropEntity, EntityActor, EntityEnvelope};
+use crate::injected_bugs;
+use crate::local::{EntityHandle, LocalArbiter, SessionMessage, now, post, post_entity};
+use crate::metrics::RuntimeCounter;
 use crate::preload;
-use crate::router::Parcel;
-use crate::timers::Timer;
+use crate::requester::{ResponseSender, RuntimeRequests};
+use crate::router::RouterMessage;
+use crate::timers::TimerTarget;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use stentor_cluster::arbiter::{
-    self, ArbiterState, Driver, Handed, Noted, Report, ToArbiter, ToEntity, ToMember,
+    self, ArbiterDriver, ArbiterReport, ArbiterState, MailboxResult, MetricEvent, ToArbiter, ToEntity,
+    ToMember,
 };
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
-    AbuseReport, Ask, Epoch, Event, Flaw, Gate, Key, Mail, MemberId, Offer, Password, PeerOrder, Query,
-    Reply, SessionKey, Slot, ToSession, Unreadable, WriteSet,
+    AbuseReport, CommandReply, CommitOffer, DecodeError, EntityEvent, EntityKey, Epoch, MailboxGate,
+    MemberId, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession,
+    UnreadableValue, WriteSet,
 };
 use stentor_xmpp::Jid;
 
-impl Driver for Local {
-    type Asker = Asker;
+impl ArbiterDriver for LocalArbiter {
+    type Requester = ResponseSender;
 
     fn state(&mut self) -> &mut ArbiterState {
         &mut self.state
@@ -38,52 +40,60 @@ impl Driver for Local {
         self.shared.may_release()
     }
 
-    fn entity_of(&self, address: &Jid) -> Option<Key> {
+    fn entity_of(&self, address: &Jid) -> Option<EntityKey> {
         self.shared.hosts().entity_of(address)
     }
 
-    fn asks(&self) -> &Asks {
-        &self.shared.asks
+    fn requests(&self) -> &RuntimeRequests {
+        &self.shared.requests
     }
 
-    fn hand(&mut self, key: &Key, epoch: Epoch, event: Event) -> Handed {
+    fn try_deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) -> MailboxResult {
         // By reference, because a copy of an address costs two allocations.
         let handle = self.entities.get(key);
         let Some(handle) = handle.filter(|handle| handle.epoch == epoch && handle.address.connected()) else {
-            return Handed::Absent(event);
+            return MailboxResult::NotLoaded(event);
         };
-        let Some(event) = planted::spoil_event(event) else { return Handed::Taken };
+        let Some(event) = injected_bugs::corrupt_event(event) else { return MailboxResult::Accepted };
         // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
         // by the backlog.
-        let is_of_client = matches!((key, &event), (Key::User(_), Event::Session(..)));
+        let is_of_client = matches!((key, &event), (EntityKey::User(_), EntityEvent::Session(..)));
         match handle.gate.admit(event.is_gated() && !is_of_client) {
             Ok(is_counted) => {
-                post_entity(&handle.address, Post::new(Mail::Event(event, is_counted)));
-                Handed::Taken
+                post_entity(
+                    &handle.address,
+                    EntityEnvelope::new(SupervisorMessage::Event(event, is_counted)),
+                );
+                MailboxResult::Accepted
             }
-            Err(why) => Handed::Refused(why, event),
+            Err(why) => MailboxResult::Rejected(why, event),
         }
     }
 
-    fn post(&mut self, key: &Key, epoch: Epoch, mail: Mail) {
+    fn post(&mut self, key: &EntityKey, epoch: Epoch, message: SupervisorMessage) {
         if let Some(handle) = self.entities.get(key).filter(|handle| handle.epoch == epoch) {
-            post_entity(&handle.address, Post::new(mail));
+            post_entity(&handle.address, EntityEnvelope::new(message));
         }
     }
 
-    fn load(&mut self, key: &Key, epoch: Epoch) {
-        let gate = Arc::new(Gate::new(ENTITY_EVENTS_MAX));
+    fn load(&mut self, key: &EntityKey, epoch: Epoch) {
+        let gate = Arc::new(MailboxGate::new(ENTITY_EVENTS_MAX));
         let address = EntityActor::spawn(key.clone(), epoch, Arc::clone(&self.shared), Arc::clone(&gate));
-        self.entities.insert(key.clone(), Handle { address, gate, epoch });
+        self.entities.insert(key.clone(), EntityHandle { address, gate, epoch });
     }
 
-    fn tell_entities(&mut self, mut tell: impl FnMut(&Key) -> Option<ToEntity>) {
+    fn notify_entities(&mut self, mut tell: impl FnMut(&EntityKey) -> Option<ToEntity>) {
         for (key, handle) in self.entities.iter() {
             match tell(key) {
                 Some(ToEntity::Event(event)) => {
-                    post_entity(&handle.address, Post::new(Mail::Event(event, handle.gate.enter().is_ok())));
+                    post_entity(
+                        &handle.address,
+                        EntityEnvelope::new(SupervisorMessage::Event(event, handle.gate.enter().is_ok())),
+                    );
                 }
-                Some(ToEntity::Retire) => post_entity(&handle.address, Post::new(Mail::Retire)),
+                Some(ToEntity::Retire) => {
+                    post_entity(&handle.address, EntityEnvelope::new(SupervisorMessage::Retire))
+                }
                 None => {}
             }
         }
@@ -93,44 +103,44 @@ impl Driver for Local {
         self.entities.retain(|key, handle| {
             let is_lost = slots.contains(&key.slot());
             if is_lost {
-                post_entity(&handle.address, Dropped);
+                post_entity(&handle.address, DropEntity);
             }
             !is_lost
         });
     }
 
-    fn sessions_in(&self, is_meant: impl Fn(Slot) -> bool) -> BTreeSet<u64> {
-        let sessions = self.sessions.iter().filter(|(_, (_, user))| user.is_some_and(&is_meant));
+    fn sessions_in(&self, is_selected: impl Fn(Slot) -> bool) -> BTreeSet<u64> {
+        let sessions = self.sessions.iter().filter(|(_, (_, user))| user.is_some_and(&is_selected));
         sessions.map(|(serial, _)| *serial).collect()
     }
 
-    fn tell_session(&mut self, serial: u64, message: ToSession) {
-        planted::tell_session(serial, message, |serial, message| {
+    fn send_to_session(&mut self, serial: u64, message: ToSession) {
+        injected_bugs::send_to_session(serial, message, |serial, message| {
             if let Some((recipient, _)) = self.sessions.get(&serial) {
                 post(recipient, SessionMessage::User(message));
             }
         });
     }
 
-    fn lose_session(&mut self, serial: u64) {
+    fn abort_session(&mut self, serial: u64) {
         if let Some((recipient, _)) = self.sessions.get(&serial) {
             post(recipient, SessionMessage::Lost);
         }
     }
 
-    fn next_session(&mut self) -> SessionKey {
+    fn next_session_key(&mut self) -> SessionKey {
         self.serial += 1;
         SessionKey { member: self.shared.member, arbiter: self.state.number(), serial: self.serial }
     }
 
-    fn to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
+    fn send_to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
         if let Some(parcels) = self.outgoing.get_mut(usize::from(arbiter)) {
-            parcels.push(Parcel::Arbiter(what));
+            parcels.push(RouterMessage::Arbiter(what));
         }
     }
 
-    fn to_member(&mut self, member: MemberId, what: ToMember) {
-        self.tally(Figure::SentToMembers, 1);
+    fn send_to_member(&mut self, member: MemberId, what: ToMember) {
+        self.increment(RuntimeCounter::SentToMembers, 1);
         self.outgoing_members.entry(member).or_default().push(what);
     }
 
@@ -138,107 +148,110 @@ impl Driver for Local {
         self.send_outgoing();
     }
 
-    fn report(&mut self, report: Report) {
+    fn report(&mut self, report: ArbiterReport) {
         self.shared.report(report);
     }
 
-    fn write(&mut self, mut set: WriteSet, offer: Option<Arc<Offer>>) {
-        planted::spoil_writes(&mut set);
+    fn write(&mut self, mut set: WriteSet, offer: Option<Arc<CommitOffer>>) {
+        injected_bugs::corrupt_writes(&mut set);
         self.commit(set, offer);
     }
 
-    fn ask_store(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>) {
+    fn query_store(&mut self, owner: &EntityKey, epoch: Epoch, queries: Vec<StoreQuery>, token: Option<u64>) {
         self.query(owner, epoch, queries, token);
     }
 
-    fn after(&mut self, milliseconds: u64, timer: arbiter::Timer) {
-        self.timers.insert(Duration::from_millis(milliseconds), Timer::Arbiter(timer));
+    fn set_timer(&mut self, milliseconds: u64, timer: arbiter::ArbiterTimer) {
+        self.timers.insert(Duration::from_millis(milliseconds), TimerTarget::Arbiter(timer));
     }
 
-    fn derive(&mut self, owner: &Key, epoch: Epoch, token: u64, password: Password) {
+    fn derive_keys(&mut self, owner: &EntityKey, epoch: Epoch, token: u64, password: Password) {
         let (shared, owner, arbiter) = (Arc::clone(&self.shared), owner.clone(), self.state.number());
         tokio::task::spawn_local(async move {
-            let keys = match shared.check_password_length(&password.0, crate::Chooser::Program) {
+            let keys = match shared.check_password_length(&password.0, crate::PasswordOrigin::Program) {
                 Ok(()) => {
                     shared.derive(password.0).await.ok_or_else(|| "The password cannot be used.".into())
                 }
                 Err(why) => Err(format!("Too short: {why}.").into()),
             };
-            shared.post(arbiter, Parcel::Own(owner, epoch, Event::Derived(token, keys)));
+            shared.post(arbiter, RouterMessage::Own(owner, epoch, EntityEvent::KeysDerived(token, keys)));
         });
     }
 
-    fn order(&mut self, owner: &Key, epoch: Epoch, order: PeerOrder) {
-        if let Some(extra) = planted::extra_order(&order) {
-            self.shared.order(owner, epoch, extra);
+    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, order: PeerCommand) {
+        if let Some(extra) = injected_bugs::extra_command(&order) {
+            self.shared.send_peer_command(owner, epoch, extra);
         }
-        self.shared.order(owner, epoch, order);
+        self.shared.send_peer_command(owner, epoch, order);
     }
 
-    fn reply(&mut self, asker: Asker, reply: Reply) {
-        if let Asker::Entity(asker) = asker {
-            let _ = asker.send(reply);
-        }
-    }
-
-    fn answer(&mut self, asker: Asker, answer: Bytes) {
-        if let Asker::Member(asker) = asker {
-            let _ = asker.send(answer);
+    fn reply(&mut self, requester: ResponseSender, reply: CommandReply) {
+        if let ResponseSender::Entity(requester) = requester {
+            let _ = requester.send(reply);
         }
     }
 
-    fn question(&mut self, member: MemberId, ask: Ask, question: Bytes) {
-        self.asked(member, ask, question);
+    fn deliver_member_response(&mut self, requester: ResponseSender, answer: Bytes) {
+        if let ResponseSender::Member(requester) = requester {
+            let _ = requester.send(answer);
+        }
     }
 
-    fn wake(&mut self, slots: BTreeSet<Slot>) {
-        preload::wake(&self.shared, slots);
+    fn handle_member_request(&mut self, member: MemberId, request_id: RequestId, request: Bytes) {
+        self.respond_to_member(member, request_id, request);
     }
 
-    fn note(&mut self, what: Noted) {
+    fn preload(&mut self, slots: BTreeSet<Slot>) {
+        preload::preload(&self.shared, slots);
+    }
+
+    fn record_metric(&mut self, what: MetricEvent) {
         match what {
-            Noted::Refused(why) => {
-                self.tally(Figure::Refused, 1);
-                if let Some(unsaid) = self.refusals.happened(Instant::now()) {
-                    tracing::warn!(%why, unsaid, "refused an event for an entity");
+            MetricEvent::Rejected(why) => {
+                self.increment(RuntimeCounter::Refused, 1);
+                if let Some(suppressed) = self.rejections.check(Instant::now()) {
+                    tracing::warn!(%why, unsaid = suppressed, "refused an event for an entity");
                 }
             }
-            Noted::FromMembers(items) => self.tally(Figure::TakenFromMembers, items as u64),
-            Noted::Stale(Some(member)) => {
-                self.tally(Figure::Stale, 1);
+            MetricEvent::FromMembers(items) => self.increment(RuntimeCounter::TakenFromMembers, items as u64),
+            MetricEvent::Stale(Some(member)) => {
+                self.increment(RuntimeCounter::Stale, 1);
                 tracing::debug!(member = member.0, "dropped what an owner of before said");
             }
-            Noted::Called(request) => {
-                if let Some(receiver) = self.shared.called.get() {
+            MetricEvent::ServerCall(request) => {
+                if let Some(receiver) = self.shared.call_handler.get() {
                     receiver(request);
                 }
             }
-            Noted::Withheld => self.tally(Figure::Withheld, 1),
-            Noted::Released => self.tally(Figure::Released, 1),
-            Noted::Reported(AbuseReport { reporter, reported, reason, messages }) => {
-                self.tally(Figure::of_report(reason), 1);
+            MetricEvent::Withheld => self.increment(RuntimeCounter::Withheld, 1),
+            MetricEvent::Released => self.increment(RuntimeCounter::Released, 1),
+            MetricEvent::Reported(AbuseReport { reporter, reported, reason, messages }) => {
+                self.increment(RuntimeCounter::from_report(reason), 1);
                 tracing::info!(%reporter, %reported, ?reason, messages, "a user blocked and reported an address");
             }
-            Noted::LimitReached(owner, limit) => {
-                self.tally(Figure::LimitsReached, 1);
-                if let Some(unsaid) = self.limits_reached.happened(Instant::now()) {
-                    tracing::warn!(owner = %owner.jid(), limit, unsaid, "a limit was reached");
+            MetricEvent::LimitReached(owner, limit) => {
+                self.increment(RuntimeCounter::LimitsReached, 1);
+                if let Some(suppressed) = self.limits_reached.check(Instant::now()) {
+                    tracing::warn!(owner = %owner.jid(), limit, unsaid = suppressed, "a limit was reached");
                 }
             }
-            Noted::Unreadable(owner, Unreadable { place, flaw: Flaw::Newer }) => {
-                self.tally(Figure::NewerValues, 1);
-                tracing::error!(owner = %owner.jid(), place, "refused to read data of a newer version of stentor");
+            MetricEvent::Unreadable(
+                owner,
+                UnreadableValue { location, error: DecodeError::NewerVersion },
+            ) => {
+                self.increment(RuntimeCounter::NewerValues, 1);
+                tracing::error!(owner = %owner.jid(), place = location, "refused to read data of a newer version of stentor");
             }
-            Noted::Unreadable(owner, Unreadable { place, flaw: Flaw::Damaged }) => {
-                self.tally(Figure::DamagedValues, 1);
-                tracing::error!(owner = %owner.jid(), place, "stored data is damaged; it is kept, and not used");
+            MetricEvent::Unreadable(owner, UnreadableValue { location, error: DecodeError::Corrupt }) => {
+                self.increment(RuntimeCounter::DamagedValues, 1);
+                tracing::error!(owner = %owner.jid(), place = location, "stored data is damaged; it is kept, and not used");
             }
-            Noted::Held
-            | Noted::Stale(None)
-            | Noted::Returned
-            | Noted::Overtaken
-            | Noted::StreamMoved
-            | Noted::StreamCut => {}
+            MetricEvent::Held
+            | MetricEvent::Stale(None)
+            | MetricEvent::Returned
+            | MetricEvent::Overtaken
+            | MetricEvent::StreamMoved
+            | MetricEvent::StreamInterrupted => {}
         }
     }
 }

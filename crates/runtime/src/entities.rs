@@ -1,56 +1,56 @@
 //! The entities of an arbiter, by key. The keys are also sorted, so that they can be listed page by page.
 
-use crate::entity_actor::Post;
-use crate::local::{Handle, post_entity};
+use crate::entity_actor::EntityEnvelope;
+use crate::local::{EntityHandle, post_entity};
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{Bound, Deref};
-use stentor_engine::{Key, Mail};
+use stentor_engine::{EntityKey, SupervisorMessage};
 
 /// The entities of an arbiter. Reads like a map.
 #[derive(Default)]
-pub(crate) struct Entities {
-    handles: HashMap<Key, Handle>,
-    order: BTreeSet<Key>,
+pub(crate) struct EntityRegistry {
+    handles: HashMap<EntityKey, EntityHandle>,
+    order: BTreeSet<EntityKey>,
 }
 
-impl Entities {
-    pub(crate) fn insert(&mut self, key: Key, handle: Handle) {
+impl EntityRegistry {
+    pub(crate) fn insert(&mut self, key: EntityKey, handle: EntityHandle) {
         self.order.insert(key.clone());
         self.handles.insert(key, handle);
     }
 
-    pub(crate) fn remove(&mut self, key: &Key) {
+    pub(crate) fn remove(&mut self, key: &EntityKey) {
         self.order.remove(key);
         self.handles.remove(key);
     }
 
-    pub(crate) fn retain(&mut self, mut stays: impl FnMut(&Key, &Handle) -> bool) {
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&EntityKey, &EntityHandle) -> bool) {
         let order = &mut self.order;
         self.handles.retain(|key, handle| {
-            let stays = stays(key, handle);
-            if !stays {
+            let keep = keep(key, handle);
+            if !keep {
                 order.remove(key);
             }
-            stays
+            keep
         });
     }
 
     /// Sends a message to each entity.
-    pub(crate) fn tell(&self, mail: impl Fn() -> Mail) {
+    pub(crate) fn broadcast(&self, message: impl Fn() -> SupervisorMessage) {
         for handle in self.handles.values() {
-            post_entity(&handle.address, Post::new(mail()));
+            post_entity(&handle.address, EntityEnvelope::new(message()));
         }
     }
 
     /// The first `limit` keys after `after`, or from the beginning.
-    pub(crate) fn page(&self, after: Option<&Key>, limit: usize) -> impl Iterator<Item = &Key> {
+    pub(crate) fn page(&self, after: Option<&EntityKey>, limit: usize) -> impl Iterator<Item = &EntityKey> {
         let after = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.order.range::<Key, _>((after, Bound::Unbounded)).take(limit)
+        self.order.range::<EntityKey, _>((after, Bound::Unbounded)).take(limit)
     }
 }
 
-impl Deref for Entities {
-    type Target = HashMap<Key, Handle>;
+impl Deref for EntityRegistry {
+    type Target = HashMap<EntityKey, EntityHandle>;
 
     fn deref(&self) -> &Self::Target {
         &self.handles

@@ -1,44 +1,51 @@
 //! The actor of an entity. It passes mail to the entity's keeper, and carries out the results.
 
-use crate::backlog::Work;
-use crate::limits::{ENTITY_IDLE, VACANT_IDLE};
+use crate::backlog::BacklogGuard;
+use crate::limits::{ENTITY_IDLE_TIMEOUT, VACANT_IDLE_TIMEOUT};
 use crate::local;
-use crate::start::Shared;
-use crate::timers::Timer;
+use crate::start::RuntimeShared;
+use crate::timers::TimerTarget;
 use actix::{Actor, ActorContext, Addr, Context, Handler, Message};
 use std::rc::Rc;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{self, Driver, NoRoom};
-use stentor_engine::{Epoch, Gate, Keeper, Key, Mail, Next, Offer, Output, Trouble};
-use stentor_entities::Resident;
-use stentor_store::Cork;
+use stentor_cluster::arbiter::{self, ArbiterDriver, RejectReason};
+use stentor_engine::{
+    CommitOffer, EntityFailure, EntityKey, EntitySupervisor, Epoch, MailboxGate, ShellOutput,
+    SupervisorAction, SupervisorMessage,
+};
+use stentor_entities::AnyEntity;
+use stentor_store::WriteCork;
 
 /// Mail for an entity. An event counts as work of the arbiter until it is handled.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Post(Mail, Work, Option<Cork>);
+pub(crate) struct EntityEnvelope(SupervisorMessage, BacklogGuard, Option<WriteCork>);
 
-impl Post {
-    pub(crate) fn new(mail: Mail) -> Self {
-        let work = if let Mail::Event(event, _) = &mail { Work::of(event) } else { Work::default() };
-        Self(mail, work, None)
+impl EntityEnvelope {
+    pub(crate) fn new(message: SupervisorMessage) -> Self {
+        let backlog_guard = if let SupervisorMessage::Event(event, _) = &message {
+            BacklogGuard::from_event(event)
+        } else {
+            BacklogGuard::default()
+        };
+        Self(message, backlog_guard, None)
     }
 
     /// The cork stays until the entity has handled the offer.
-    pub(crate) fn offer(offer: Arc<Offer>, cork: Cork) -> Self {
-        Self(Mail::Offer(offer), Work::default(), Some(cork))
+    pub(crate) fn offer(offer: Arc<CommitOffer>, cork: WriteCork) -> Self {
+        Self(SupervisorMessage::Offer(offer), BacklogGuard::default(), Some(cork))
     }
 }
 
 /// The entity's slot has moved. It ends at once, and its waiting effects are dropped.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Dropped;
+pub(crate) struct DropEntity;
 
 /// An entity's actor.
 pub(crate) struct EntityActor {
-    shared: Arc<Shared>,
-    keeper: Keeper<Resident>,
+    shared: Arc<RuntimeShared>,
+    supervisor: EntitySupervisor<AnyEntity>,
     /// Counts this entity among those without an account, until it is dropped.
     vacancy: Option<Rc<()>>,
     /// The generation of the settings that the entity has.
@@ -47,48 +54,57 @@ pub(crate) struct EntityActor {
 
 impl EntityActor {
     /// Starts the actor on this arbiter, and loads the entity.
-    pub(crate) fn spawn(key: Key, epoch: Epoch, shared: Arc<Shared>, gate: Arc<Gate>) -> Addr<Self> {
+    pub(crate) fn spawn(
+        key: EntityKey,
+        epoch: Epoch,
+        shared: Arc<RuntimeShared>,
+        gate: Arc<MailboxGate>,
+    ) -> Addr<Self> {
         let generation = shared.settings.generation();
-        Self { shared, keeper: Keeper::new(key, epoch, gate), vacancy: None, generation }.start()
+        Self { shared, supervisor: EntitySupervisor::new(key, epoch, gate), vacancy: None, generation }
+            .start()
     }
 
-    fn carry_out(&self, outputs: Vec<Output>) {
+    fn execute(&self, outputs: Vec<ShellOutput>) {
         local::with(|local| {
-            local.decide().carry_out(self.keeper.key(), self.keeper.epoch(), outputs);
+            local.decide().execute(self.supervisor.key(), self.supervisor.epoch(), outputs);
             local.flush();
         });
     }
 
-    fn report(&self, trouble: Trouble) {
-        let entity = self.keeper.key().jid();
+    fn report(&self, trouble: EntityFailure) {
+        let entity = self.supervisor.key().jid();
         match trouble {
-            Trouble::Panicked(panics) => tracing::error!(%entity, panics, "an entity panicked"),
-            Trouble::Refused(error) => {
+            EntityFailure::Panicked(panics) => tracing::error!(%entity, panics, "an entity panicked"),
+            EntityFailure::CommitRejected(error) => {
                 tracing::error!(%entity, %error, "a commit was refused");
                 self.shared.check_store();
             }
-            Trouble::Broken(event) => {
-                local::with(|local| local.decide().refused(NoRoom::Broken, self.keeper.key(), event));
+            EntityFailure::TooManyPanics(event) => {
+                local::with(|local| {
+                    local.decide().reject(RejectReason::Broken, self.supervisor.key(), event)
+                });
             }
         }
     }
 
-    fn follow(&mut self, next: Next, context: &mut Context<Self>) {
-        let key = self.keeper.key();
-        match next {
-            Next::Stay => {}
-            Next::Rest { is_vacant } => {
+    fn apply_next(&mut self, action: SupervisorAction, context: &mut Context<Self>) {
+        let key = self.supervisor.key();
+        match action {
+            SupervisorAction::Continue => {}
+            SupervisorAction::Idle { is_vacant } => {
                 if !is_vacant {
                     self.vacancy = None;
                 }
-                let time = if is_vacant { VACANT_IDLE } else { ENTITY_IDLE };
-                let timer = Timer::Arbiter(arbiter::Timer::Rest(key.clone(), self.keeper.epoch()));
+                let time = if is_vacant { VACANT_IDLE_TIMEOUT } else { ENTITY_IDLE_TIMEOUT };
+                let timer =
+                    TimerTarget::Arbiter(arbiter::ArbiterTimer::Idle(key.clone(), self.supervisor.epoch()));
                 local::with(|local| local.timers.insert(time, timer));
             }
-            Next::End(streams) => {
+            SupervisorAction::Stop(streams) => {
                 local::with(|local| {
                     local.entities.remove(key);
-                    local.decide().ended(key, streams);
+                    local.decide().on_entity_stopped(key, streams);
                 });
                 context.stop();
             }
@@ -101,37 +117,37 @@ impl Actor for EntityActor {
 
     fn started(&mut self, _: &mut Self::Context) {
         let mut outputs = Vec::new();
-        self.keeper.load(&self.shared.hosts(), &mut outputs);
-        self.carry_out(outputs);
+        self.supervisor.load(&self.shared.hosts(), &mut outputs);
+        self.execute(outputs);
     }
 }
 
-impl Handler<Post> for EntityActor {
+impl Handler<EntityEnvelope> for EntityActor {
     type Result = ();
 
-    fn handle(&mut self, Post(mail, _work, _cork): Post, context: &mut Self::Context) {
+    fn handle(&mut self, EntityEnvelope(message, _work, _cork): EntityEnvelope, context: &mut Self::Context) {
         let mut outputs = Vec::new();
         let hosts = || self.shared.hosts();
         let generation = self.shared.settings.generation();
         let is_outdated = std::mem::replace(&mut self.generation, generation) != generation;
-        for mail in is_outdated.then_some(Mail::Reconfigure).into_iter().chain([mail]) {
-            if let Some(trouble) = self.keeper.take(mail, local::now, hosts, &mut outputs) {
-                self.report(trouble);
+        for message in is_outdated.then_some(SupervisorMessage::Reconfigure).into_iter().chain([message]) {
+            if let Some(error) = self.supervisor.handle(message, local::now, hosts, &mut outputs) {
+                self.report(error);
             }
         }
-        self.carry_out(outputs);
-        let next = self.keeper.next(|| {
+        self.execute(outputs);
+        let next = self.supervisor.next_action(|| {
             self.vacancy = local::with(|local| local.vacancy()).flatten();
             self.vacancy.is_some()
         });
-        self.follow(next, context);
+        self.apply_next(next, context);
     }
 }
 
-impl Handler<Dropped> for EntityActor {
+impl Handler<DropEntity> for EntityActor {
     type Result = ();
 
-    fn handle(&mut self, _: Dropped, context: &mut Self::Context) {
+    fn handle(&mut self, _: DropEntity, context: &mut Self::Context) {
         context.stop();
     }
 }

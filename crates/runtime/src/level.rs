@@ -1,31 +1,31 @@
 //! The format level of this process. It follows the store's, and only rises.
 
-use crate::start::Administration;
+use crate::start::RuntimeHandle;
 use std::sync::Arc;
 use std::thread;
 use stentor_engine::FormatLevel;
-use stentor_store::{Fault, Format, LevelError};
+use stentor_store::{FormatLevelError, StoreError, StoreFormat};
 use tokio::sync::{Mutex, Notify, oneshot};
 
 /// What changes of the level need. The level itself is among the settings of the entities.
 #[derive(Default)]
-pub(crate) struct Raising {
+pub(crate) struct LevelSync {
     /// Wakes those that wait for a level.
     raised: Notify,
     /// Held by the thread that waits for the store, so that there is only one.
-    turn: Arc<Mutex<()>>,
+    lock: Arc<Mutex<()>>,
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// The format level in force. It only rises.
     pub fn level(&self) -> FormatLevel {
         self.hosts().level
     }
 
     /// Resolves once this level is in force.
-    pub async fn reached_level(&self, level: FormatLevel) {
+    pub async fn wait_for_level(&self, level: FormatLevel) {
         loop {
-            let raised = self.shared.settings.raising.raised.notified();
+            let raised = self.shared.settings.level_sync.raised.notified();
             if self.level() >= level {
                 return;
             }
@@ -37,39 +37,39 @@ impl Administration {
     ///
     /// # Errors
     /// The store failed.
-    pub async fn follow_level(&self) -> Result<FormatLevel, Fault> {
-        self.take_level(|format| format.level()).await
+    pub async fn refresh_level(&self) -> Result<FormatLevel, StoreError> {
+        self.load_level(|format| format.level()).await
     }
 
     /// Gives the store the newest level, and puts that in force here.
     ///
     /// # Errors
-    /// See [`LevelError`].
-    pub async fn raise_level(&self) -> Result<FormatLevel, LevelError> {
-        self.take_level(|format| format.set_level(FormatLevel::NEWEST).map(|()| FormatLevel::NEWEST)).await
+    /// See [`FormatLevelError`].
+    pub async fn raise_level(&self) -> Result<FormatLevel, FormatLevelError> {
+        self.load_level(|format| format.set_level(FormatLevel::NEWEST).map(|()| FormatLevel::NEWEST)).await
     }
 
     /// Puts the level in force that `stored` returns, also if the caller has given up by then. `stored` blocks, so it gets
     /// a thread, for which the end of the process does not wait.
-    async fn take_level<E: From<Fault> + Send + 'static>(
+    async fn load_level<E: From<StoreError> + Send + 'static>(
         &self,
-        stored: fn(&dyn Format) -> Result<FormatLevel, E>,
+        stored: fn(&dyn StoreFormat) -> Result<FormatLevel, E>,
     ) -> Result<FormatLevel, E> {
-        let turn = Arc::clone(&self.shared.settings.raising.turn).lock_owned().await;
+        let lock = Arc::clone(&self.shared.settings.level_sync.lock).lock_owned().await;
         if self.level() == FormatLevel::NEWEST {
             return Ok(FormatLevel::NEWEST);
         }
         let (this, (done, result)) = (self.clone(), oneshot::channel());
         let run = move || {
-            let level = stored(&*this.store().format()).map(|level| this.put_in_force(level));
-            drop((turn, done.send(level)));
+            let level = stored(&*this.store().format()).map(|level| this.apply_level(level));
+            drop((lock, done.send(level)));
         };
-        thread::Builder::new().name("stentor-level".to_owned()).spawn(run).map_err(Fault::from)?;
-        result.await.map_err(|_| Fault::Engine("its thread panicked".to_owned()))?
+        thread::Builder::new().name("stentor-level".to_owned()).spawn(run).map_err(StoreError::from)?;
+        result.await.map_err(|_| StoreError::Engine("its thread panicked".to_owned()))?
     }
 
     /// Every later event is handled with this level. Returns the level in force.
-    fn put_in_force(&self, level: FormatLevel) -> FormatLevel {
+    fn apply_level(&self, level: FormatLevel) -> FormatLevel {
         // The store can only have a later level once this process is no longer a member.
         let level = level.min(FormatLevel::NEWEST);
         if level > self.level() {
@@ -78,7 +78,7 @@ impl Administration {
                 hosts.level = level;
                 hosts
             });
-            self.shared.settings.raising.raised.notify_waiters();
+            self.shared.settings.level_sync.raised.notify_waiters();
             tracing::info!(format_level = level.number(), "the upgrade is finished");
         }
         self.level()

@@ -1,34 +1,39 @@
 //! The store's lists of owners, read from an arbiter.
 
-use crate::start::{Administration, Shared};
-use stentor_engine::Key;
-use stentor_store::{Fault, List, Mark, Owner};
+use crate::start::{RuntimeHandle, RuntimeShared};
+use stentor_engine::EntityKey;
+use stentor_store::{IndexEntry, OwnerList, RowOwner, StoreError};
 use stentor_xmpp::BareJid;
 use tokio::task::spawn_blocking;
 
-impl Shared {
-    /// See [`stentor_store::Reader::marks`].
-    pub(crate) async fn page(
+impl RuntimeShared {
+    /// See [`stentor_store::StoreReader::index_entries`].
+    pub(crate) async fn index_page(
         &self,
-        list: List,
-        after: Option<Mark>,
+        list: OwnerList,
+        after: Option<IndexEntry>,
         limit: usize,
-    ) -> Result<Vec<Mark>, Fault> {
+    ) -> Result<Vec<IndexEntry>, StoreError> {
         let store = self.store.clone();
-        let page = spawn_blocking(move || store.marks(&list, after.as_ref(), limit));
-        page.await.map_err(|error| Fault::Engine(error.to_string()))?
+        let page = spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit));
+        page.await.map_err(|error| StoreError::Engine(error.to_string()))?
     }
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// A page of a list of owners: at most `limit` after `after`.
-    pub async fn marks(&self, list: List, after: Option<Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
-        self.shared.page(list, after, limit).await
+    pub async fn index_entries(
+        &self,
+        list: OwnerList,
+        after: Option<IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
+        self.shared.index_page(list, after, limit).await
     }
 
     /// Resolves when this member has loaded the entities of the slots that it has gained. Only one task may wait.
-    pub async fn gained_slots(&self) {
-        self.shared.waking.woken.notified().await;
+    pub async fn wait_for_preload(&self) {
+        self.shared.preload_queue.finished.notified().await;
     }
 
     /// The accounts of one domain, or of all, in the order of their addresses: at most `limit` after `after`. If there
@@ -41,31 +46,32 @@ impl Administration {
         domain: Option<&str>,
         after: Option<BareJid>,
         limit: usize,
-    ) -> Result<Vec<Owner>, Fault> {
-        let list = domain.map_or(List::Accounts, |domain| List::AccountsOf(domain.into()));
-        let after = after.map(|jid| list.position(Owner::from(&Key::User(jid))));
-        Ok(self.shared.page(list, after, limit).await?.into_iter().map(|mark| mark.owner).collect())
+    ) -> Result<Vec<RowOwner>, StoreError> {
+        let list = domain.map_or(OwnerList::Accounts, |domain| OwnerList::AccountsOf(domain.into()));
+        let after = after.map(|jid| list.position(RowOwner::from(&EntityKey::User(jid))));
+        Ok(self.shared.index_page(list, after, limit).await?.into_iter().map(|mark| mark.owner).collect())
     }
 
     /// True if a reader could confuse the name with that of an account of the same host (UTS 39).
     ///
     /// # Errors
     /// The store could not be read.
-    pub async fn has_lookalike(&self, jid: &BareJid) -> Result<bool, Fault> {
-        Ok(!self.shared.page(List::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty())
+    pub async fn has_lookalike(&self, jid: &BareJid) -> Result<bool, StoreError> {
+        Ok(!self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use stentor_entities::room_collection::OCCUPANTS;
-    use stentor_entities::user::RESTING;
+    use stentor_entities::user::SUSPENDED;
     use stentor_entities::user::collection::ONLINE;
-    use stentor_store::Having;
+    use stentor_store::PreloadReason;
 
     #[test]
     fn store_marks_the_collections_of_entities() {
-        let marked = [Having::Online, Having::Occupants, Having::Resting].map(Having::collection);
-        assert_eq!(marked, [ONLINE, OCCUPANTS, RESTING].map(Some));
+        let marked = [PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Resting]
+            .map(PreloadReason::collection);
+        assert_eq!(marked, [ONLINE, OCCUPANTS, SUSPENDED].map(Some));
     }
 }

@@ -2,15 +2,15 @@
 //! thread uses it.
 
 use crate::backlog;
-use crate::entities::Entities;
-use crate::entity_actor::{EntityActor, Post};
+use crate::entities::EntityRegistry;
+use crate::entity_actor::{EntityActor, EntityEnvelope};
 use crate::limits::VACANT_MAX;
-use crate::metrics::{Figure, Latency};
-use crate::rarely::Rarely;
-use crate::removals::Removals;
-use crate::router::{Parcel, Parcels};
-use crate::start::Shared;
-use crate::timers::{Timer, Timers};
+use crate::log_throttle::LogThrottle;
+use crate::metrics::{LatencyMetric, RuntimeCounter};
+use crate::removals::PendingRemovals;
+use crate::router::{RouterBatch, RouterMessage};
+use crate::start::RuntimeShared;
+use crate::timers::{TimerTarget, TimerWheel};
 use actix::{Addr, Message, Recipient};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -19,14 +19,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use stentor_cluster::arbiter::{ArbiterState, Driver, ToMember};
-use stentor_cluster::wire::Source;
-use stentor_cluster::{EndReason, SessionEnd};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
+use stentor_cluster::wire::EventSource;
+use stentor_cluster::{SessionEnd, SessionEndReason};
 use stentor_engine::{
-    Attachment, Epoch, Event, Gate, Key, Mail, MemberId, Now, Offer, Query, Rows, SessionKey, Slot,
-    ToSession, WriteSet,
+    Attachment, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, MemberId, Now, QueryResult,
+    SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, WriteSet,
 };
-use stentor_store::{Cork, Question};
+use stentor_store::{QueryRequest, WriteCork};
 
 /// A message to a session.
 #[derive(Debug, Message)]
@@ -42,72 +42,72 @@ pub enum SessionMessage {
     Shutdown {
         /// True if the stream can be resumed after the end of the process, at another member or with the next
         /// process.
-        user_goes_on: bool,
+        is_resumable: bool,
     },
 }
 
 /// The state of one arbiter.
-pub(crate) struct Local {
-    pub shared: Arc<Shared>,
+pub(crate) struct LocalArbiter {
+    pub shared: Arc<RuntimeShared>,
     pub state: ArbiterState,
-    pub entities: Entities,
+    pub entities: EntityRegistry,
     /// The sessions, with the slots of their users. The slot is `None` before login.
     pub sessions: HashMap<u64, (Recipient<SessionMessage>, Option<Slot>)>,
     /// The sessions that belong to a component or another server, not to a client.
     peers: HashSet<u64>,
     pub serial: u64,
-    pub timers: Timers,
-    pub outgoing: Vec<Vec<Parcel>>,
+    pub timers: TimerWheel,
+    pub outgoing: Vec<Vec<RouterMessage>>,
     pub outgoing_members: HashMap<MemberId, Vec<ToMember>>,
     /// Write sets and questions for which the store had no room, in order.
     waiting_sets: VecDeque<WriteSet>,
-    waiting_questions: VecDeque<Question>,
-    removals: Removals,
+    waiting_queries: VecDeque<QueryRequest>,
+    removals: PendingRemovals,
     /// Events that were refused because there was no room.
-    pub refusals: Rarely,
+    pub rejections: LogThrottle,
     /// Limits that entities have reported.
-    pub limits_reached: Rarely,
+    pub limits_reached: LogThrottle,
     /// Its references count the idle entities without an account.
     vacant: Rc<()>,
 }
 
 /// The actor of an entity, and the epoch of its slot.
-pub(crate) struct Handle {
+pub(crate) struct EntityHandle {
     pub address: Addr<EntityActor>,
-    pub gate: Arc<Gate>,
+    pub gate: Arc<MailboxGate>,
     pub epoch: Epoch,
 }
 
 thread_local! {
-    static LOCAL: RefCell<Option<Local>> = const { RefCell::new(None) };
+    static LOCAL: RefCell<Option<LocalArbiter>> = const { RefCell::new(None) };
 }
 
 /// Makes this thread an arbiter of the runtime.
-pub(crate) fn install(arbiter: u16, shared: Arc<Shared>) {
+pub(crate) fn install(arbiter: u16, shared: Arc<RuntimeShared>) {
     let outgoing = (0..shared.routers.len()).map(|_| Vec::new()).collect();
     let state = ArbiterState::new(arbiter, shared.arbiters(), shared.member, shared.first_table());
-    let local = Local {
+    let local = LocalArbiter {
         shared,
         state,
-        entities: Entities::default(),
+        entities: EntityRegistry::default(),
         sessions: HashMap::new(),
         peers: HashSet::new(),
         serial: 0,
-        timers: Timers::default(),
+        timers: TimerWheel::default(),
         outgoing,
         outgoing_members: HashMap::new(),
         waiting_sets: VecDeque::new(),
-        waiting_questions: VecDeque::new(),
-        removals: Removals::default(),
-        refusals: Rarely::default(),
-        limits_reached: Rarely::default(),
+        waiting_queries: VecDeque::new(),
+        removals: PendingRemovals::default(),
+        rejections: LogThrottle::default(),
+        limits_reached: LogThrottle::default(),
         vacant: Rc::new(()),
     };
     LOCAL.with_borrow_mut(|place| *place = Some(local));
 }
 
 /// Runs `f` on this arbiter's state. `None` if the thread is no arbiter.
-pub(crate) fn with<R>(f: impl FnOnce(&mut Local) -> R) -> Option<R> {
+pub(crate) fn with<R>(f: impl FnOnce(&mut LocalArbiter) -> R) -> Option<R> {
     LOCAL.with_borrow_mut(|local| local.as_mut().map(f))
 }
 
@@ -120,39 +120,39 @@ pub fn now() -> Now {
 }
 
 /// Sends an event to an entity, from a session on this arbiter.
-pub fn send(key: Key, event: Event) {
+pub fn send(key: EntityKey, event: EntityEvent) {
     with(|local| {
-        local.decide().dispatch(Source::Member, key, event);
+        local.decide().dispatch(EventSource::Member, key, event);
         local.flush();
     });
 }
 
 /// Counts something that happened on this arbiter.
-pub fn tally(figure: Figure, count: u64) {
-    with(|local| local.tally(figure, count));
+pub fn increment(counter: RuntimeCounter, count: u64) {
+    with(|local| local.increment(counter, count));
 }
 
 /// Counts a time that a client of this arbiter has waited.
-pub fn observe(latency: Latency, duration: Duration) {
+pub fn observe(latency: LatencyMetric, duration: Duration) {
     with(|local| local.shared.observe(local.state.number(), latency, duration));
 }
 
 /// True if this arbiter is the one for an entity.
-pub fn is_here(key: &Key) -> bool {
+pub fn is_local(key: &EntityKey) -> bool {
     with(|local| local.shared.arbiter_of(key) == local.state.number()).unwrap_or(true)
 }
 
 /// Runs `f` on the arbiter of an entity. Keep the argument of `f` as long as the work counts as load there.
-pub fn place_at(key: &Key, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
-    with(|local| local.shared.place_at(key, f));
+pub fn spawn_at(key: &EntityKey, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
+    with(|local| local.shared.spawn_at(key, f));
 }
 
 /// Registers a session on this arbiter, with its user, if the user is known.
-pub fn new_session(session: Recipient<SessionMessage>, user: Option<&Key>) -> Option<SessionKey> {
+pub fn new_session(session: Recipient<SessionMessage>, user: Option<&EntityKey>) -> Option<SessionKey> {
     with(|local| {
-        let key = local.next_session();
-        local.sessions.insert(key.serial, (session, user.map(Key::slot)));
-        if matches!(user, Some(Key::Domain(_))) {
+        let key = local.next_session_key();
+        local.sessions.insert(key.serial, (session, user.map(EntityKey::slot)));
+        if matches!(user, Some(EntityKey::Domain(_))) {
             local.peers.insert(key.serial);
         }
         key
@@ -161,7 +161,7 @@ pub fn new_session(session: Recipient<SessionMessage>, user: Option<&Key>) -> Op
 
 /// Records the session's user, who lives on this arbiter. If the user's slot moves to another member, the session
 /// attaches there.
-pub fn belongs_to(session: SessionKey, user: &Key) {
+pub fn set_session_user(session: SessionKey, user: &EntityKey) {
     with(|local| {
         if let Some((_, slot)) = local.sessions.get_mut(&session.serial) {
             *slot = Some(user.slot());
@@ -170,54 +170,54 @@ pub fn belongs_to(session: SessionKey, user: &Key) {
 }
 
 /// The session has ended.
-pub fn forget_session(key: SessionKey) {
+pub fn remove_session(key: SessionKey) {
     with(|local| {
         local.sessions.remove(&key.serial);
         local.peers.remove(&key.serial);
-        local.timers.forget(key.serial);
-        local.decide().session_attached(key.serial);
+        local.timers.remove_session(key.serial);
+        local.decide().on_session_attached(key.serial);
     });
 }
 
 /// The session has attached again, as it was told to.
-pub fn reattached(key: SessionKey) {
-    with(|local| local.decide().session_attached(key.serial));
+pub fn on_reattached(key: SessionKey) {
+    with(|local| local.decide().on_session_attached(key.serial));
 }
 
 /// The session ends. Its user is notified at the member that owns the slot, even if the slot is moving.
-pub fn session_ends(
+pub fn on_session_end(
     session: SessionKey,
-    user: &Key,
+    user: &EntityKey,
     attachment: &Attachment,
     peer: Option<IpAddr>,
-    why: EndReason,
+    reason: SessionEndReason,
 ) {
     with(|local| {
-        local.decide().session_ends(SessionEnd { session, user, attachment, peer, why });
+        local.decide().on_session_end(SessionEnd { session, user, attachment, peer, reason });
         local.flush();
     });
 }
 
 /// Sends a timer message to a session of this arbiter after this time.
-pub fn after(key: SessionKey, wait: Duration, token: u64) {
+pub fn set_session_timer(key: SessionKey, wait: Duration, token: u64) {
     with(|local| {
         // For a session that was removed, nothing would remove the timer again.
         if local.sessions.contains_key(&key.serial) {
-            local.timers.insert(wait, Timer::Session(key.serial, token));
+            local.timers.insert(wait, TimerTarget::Session(key.serial, token));
         }
     });
 }
 
-impl Local {
-    pub(crate) fn tally(&self, figure: Figure, count: u64) {
-        self.shared.tally(self.state.number(), figure, count);
+impl LocalArbiter {
+    pub(crate) fn increment(&self, counter: RuntimeCounter, count: u64) {
+        self.shared.increment(self.state.number(), counter, count);
     }
 
     /// Sends the collected messages to other arbiters and members, as one message each.
     pub(crate) fn send_outgoing(&mut self) {
-        for (router, parcels) in self.shared.routers.iter().zip(&mut self.outgoing) {
-            if !parcels.is_empty() {
-                router.send(Parcels(std::mem::take(parcels)));
+        for (router, router_batch) in self.shared.routers.iter().zip(&mut self.outgoing) {
+            if !router_batch.is_empty() {
+                router.send(RouterBatch(std::mem::take(router_batch)));
             }
         }
         if self.outgoing_members.is_empty() {
@@ -228,7 +228,7 @@ impl Local {
         for (member, items) in std::mem::take(&mut self.outgoing_members) {
             backlog::sent(items.len());
             for item in self.shared.send_to(member, version, items) {
-                self.decide().not_sent(item);
+                self.decide().on_send_failed(item);
             }
         }
     }
@@ -239,14 +239,14 @@ impl Local {
             let owner = user.and_then(|slot| self.state.table().owner(slot).member);
             // A server without a cluster continues with the next process.
             let is_elsewhere = owner.is_some_and(|owner| owner != self.shared.member);
-            let user_goes_on = is_elsewhere || !self.shared.hosts().is_clustered;
-            post(recipient, SessionMessage::Shutdown { user_goes_on });
+            let is_resumable = is_elsewhere || !self.shared.hosts().is_clustered;
+            post(recipient, SessionMessage::Shutdown { is_resumable });
         }
     }
 
     /// Makes every entity write the state that is only in memory.
-    pub(crate) fn settle(&self) {
-        self.entities.tell(|| Mail::Settle);
+    pub(crate) fn flush_entities(&self) {
+        self.entities.broadcast(|| SupervisorMessage::Shutdown);
     }
 
     /// A permit to stay in memory, for an entity without an account. `None` once the limit is reached.
@@ -261,20 +261,22 @@ impl Local {
     }
 
     /// Passes a write set to the store, behind those that wait for room. The offer of a set that waits is dropped.
-    pub(crate) fn commit(&mut self, set: WriteSet, offer: Option<Arc<Offer>>) {
-        self.removals.note(&set);
-        backlog::writing(&set);
+    pub(crate) fn commit(&mut self, set: WriteSet, offer: Option<Arc<CommitOffer>>) {
+        self.removals.record(&set);
+        backlog::record_write_started(&set);
         if !self.waiting_sets.is_empty() {
             return self.waiting_sets.push_back(set);
         }
         let (store, number) = (&self.shared.store, self.state.number());
         let written = match offer {
             None => store.write(number, set),
-            Some(offer) => store.write_leading(number, set).map(|cork| {
+            Some(offer) => store.write_with_offer(number, set).map(|cork| {
                 if let Some(parcels) =
                     self.outgoing.get_mut(usize::from(self.shared.arbiter_of(&offer.recipient)))
                 {
-                    parcels.extend(cork.map(|cork| Parcel::Offer(self.state.table().version(), offer, cork)));
+                    parcels.extend(
+                        cork.map(|cork| RouterMessage::Offer(self.state.table().version(), offer, cork)),
+                    );
                 }
             }),
         };
@@ -282,41 +284,48 @@ impl Local {
     }
 
     /// Passes an offer to its recipient, if that is loaded.
-    pub(crate) fn offered(&mut self, table: u64, offer: Arc<Offer>, cork: Cork) {
-        let epoch = self.decide().takes_offers(&offer.recipient, table);
+    pub(crate) fn on_offer(&mut self, table: u64, offer: Arc<CommitOffer>, cork: WriteCork) {
+        let epoch = self.decide().epoch_for_offer(&offer.recipient, table);
         if let Some(handle) = self.entities.get(&offer.recipient).filter(|handle| Some(handle.epoch) == epoch)
         {
-            post_entity(&handle.address, Post::offer(offer, cork));
+            post_entity(&handle.address, EntityEnvelope::offer(offer, cork));
         }
     }
 
     /// Puts an entity's question to the store. Without a token, the answer loads the entity.
-    pub(crate) fn query(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>) {
+    pub(crate) fn query(
+        &mut self,
+        owner: &EntityKey,
+        epoch: Epoch,
+        queries: Vec<StoreQuery>,
+        token: Option<u64>,
+    ) {
         let (shared, arbiter, key) = (Arc::clone(&self.shared), self.state.number(), owner.clone());
-        let reply =
-            Box::new(move |rows: Vec<Rows>| shared.post(arbiter, Parcel::Rows(key, epoch, token, rows)));
-        let question = Question { arbiter, owner: owner.clone(), queries, reply };
-        if let Err((_, question)) = self.shared.store.query(question) {
-            self.waiting_questions.push_back(question);
+        let reply = Box::new(move |query_result: Vec<QueryResult>| {
+            shared.post(arbiter, RouterMessage::Rows(key, epoch, token, query_result))
+        });
+        let request = QueryRequest { arbiter, owner: owner.clone(), queries, reply };
+        if let Err((_, request)) = self.shared.store.query(request) {
+            self.waiting_queries.push_back(request);
         }
     }
 
     /// Delivers the store's results for write sets.
-    pub(crate) fn committed(&mut self, results: Vec<stentor_store::Committed>) {
+    pub(crate) fn on_committed(&mut self, results: Vec<stentor_store::CommitResult>) {
         for committed in results {
-            backlog::written();
-            self.tally(Figure::of_verdict(&committed.result), 1);
-            self.removals.committed(&committed, &self.shared.removed);
-            let stentor_store::Committed { owner, epoch, ticket, result, .. } = committed;
-            self.decide().committed(&owner, epoch, ticket, result);
+            backlog::record_write_finished();
+            self.increment(RuntimeCounter::from_commit_result(&committed.result), 1);
+            self.removals.on_committed(&committed, &self.shared.removal_handler);
+            let stentor_store::CommitResult { owner, epoch, ticket, result, .. } = committed;
+            self.decide().on_committed(&owner, epoch, ticket, result);
         }
     }
 
     /// A timer has run out.
-    pub(crate) fn expired(&mut self, timer: Timer) {
+    pub(crate) fn on_timer(&mut self, timer: TimerTarget) {
         match timer {
-            Timer::Arbiter(timer) => self.decide().expired(timer),
-            Timer::Session(serial, token) => {
+            TimerTarget::Arbiter(timer) => self.decide().on_timer(timer),
+            TimerTarget::Session(serial, token) => {
                 if let Some((recipient, _)) = self.sessions.get(&serial) {
                     post(recipient, SessionMessage::Timer(token));
                 }
@@ -325,16 +334,16 @@ impl Local {
     }
 
     /// The store has room again.
-    pub(crate) fn room(&mut self) {
+    pub(crate) fn on_store_capacity(&mut self) {
         while let Some(set) = self.waiting_sets.pop_front() {
             if let Err((_, set)) = self.shared.store.write(self.state.number(), set) {
                 self.waiting_sets.push_front(set);
                 break;
             }
         }
-        while let Some(question) = self.waiting_questions.pop_front() {
-            if let Err((_, question)) = self.shared.store.query(question) {
-                self.waiting_questions.push_front(question);
+        while let Some(request) = self.waiting_queries.pop_front() {
+            if let Err((_, request)) = self.shared.store.query(request) {
+                self.waiting_queries.push_front(request);
                 break;
             }
         }

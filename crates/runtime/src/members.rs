@@ -1,37 +1,37 @@
 //! The arbiters' connection to other members, and the news that they get about the cluster.
 
-use crate::router::Parcel;
-use crate::start::Shared;
+use crate::router::RouterMessage;
+use crate::start::RuntimeShared;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{Report, Round, ToArbiter, ToMember, by_arbiter};
-use stentor_engine::{MemberId, Slot, Table};
+use stentor_cluster::arbiter::{ArbiterBarrier, ArbiterReport, ToArbiter, ToMember, group_by_arbiter};
+use stentor_engine::{MemberId, RoutingTable, Slot};
 
 /// Sends messages to other members. Its methods are called on arbiters, so they must not block.
-pub trait Peers: Send + Sync {
+pub trait MemberTransport: Send + Sync {
     /// Sends messages to a member. Messages of one arbiter keep their order. `version` is that of the table by which
     /// they were routed. Returns the messages for which there is no room or no link.
     fn send(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember>;
 
     /// True if so many messages wait on a working link that clients should be slowed down, before it is full.
-    fn has_crowded_link(&self) -> bool {
+    fn has_congested_link(&self) -> bool {
         false
     }
 
     /// Receives a report.
-    fn report(&self, report: Report);
+    fn report(&self, report: ArbiterReport);
 
     /// True if effects may leave: this member's lease is valid on its own clock.
     fn may_release(&self) -> bool;
 }
 
-impl Shared {
+impl RuntimeShared {
     /// Installs a newer table.
-    pub fn install(&self, table: &Arc<Table>) {
+    pub fn install_table(&self, table: &Arc<RoutingTable>) {
         self.post_all(|| ToArbiter::Table(Arc::clone(table)));
     }
 
     /// All members have handed over their sessions of these slots, which this member owns.
-    pub fn gathered(&self, slots: &Arc<[Slot]>) {
+    pub fn on_gathered(&self, slots: &Arc<[Slot]>) {
         self.post_all(|| ToArbiter::Gathered(Arc::clone(slots)));
     }
 
@@ -43,34 +43,34 @@ impl Shared {
     /// A member was removed from the table. The table without it is installed, the messages that it had not accepted
     /// were returned, and no message from it follows. Its unanswered questions fail once every arbiter has handled
     /// this. By then, no question or answer can be on its way.
-    pub fn gone(&self, member: MemberId) {
-        let round = Round::new(self.routers.len());
-        self.post_all(|| ToArbiter::Gone(member, round.clone()));
+    pub fn on_member_removed(&self, member: MemberId) {
+        let barrier = ArbiterBarrier::new(self.routers.len());
+        self.post_all(|| ToArbiter::MemberRemoved(member, barrier.clone()));
     }
 
     /// A member that owns slots cannot be reached, for as long as a session waits for its user
-    /// ([`stentor_engine::limits::ATTACH_TIME_MAX`]). The sessions of its users end, and can be resumed.
-    pub fn unreachable(&self, member: MemberId) {
+    /// ([`stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT`]). The sessions of its users end, and can be resumed.
+    pub fn on_member_unreachable(&self, member: MemberId) {
         self.post_all(|| ToArbiter::Unreachable(member));
     }
 
     /// Effects may leave again.
-    pub fn released(&self) {
-        self.post_all(|| ToArbiter::Released);
+    pub fn on_lease_renewed(&self) {
+        self.post_all(|| ToArbiter::LeaseRenewed);
     }
 
     /// Passes messages of another member to their arbiters. Their table must not be newer than the installed one.
-    pub fn from_member(&self, member: MemberId, items: Vec<ToMember>) {
-        for (arbiter, items) in (0..).zip(by_arbiter(self.arbiters(), &self.asks, items)) {
+    pub fn dispatch_from_member(&self, member: MemberId, items: Vec<ToMember>) {
+        for (arbiter, items) in (0..).zip(group_by_arbiter(self.arbiters(), &self.requests, items)) {
             if !items.is_empty() {
-                self.post(arbiter, Parcel::Arbiter(ToArbiter::FromMember(member, items)));
+                self.post(arbiter, RouterMessage::Arbiter(ToArbiter::FromMember(member, items)));
             }
         }
     }
 
     fn post_all(&self, what: impl Fn() -> ToArbiter) {
         for arbiter in 0..self.arbiters() {
-            self.post(arbiter, Parcel::Arbiter(what()));
+            self.post(arbiter, RouterMessage::Arbiter(what()));
         }
     }
 }

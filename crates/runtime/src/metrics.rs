@@ -2,22 +2,22 @@
 
 use core::sync::atomic::{AtomicU64, Ordering};
 use stentor_engine::{AbuseReason, CommitError, Histogram};
-use stentor_xmpp::Kind;
+use stentor_xmpp::StanzaKind;
 
-macro_rules! figures {
+macro_rules! counters {
     ($($name:ident $what:literal,)*) => {
         /// A counter.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Figure {
+        pub enum RuntimeCounter {
             $(#[doc = $what] $name,)*
         }
 
         /// The number of counters.
-        const COUNT: usize = [$(Figure::$name),*].len();
+        const COUNT: usize = [$(RuntimeCounter::$name),*].len();
     };
 }
 
-figures! {
+counters! {
     MessagesReceived "Messages from clients.",
     PresenceReceived "Presence from clients.",
     IqReceived "IQ stanzas from clients.",
@@ -47,13 +47,13 @@ figures! {
     Released "Of these, those that left since it goes on.",
 }
 
-impl Figure {
+impl RuntimeCounter {
     /// The counter of received stanzas of this kind.
-    pub fn received(kind: Kind) -> Self {
+    pub fn received(kind: StanzaKind) -> Self {
         match kind {
-            Kind::Message => Self::MessagesReceived,
-            Kind::Presence => Self::PresenceReceived,
-            Kind::Iq => Self::IqReceived,
+            StanzaKind::Message => Self::MessagesReceived,
+            StanzaKind::Presence => Self::PresenceReceived,
+            StanzaKind::Iq => Self::IqReceived,
         }
     }
 
@@ -67,7 +67,7 @@ impl Figure {
     }
 
     /// The counter for reports with this reason.
-    pub(crate) fn of_report(reason: AbuseReason) -> Self {
+    pub(crate) fn from_report(reason: AbuseReason) -> Self {
         match reason {
             AbuseReason::Spam => Self::ReportedSpam,
             AbuseReason::Abuse => Self::ReportedAbuse,
@@ -76,7 +76,7 @@ impl Figure {
     }
 
     /// The counter for the store's result for a write set.
-    pub(crate) fn of_verdict(result: &Result<(), CommitError>) -> Self {
+    pub(crate) fn from_commit_result(result: &Result<(), CommitError>) -> Self {
         match result {
             Ok(()) => Self::Committed,
             Err(CommitError::Fenced) => Self::Fenced,
@@ -88,7 +88,7 @@ impl Figure {
 
 /// A time that clients wait, which has a histogram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Latency {
+pub enum LatencyMetric {
     /// From reading an `<r/>` to its `<a/>`.
     Acknowledgement,
     /// From a connection to its bound resource or resumed stream.
@@ -98,32 +98,32 @@ pub enum Latency {
 /// The counters and histograms of one arbiter. They share no cache line with those of others.
 #[derive(Debug)]
 #[repr(align(128))]
-pub(crate) struct Figures {
+pub(crate) struct ArbiterMetrics {
     counters: [AtomicU64; COUNT],
     acknowledgements: Histogram,
     logins: Histogram,
 }
 
-impl Figures {
+impl ArbiterMetrics {
     pub(crate) fn new() -> Self {
         let counters = [const { AtomicU64::new(0) }; COUNT];
         Self { counters, acknowledgements: Histogram::default(), logins: Histogram::default() }
     }
 
-    pub(crate) fn histogram(&self, latency: Latency) -> &Histogram {
+    pub(crate) fn histogram(&self, latency: LatencyMetric) -> &Histogram {
         match latency {
-            Latency::Acknowledgement => &self.acknowledgements,
-            Latency::Login => &self.logins,
+            LatencyMetric::Acknowledgement => &self.acknowledgements,
+            LatencyMetric::Login => &self.logins,
         }
     }
 
-    pub(crate) fn add(&self, figure: Figure, count: u64) {
-        if let Some(place) = self.counters.get(figure as usize) {
+    pub(crate) fn add(&self, counter: RuntimeCounter, count: u64) {
+        if let Some(place) = self.counters.get(counter as usize) {
             place.fetch_add(count, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn get(&self, figure: Figure) -> u64 {
-        self.counters.get(figure as usize).map_or(0, |place| place.load(Ordering::Relaxed))
+    pub(crate) fn get(&self, counter: RuntimeCounter) -> u64 {
+        self.counters.get(counter as usize).map_or(0, |place| place.load(Ordering::Relaxed))
     }
 }

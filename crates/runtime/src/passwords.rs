@@ -2,30 +2,30 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::start::{Administration, Shared};
+use crate::start::{RuntimeHandle, RuntimeShared};
 
 /// The characters that pages ask for, unless the operator names a length. Commands warn below it.
-pub const PASSWORD_LENGTH_ADVISED: usize = 10;
+pub const PASSWORD_LENGTH_RECOMMENDED: usize = 10;
 
 /// Where a password is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Chooser {
+pub enum PasswordOrigin {
     /// On a web page.
     Page,
     /// In a client, a command or the API. Unless the operator names a length, any will do.
     Program,
 }
 
-impl Shared {
-    fn password_length_min(&self, chooser: Chooser) -> usize {
-        match (self.password_length_min.load(Ordering::Relaxed), chooser) {
-            (0, Chooser::Page) => PASSWORD_LENGTH_ADVISED,
+impl RuntimeShared {
+    fn password_length_min(&self, origin: PasswordOrigin) -> usize {
+        match (self.password_length_min.load(Ordering::Relaxed), origin) {
+            (0, PasswordOrigin::Page) => PASSWORD_LENGTH_RECOMMENDED,
             (length, _) => length,
         }
     }
 
-    pub(crate) fn check_password_length(&self, password: &str, chooser: Chooser) -> Result<(), String> {
-        match self.password_length_min(chooser) {
+    pub(crate) fn check_password_length(&self, password: &str, origin: PasswordOrigin) -> Result<(), String> {
+        match self.password_length_min(origin) {
             length if password.chars().count() < length => {
                 Err(format!("the password needs at least {length} characters"))
             }
@@ -34,22 +34,22 @@ impl Shared {
     }
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// Sets the least length for every way. 0 names none.
     pub fn set_password_length_min(&self, length: u64) {
         self.shared.password_length_min.store(length.try_into().unwrap_or(usize::MAX), Ordering::Relaxed);
     }
 
     /// The characters that a new password needs.
-    pub fn password_length_min(&self, chooser: Chooser) -> usize {
-        self.shared.password_length_min(chooser)
+    pub fn password_length_min(&self, origin: PasswordOrigin) -> usize {
+        self.shared.password_length_min(origin)
     }
 
     /// Refuses a new password that is too short.
     ///
     /// # Errors
     /// The text names the length.
-    pub fn check_password_length(&self, password: &str, chooser: Chooser) -> Result<(), String> {
-        self.shared.check_password_length(password, chooser)
+    pub fn check_password_length(&self, password: &str, origin: PasswordOrigin) -> Result<(), String> {
+        self.shared.check_password_length(password, origin)
     }
 }

@@ -1,25 +1,25 @@
 //! Loads the entities of gained slots that no event would load. These are senders with messages under way, which
 //! continue without waiting for the user, and users whose contacts may not know that they are offline.
 
-use crate::limits::{OWNERS_PAGE, WAKE_AGAIN, WAKE_ATTEMPTS_MAX, WAKING_MAX};
-use crate::start::{Administration, Shared};
+use crate::limits::{CONCURRENT_PRELOADS_MAX, OWNERS_PAGE_SIZE, PRELOAD_ATTEMPTS_MAX, PRELOAD_RETRY_DELAY};
+use crate::start::{RuntimeHandle, RuntimeShared};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use stentor_engine::{Command, Key, Reply, Slot};
-use stentor_store::{Having, List, Mark};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, Slot};
+use stentor_store::{IndexEntry, OwnerList, PreloadReason};
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_local};
 
 /// The slots whose entities must be loaded, and whether a task is doing it.
 #[derive(Debug, Default)]
-pub(crate) struct Waking {
+pub(crate) struct PreloadQueue {
     slots: Mutex<(BTreeSet<Slot>, bool)>,
     /// Notified when the entities of gained slots are loaded.
-    pub(crate) woken: Notify,
+    pub(crate) finished: Notify,
 }
 
-impl Waking {
+impl PreloadQueue {
     /// Adds slots. Returns whether the caller must start the task.
     fn add(&self, slots: impl IntoIterator<Item = Slot>) -> bool {
         let mut waking = self.slots.lock();
@@ -28,7 +28,7 @@ impl Waking {
     }
 
     /// Takes all slots. `None` if there are none, and the task ends.
-    fn next(&self) -> Option<Vec<Slot>> {
+    fn take_slots(&self) -> Option<Vec<Slot>> {
         let mut waking = self.slots.lock();
         let slots: Vec<Slot> = std::mem::take(&mut waking.0).into_iter().collect();
         waking.1 = !slots.is_empty();
@@ -37,44 +37,46 @@ impl Waking {
 }
 
 /// Loads the entities of these slots, a few at a time, after those of earlier calls.
-pub(crate) fn wake(shared: &Arc<Shared>, slots: impl IntoIterator<Item = Slot>) {
-    if shared.waking.add(slots) {
+pub(crate) fn preload(shared: &Arc<RuntimeShared>, slots: impl IntoIterator<Item = Slot>) {
+    if shared.preload_queue.add(slots) {
         let ours = Arc::clone(shared);
-        shared.place_on(0, move || {
+        shared.spawn_on(0, move || {
             spawn_local(async move {
-                while let Some(slots) = ours.waking.next() {
-                    wake_all(&ours, slots.into()).await;
+                while let Some(slots) = ours.preload_queue.take_slots() {
+                    preload_slots(&ours, slots.into()).await;
                 }
-                ours.waking.woken.notify_one();
+                ours.preload_queue.finished.notify_one();
             });
         });
     }
 }
 
-async fn wake_all(shared: &Arc<Shared>, slots: Arc<[Slot]>) {
+async fn preload_slots(shared: &Arc<RuntimeShared>, slots: Arc<[Slot]>) {
     let mut asleep = Vec::new();
     // A single server has streams that wait to be resumed there. A cluster has accounts of guests that another member
     // has left behind. They are removed when they are loaded. Both have owners with timers or owed pushes.
     // Rooms are loaded to ask their occupants whether they are still there.
-    for having in [Having::Resting, Having::Online, Having::Occupants, Having::Sending] {
-        let (list, mut after) = (List::InSlots(having, Arc::clone(&slots)), None);
-        while let Some(mut page) = page_at_last(shared, &list, after).await {
+    for preload_reason in
+        [PreloadReason::Resting, PreloadReason::Online, PreloadReason::Occupants, PreloadReason::Sending]
+    {
+        let (list, mut after) = (OwnerList::InSlots(preload_reason, Arc::clone(&slots)), None);
+        while let Some(mut page) = page_with_retries(shared, &list, after).await {
             let entities =
-                page.iter().filter_map(|mark| Key::from_parts(mark.owner.kind, &mark.owner.address));
-            asleep.extend(wake_some(shared, entities.collect()).await);
-            if page.len() < OWNERS_PAGE {
+                page.iter().filter_map(|mark| EntityKey::from_parts(mark.owner.kind, &mark.owner.address));
+            asleep.extend(preload_batch(shared, entities.collect()).await);
+            if page.len() < OWNERS_PAGE_SIZE {
                 break;
             }
             after = page.pop();
         }
     }
     // Tries those again that could not be loaded. After the last attempt, the next event for an entity loads it.
-    for _ in 0..WAKE_ATTEMPTS_MAX {
+    for _ in 0..PRELOAD_ATTEMPTS_MAX {
         if asleep.is_empty() {
             return;
         }
-        tokio::time::sleep(WAKE_AGAIN).await;
-        asleep = wake_some(shared, asleep).await;
+        tokio::time::sleep(PRELOAD_RETRY_DELAY).await;
+        asleep = preload_batch(shared, asleep).await;
     }
     if !asleep.is_empty() {
         tracing::warn!(
@@ -85,25 +87,29 @@ async fn wake_all(shared: &Arc<Shared>, slots: Arc<[Slot]>) {
 }
 
 /// Reads a page from the store, with several attempts. `None` if all of them fail.
-async fn page_at_last(shared: &Shared, list: &List, after: Option<Mark>) -> Option<Vec<Mark>> {
-    for _ in 0..WAKE_ATTEMPTS_MAX {
-        match shared.page(list.clone(), after.clone(), OWNERS_PAGE).await {
+async fn page_with_retries(
+    shared: &RuntimeShared,
+    list: &OwnerList,
+    after: Option<IndexEntry>,
+) -> Option<Vec<IndexEntry>> {
+    for _ in 0..PRELOAD_ATTEMPTS_MAX {
+        match shared.index_page(list.clone(), after.clone(), OWNERS_PAGE_SIZE).await {
             Ok(page) => return Some(page),
             Err(error) => tracing::warn!(%error, "could not list the accounts of newly owned slots"),
         }
-        tokio::time::sleep(WAKE_AGAIN).await;
+        tokio::time::sleep(PRELOAD_RETRY_DELAY).await;
     }
     None
 }
 
 /// Loads these entities. Returns those that could not be loaded.
-async fn wake_some(shared: &Arc<Shared>, users: Vec<Key>) -> Vec<Key> {
+async fn preload_batch(shared: &Arc<RuntimeShared>, users: Vec<EntityKey>) -> Vec<EntityKey> {
     let (mut waking, mut failed) = (JoinSet::new(), Vec::new());
     for user in users {
-        if waking.len() >= WAKING_MAX * usize::from(shared.arbiters()) {
+        if waking.len() >= CONCURRENT_PRELOADS_MAX * usize::from(shared.arbiters()) {
             failed.extend(waking.join_next().await.and_then(|joined| joined.ok().flatten()));
         }
-        waking.spawn_local(wake_user(Arc::clone(shared), user));
+        waking.spawn_local(preload_entity(Arc::clone(shared), user));
     }
     while let Some(joined) = waking.join_next().await {
         failed.extend(joined.ok().flatten());
@@ -112,7 +118,7 @@ async fn wake_some(shared: &Arc<Shared>, users: Vec<Key>) -> Vec<Key> {
 }
 
 /// Loads an entity. Returns it if that failed.
-async fn wake_user(shared: Arc<Shared>, key: Key) -> Option<Key> {
-    let reply = Administration { shared }.ask(key.clone(), Command::Settle).await;
-    matches!(reply, None | Some(Reply::Failed)).then_some(key)
+async fn preload_entity(shared: Arc<RuntimeShared>, key: EntityKey) -> Option<EntityKey> {
+    let reply = RuntimeHandle { shared }.request(key.clone(), EntityCommand::Flush).await;
+    matches!(reply, None | Some(CommandReply::Failed)).then_some(key)
 }

@@ -1,66 +1,66 @@
 //! Reports accounts whose removal is on disk, so that their data outside the store can be deleted.
 
-use crate::start::{Administration, Shared};
+use crate::start::{RuntimeHandle, RuntimeShared};
 use std::sync::OnceLock;
-use stentor_engine::{Epoch, Key, WriteSet};
-use stentor_entities::Uploads;
-use stentor_entities::standing::Permits;
-use stentor_store::Committed;
+use stentor_engine::{EntityKey, Epoch, WriteSet};
+use stentor_entities::UploadCleanup;
+use stentor_entities::account_status::GrantValidity;
+use stentor_store::CommitResult;
 use stentor_xmpp::BareJid;
 
 /// Receives a removed account. It is called on an arbiter, and must not block.
-pub type OnRemoval = Box<dyn Fn(&BareJid) + Send + Sync>;
+pub type RemovalHandler = Box<dyn Fn(&BareJid) + Send + Sync>;
 
 /// The receiver of removed accounts, once there is one.
-pub(crate) type Receiver = OnceLock<OnRemoval>;
+pub(crate) type RemovalHandlerCell = OnceLock<RemovalHandler>;
 
 /// The removed accounts in the write sets of an arbiter, until the store has answered. Each has the owner, the epoch
 /// and the ticket of its write set.
 #[derive(Default)]
-pub(crate) struct Removals(Vec<(BareJid, Key, Epoch, u64)>);
+pub(crate) struct PendingRemovals(Vec<(BareJid, EntityKey, Epoch, u64)>);
 
-impl Removals {
+impl PendingRemovals {
     /// Notes a write set on its way to the store.
-    pub(crate) fn note(&mut self, set: &WriteSet) {
+    pub(crate) fn record(&mut self, set: &WriteSet) {
         self.0.extend(
-            Uploads::removed_by(set).map(|account| (account, set.owner.clone(), set.epoch, set.ticket)),
+            UploadCleanup::removed_by(set).map(|account| (account, set.owner.clone(), set.epoch, set.ticket)),
         );
     }
 
     /// Reports the accounts of a write set, if the store has taken it.
-    pub(crate) fn committed(&mut self, committed: &Committed, receiver: &Receiver) {
+    pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, cell: &RemovalHandlerCell) {
         let done = self.0.extract_if(.., |(_, owner, epoch, ticket)| {
-            (&*owner, *epoch, *ticket) == (&committed.owner, committed.epoch, committed.ticket)
+            (&*owner, *epoch, *ticket) == (&commit_result.owner, commit_result.epoch, commit_result.ticket)
         });
         for (account, ..) in done {
-            if let (Ok(()), Some(receiver)) = (&committed.result, receiver.get()) {
-                receiver(&account);
+            if let (Ok(()), Some(cell)) = (&commit_result.result, cell.get()) {
+                cell(&account);
             }
         }
     }
 }
 
-impl Shared {
+impl RuntimeShared {
     /// Sets the function that receives the accounts whose removal this member records from now on.
-    pub fn on_removal(&self, receiver: OnRemoval) {
+    pub fn set_removal_handler(&self, receiver: RemovalHandler) {
         // Only the first call counts.
-        let _ = self.removed.set(receiver);
+        let _ = self.removal_handler.set(receiver);
     }
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// Reads an account's standing from the store. It loads no entity. `None` if the store has failed.
-    pub async fn permits(&self, account: &BareJid) -> Option<Permits> {
-        let rows = self.read(Key::User(account.clone()), Permits::queries()).await;
-        Permits::read(&rows, self.hosts().is_closed(account.domain()))
+    pub async fn permits(&self, account: &BareJid) -> Option<GrantValidity> {
+        let rows = self.read(EntityKey::User(account.clone()), GrantValidity::queries()).await;
+        GrantValidity::read(&rows, self.hosts().is_closed(account.domain()))
     }
 
-    /// See [`Uploads::removed_until`].
+    /// See [`UploadCleanup::removed_until`].
     pub async fn removed_until(&self, account: BareJid) -> Option<u64> {
         let mut answers = Vec::new();
-        for (owner, queries) in Uploads::removal_queries(&account)? {
+        for (owner, queries) in UploadCleanup::removal_queries(&account)? {
             answers.extend(self.read(owner, queries).await);
         }
-        Uploads::removed_until(&answers)
+        UploadCleanup::removed_until(&answers)
     }
 }

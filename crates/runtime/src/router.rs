@@ -1,69 +1,69 @@
 //! The arbiter's router. It receives messages from other arbiters and from the store.
 
 use crate::local;
-use crate::start::Shared;
+use crate::start::RuntimeShared;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
 use std::future::poll_fn;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{Driver, ToArbiter};
-use stentor_engine::{Epoch, Event, Key, Offer, Rows};
-use stentor_store::{Committed, Completion, Cork};
+use stentor_cluster::arbiter::{ArbiterDriver, ToArbiter};
+use stentor_engine::{CommitOffer, EntityEvent, EntityKey, Epoch, QueryResult};
+use stentor_store::{CommitListener, CommitResult, WriteCork};
 
 /// A message for an entity or session of this arbiter, or for the arbiter itself.
 #[derive(Debug)]
-pub(crate) enum Parcel {
+pub(crate) enum RouterMessage {
     /// From another arbiter, or from the code that manages the member's part in the cluster.
     Arbiter(ToArbiter),
     /// The answer to an effect of an entity, which released it in this epoch.
-    Own(Key, Epoch, Event),
+    Own(EntityKey, Epoch, EntityEvent),
     /// The store's answer to an entity. Without a token it loads the entity.
-    Rows(Key, Epoch, Option<u64>, Vec<Rows>),
+    Rows(EntityKey, Epoch, Option<u64>, Vec<QueryResult>),
     /// An offer, with the version of its sender's table.
-    Offer(u64, Arc<Offer>, Cork),
+    Offer(u64, Arc<CommitOffer>, WriteCork),
     /// The store's results for write sets.
-    Committed(Vec<Committed>),
+    Committed(Vec<CommitResult>),
     /// The store has room again.
-    Room,
+    StoreCapacity,
 }
 
 /// Several messages that are sent as one.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Parcels(pub Vec<Parcel>);
+pub(crate) struct RouterBatch(pub Vec<RouterMessage>);
 
 /// The runtime has started. This is its common state.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Install(pub Arc<Shared>);
+pub(crate) struct InstallRuntime(pub Arc<RuntimeShared>);
 
 /// Asks for the number of entities, of sessions, and of clients.
 #[derive(Message)]
 #[rtype(result = "(usize, usize, usize)")]
-pub(crate) struct Count;
+pub(crate) struct CountEntities;
 
 /// The process ends. The two steps are to end the sessions, and to write what is only in memory.
 #[derive(Clone, Copy, Message)]
 #[rtype(result = "()")]
-pub(crate) enum Wind {
+pub(crate) enum ShutdownStep {
     /// End the sessions.
-    Down,
+    EndSessions,
     /// Write what is only in memory.
-    Up,
+    Flush,
 }
 
 /// The actor that receives all messages for an arbiter.
-pub(crate) struct Router {
+pub(crate) struct ArbiterRouter {
     pub arbiter: u16,
 }
 
-impl Actor for Router {
+impl Actor for ArbiterRouter {
     type Context = Context<Self>;
 }
 
-impl Handler<Install> for Router {
+impl Handler<InstallRuntime> for ArbiterRouter {
     type Result = ();
 
-    fn handle(&mut self, Install(shared): Install, context: &mut Self::Context) {
+    fn handle(&mut self, InstallRuntime(shared): InstallRuntime, context: &mut Self::Context) {
         local::install(self.arbiter, shared);
         let timers = async {
             loop {
@@ -73,7 +73,7 @@ impl Handler<Install> for Router {
                 });
                 let Some(timer) = polled.await else { return };
                 local::with(|local| {
-                    local.expired(timer);
+                    local.on_timer(timer);
                     local.flush();
                 });
             }
@@ -82,19 +82,21 @@ impl Handler<Install> for Router {
     }
 }
 
-impl Handler<Parcels> for Router {
+impl Handler<RouterBatch> for ArbiterRouter {
     type Result = ();
 
-    fn handle(&mut self, Parcels(parcels): Parcels, _: &mut Self::Context) {
+    fn handle(&mut self, RouterBatch(router_batch): RouterBatch, _: &mut Self::Context) {
         local::with(|local| {
-            for parcel in parcels {
-                match parcel {
-                    Parcel::Arbiter(what) => local.decide().take(what),
-                    Parcel::Own(key, epoch, event) => local.decide().deliver_own(&key, epoch, event),
-                    Parcel::Rows(key, epoch, token, rows) => local.decide().loaded(&key, epoch, token, rows),
-                    Parcel::Committed(results) => local.committed(results),
-                    Parcel::Offer(table, offer, cork) => local.offered(table, offer, cork),
-                    Parcel::Room => local.room(),
+            for router_message in router_batch {
+                match router_message {
+                    RouterMessage::Arbiter(what) => local.decide().handle(what),
+                    RouterMessage::Own(key, epoch, event) => local.decide().deliver_own(&key, epoch, event),
+                    RouterMessage::Rows(key, epoch, token, rows) => {
+                        local.decide().on_query_result(&key, epoch, token, rows)
+                    }
+                    RouterMessage::Committed(results) => local.on_committed(results),
+                    RouterMessage::Offer(table, offer, cork) => local.on_offer(table, offer, cork),
+                    RouterMessage::StoreCapacity => local.on_store_capacity(),
                 }
             }
             local.flush();
@@ -102,13 +104,13 @@ impl Handler<Parcels> for Router {
     }
 }
 
-impl Handler<Wind> for Router {
+impl Handler<ShutdownStep> for ArbiterRouter {
     type Result = ();
 
-    fn handle(&mut self, wind: Wind, _: &mut Self::Context) {
-        local::with(|local| match wind {
-            Wind::Down => local.end_sessions(),
-            Wind::Up => local.settle(),
+    fn handle(&mut self, step: ShutdownStep, _: &mut Self::Context) {
+        local::with(|local| match step {
+            ShutdownStep::EndSessions => local.end_sessions(),
+            ShutdownStep::Flush => local.flush_entities(),
         });
     }
 }
@@ -116,43 +118,43 @@ impl Handler<Wind> for Router {
 /// Asks whether the arbiter's backlog is empty.
 #[derive(Message)]
 #[rtype(result = "bool")]
-pub(crate) struct IsDone;
+pub(crate) struct CheckIdle;
 
-impl Handler<IsDone> for Router {
+impl Handler<CheckIdle> for ArbiterRouter {
     type Result = bool;
 
-    fn handle(&mut self, _: IsDone, _: &mut Self::Context) -> bool {
+    fn handle(&mut self, _: CheckIdle, _: &mut Self::Context) -> bool {
         crate::backlog::is_empty() && local::with(|local| local.state.is_broadcasting()) != Some(true)
     }
 }
 
-impl Handler<Count> for Router {
-    type Result = actix::MessageResult<Count>;
+impl Handler<CountEntities> for ArbiterRouter {
+    type Result = actix::MessageResult<CountEntities>;
 
-    fn handle(&mut self, _: Count, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, _: CountEntities, _: &mut Self::Context) -> Self::Result {
         actix::MessageResult(local::with(|local| local.count()).unwrap_or_default())
     }
 }
 
 /// The address of a router.
 #[derive(Clone)]
-pub(crate) struct RouterAddress(pub Addr<Router>);
+pub(crate) struct RouterAddress(pub Addr<ArbiterRouter>);
 
 impl RouterAddress {
     /// Sends messages to an arbiter. The gates of the receiving entities and the windows of the sending sessions
     /// limit their number.
     #[expect(clippy::disallowed_methods, reason = "the gates stand before what it hands out to")]
-    pub(crate) fn send(&self, parcels: Parcels) {
-        self.0.do_send(parcels);
+    pub(crate) fn send(&self, router_batch: RouterBatch) {
+        self.0.do_send(router_batch);
     }
 }
 
-impl Completion for RouterAddress {
-    fn committed(&self, results: Vec<Committed>) {
-        self.send(Parcels(vec![Parcel::Committed(results)]));
+impl CommitListener for RouterAddress {
+    fn on_committed(&self, results: Vec<CommitResult>) {
+        self.send(RouterBatch(vec![RouterMessage::Committed(results)]));
     }
 
-    fn room(&self) {
-        self.send(Parcels(vec![Parcel::Room]));
+    fn on_capacity(&self) {
+        self.send(RouterBatch(vec![RouterMessage::StoreCapacity]));
     }
 }

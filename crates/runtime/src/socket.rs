@@ -8,24 +8,24 @@ use tokio::net::TcpStream;
 
 /// A TCP connection that can move to another arbiter.
 #[derive(Debug)]
-pub struct Socket {
+pub struct MovableSocket {
     /// `None` while it moves.
     inner: Option<TcpStream>,
 }
 
-impl From<TcpStream> for Socket {
+impl From<TcpStream> for MovableSocket {
     fn from(socket: TcpStream) -> Self {
         Self { inner: Some(socket) }
     }
 }
 
-impl Socket {
+impl MovableSocket {
     /// Removes the connection from this thread's reactor. This socket cannot be used until the connection
-    /// [arrives](Self::arrive).
+    /// [arrives](Self::attach).
     ///
     /// # Errors
     /// The system refused, and the connection is lost. Or the connection was removed before.
-    pub fn leave(&mut self) -> io::Result<std::net::TcpStream> {
+    pub fn detach(&mut self) -> io::Result<std::net::TcpStream> {
         self.inner.take().ok_or(io::ErrorKind::NotConnected)?.into_std()
     }
 
@@ -33,7 +33,7 @@ impl Socket {
     ///
     /// # Errors
     /// The system refused, and the connection is lost.
-    pub fn arrive(&mut self, socket: std::net::TcpStream) -> io::Result<()> {
+    pub fn attach(&mut self, socket: std::net::TcpStream) -> io::Result<()> {
         self.inner = Some(TcpStream::from_std(socket)?);
         Ok(())
     }
@@ -43,7 +43,7 @@ impl Socket {
     }
 }
 
-impl AsyncRead for Socket {
+impl AsyncRead for MovableSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -53,7 +53,7 @@ impl AsyncRead for Socket {
     }
 }
 
-impl AsyncWrite for Socket {
+impl AsyncWrite for MovableSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.inner()?.poll_write(context, bytes)
     }

@@ -1,71 +1,77 @@
 //! The start of the arbiters, and their common state.
 
-use crate::asks::{Asker, Asks};
-use crate::federation::Dialler;
-use crate::limits::{ASK_TIME, hashing_max};
-use crate::members::Peers;
-use crate::metrics::{Figure, Figures, Latency};
-use crate::preload::{self, Waking};
-use crate::questions::Answering;
-use crate::relayed::Relayed;
-use crate::router::{Count, Install, IsDone, Parcel, Parcels, Router, RouterAddress, Wind};
-use crate::settings::Settings;
+use crate::federation::PeerDialer;
+use crate::limits::{COMMAND_TIMEOUT, hashing_max};
+use crate::member_requests::MemberResponder;
+use crate::members::MemberTransport;
+use crate::metrics::{ArbiterMetrics, LatencyMetric, RuntimeCounter};
+use crate::preload::{self, PreloadQueue};
+use crate::request_relay::RequestRelay;
+use crate::requester::{ResponseSender, RuntimeRequests};
+use crate::router::{
+    ArbiterRouter, CheckIdle, CountEntities, InstallRuntime, RouterAddress, RouterBatch, RouterMessage,
+    ShutdownStep,
+};
+use crate::settings::LiveSettings;
 use actix::{Actor, Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use stentor_cluster::arbiter::{Report, ToArbiter, ToMember, arbiter_of};
-use stentor_engine::{Command, Event, Histogram, Key, MemberId, Query, Reply, Rows, Slot, Table};
+use stentor_cluster::arbiter::{ArbiterReport, ToArbiter, ToMember, arbiter_of};
+use stentor_engine::{
+    CommandReply, EntityCommand, EntityEvent, EntityKey, Histogram, MemberId, QueryResult, RoutingTable,
+    Slot, StoreQuery,
+};
 use stentor_entities::Hosts;
-use stentor_store::{Failure, Question, Store};
+use stentor_store::{QueryRequest, Store, StoreFailure};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 /// Computes an account's keys from a password, with random salts. This blocks for a while. `None` if the text cannot
 /// be a password.
-pub type Derive = Arc<dyn Fn(&str) -> Option<Bytes> + Send + Sync>;
+pub type KeyDeriver = Arc<dyn Fn(&str) -> Option<Bytes> + Send + Sync>;
 
 /// The common state of all arbiters.
-pub struct Shared {
+pub struct RuntimeShared {
     pub(crate) member: MemberId,
     pub(crate) routers: Vec<RouterAddress>,
     /// The threads. Each has a counter, and the number of its [`Arc`]s is the thread's load.
     arbiters: Vec<(ArbiterHandle, Arc<AtomicUsize>)>,
     pub(crate) store: Store,
-    pub(crate) settings: Settings,
-    pub(crate) derive: ArcSwap<Derive>,
+    pub(crate) settings: LiveSettings,
+    pub(crate) derive: ArcSwap<KeyDeriver>,
     pub(crate) password_length_min: AtomicUsize,
-    deriving: Semaphore,
+    hashing_permits: Semaphore,
     /// Why the store accepts no more writes, once it has failed.
-    failure: watch::Sender<Option<Failure>>,
+    failure: watch::Sender<Option<StoreFailure>>,
     /// The counters of each arbiter.
-    figures: Vec<Figures>,
-    pub(crate) asks: Asks,
-    pub(crate) answering: Answering,
-    pub(crate) relayed: Relayed,
-    pub(crate) removed: crate::removals::Receiver,
-    pub(crate) called: OnceLock<crate::OnCall>,
-    pub(crate) waking: Waking,
+    metrics: Vec<ArbiterMetrics>,
+    pub(crate) requests: RuntimeRequests,
+    pub(crate) responder: MemberResponder,
+    pub(crate) relay: RequestRelay,
+    pub(crate) removal_handler: crate::removals::RemovalHandlerCell,
+    pub(crate) call_handler: OnceLock<crate::CallHandler>,
+    pub(crate) preload_queue: PreloadQueue,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
-    table: Arc<Table>,
-    peers: Option<Arc<dyn Peers>>,
-    pub(crate) dialler: OnceLock<Arc<dyn Dialler>>,
+    table: Arc<RoutingTable>,
+    peers: Option<Arc<dyn MemberTransport>>,
+    pub(crate) dialer: OnceLock<Arc<dyn PeerDialer>>,
 }
 
-impl Shared {
+impl RuntimeShared {
     /// The number of arbiters.
     pub(crate) fn arbiters(&self) -> u16 {
         self.routers.len() as u16
     }
 
     /// The arbiter of an entity. It depends on the slot, so it is always the same.
-    pub(crate) fn arbiter_of(&self, key: &Key) -> u16 {
+    pub(crate) fn arbiter_of(&self, key: &EntityKey) -> u16 {
         arbiter_of(key.slot(), self.arbiters())
     }
 
-    /// Runs `f` on the arbiter of an entity, as [`Runtime::place`] does on the least loaded one.
-    pub(crate) fn place_at(&self, key: &Key, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
+    /// Runs `f` on the arbiter of an entity, as [`Runtime::spawn_least_loaded`] does on the least loaded one.
+    pub(crate) fn spawn_at(&self, key: &EntityKey, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
         if let Some((arbiter, load)) = self.arbiters.get(usize::from(self.arbiter_of(key))) {
             let load = Arc::clone(load);
             arbiter.spawn_fn(move || f(load));
@@ -73,7 +79,7 @@ impl Shared {
     }
 
     /// Runs `f` on the arbiter of this number, modulo the number of arbiters.
-    pub(crate) fn place_on(&self, number: u64, f: impl FnOnce() + Send + 'static) {
+    pub(crate) fn spawn_on(&self, number: u64, f: impl FnOnce() + Send + 'static) {
         let number = number % self.arbiters.len().max(1) as u64;
         if let Some((arbiter, _)) = self.arbiters.get(number as usize) {
             arbiter.spawn_fn(f);
@@ -86,20 +92,20 @@ impl Shared {
     }
 
     /// Sends a message to an arbiter, from any thread.
-    pub(crate) fn post(&self, arbiter: u16, parcel: Parcel) {
+    pub(crate) fn post(&self, arbiter: u16, router_message: RouterMessage) {
         if let Some(router) = self.routers.get(usize::from(arbiter)) {
-            router.send(Parcels(vec![parcel]));
+            router.send(RouterBatch(vec![router_message]));
         }
     }
 
     /// Passes an event to an entity, from any thread.
-    pub(crate) fn dispatch(&self, key: Key, event: Event) {
-        self.post(self.arbiter_of(&key), Parcel::Arbiter(ToArbiter::event(key, event)));
+    pub(crate) fn dispatch(&self, key: EntityKey, event: EntityEvent) {
+        self.post(self.arbiter_of(&key), RouterMessage::Arbiter(ToArbiter::event(key, event)));
     }
 
     /// Computes the keys of a password on a thread for blocking work. Only a few run at a time.
     pub(crate) async fn derive(&self, password: String) -> Option<Bytes> {
-        let _permit = self.deriving.acquire().await.ok()?;
+        let _permit = self.hashing_permits.acquire().await.ok()?;
         let derive = self.derive.load_full();
         tokio::task::spawn_blocking(move || derive(&password)).await.ok().flatten()
     }
@@ -112,7 +118,7 @@ impl Shared {
     }
 
     /// The first table.
-    pub(crate) fn first_table(&self) -> Arc<Table> {
+    pub(crate) fn first_table(&self) -> Arc<RoutingTable> {
         Arc::clone(&self.table)
     }
 
@@ -122,8 +128,8 @@ impl Shared {
     }
 
     /// True if another member takes messages more slowly than this one sends them.
-    pub(crate) fn has_crowded_link(&self) -> bool {
-        self.peers.as_ref().is_some_and(|peers| peers.has_crowded_link())
+    pub(crate) fn has_congested_link(&self) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.has_congested_link())
     }
 
     /// Sends messages to another member. Returns those that were not accepted.
@@ -135,21 +141,21 @@ impl Shared {
     }
 
     /// Counts something that happened on this arbiter.
-    pub(crate) fn tally(&self, arbiter: u16, figure: Figure, count: u64) {
-        if let Some(figures) = self.figures.get(usize::from(arbiter)) {
-            figures.add(figure, count);
+    pub(crate) fn increment(&self, arbiter: u16, counter: RuntimeCounter, count: u64) {
+        if let Some(metrics) = self.metrics.get(usize::from(arbiter)) {
+            metrics.add(counter, count);
         }
     }
 
     /// Counts a time that a client of this arbiter has waited.
-    pub(crate) fn observe(&self, arbiter: u16, latency: Latency, duration: Duration) {
-        if let Some(figures) = self.figures.get(usize::from(arbiter)) {
-            figures.histogram(latency).observe(duration);
+    pub(crate) fn observe(&self, arbiter: u16, latency: LatencyMetric, duration: Duration) {
+        if let Some(metrics) = self.metrics.get(usize::from(arbiter)) {
+            metrics.histogram(latency).observe(duration);
         }
     }
 
     /// Reports a change of slots that move.
-    pub(crate) fn report(&self, report: Report) {
+    pub(crate) fn report(&self, report: ArbiterReport) {
         if let Some(peers) = &self.peers {
             peers.report(report);
         }
@@ -158,33 +164,33 @@ impl Shared {
 
 /// The functions for administrators.
 #[derive(Clone)]
-pub struct Administration {
-    pub(crate) shared: Arc<Shared>,
+pub struct RuntimeHandle {
+    pub(crate) shared: Arc<RuntimeShared>,
 }
 
-impl Administration {
+impl RuntimeHandle {
     /// Sends a command to an entity. `None` if too many are under way, or the entity is lost before it answers.
-    pub async fn ask(&self, key: Key, command: Command) -> Option<Reply> {
+    pub async fn request(&self, key: EntityKey, command: EntityCommand) -> Option<CommandReply> {
         let (answer, answered) = oneshot::channel();
-        let ask = self.shared.asks.enter(Asker::Entity(answer))?;
-        self.shared.dispatch(key, Event::Command(ask, command));
+        let ask = self.shared.requests.register(ResponseSender::Entity(answer))?;
+        self.shared.dispatch(key, EntityEvent::Command(ask, command));
         // The answer may never come, if another member was lost with the question.
-        tokio::time::timeout(ASK_TIME, answered).await.ok()?.ok()
+        tokio::time::timeout(COMMAND_TIMEOUT, answered).await.ok()?.ok()
     }
 
     /// Reads an entity's data from the store. Empty if the store has no room for the question.
-    pub async fn read(&self, owner: Key, queries: Vec<Query>) -> Vec<Rows> {
+    pub async fn read(&self, owner: EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryResult> {
         let (answer, answered) = oneshot::channel();
-        let reply = Box::new(move |rows: Vec<Rows>| drop(answer.send(rows)));
-        let question = Question { arbiter: u16::MAX, owner, queries, reply };
-        match self.shared.store.query(question) {
+        let reply = Box::new(move |query_result: Vec<QueryResult>| drop(answer.send(query_result)));
+        let request = QueryRequest { arbiter: u16::MAX, owner, queries, reply };
+        match self.shared.store.query(request) {
             Ok(()) => answered.await.unwrap_or_default(),
             Err(_) => Vec::new(),
         }
     }
 
     /// Computes the keys of a password.
-    pub async fn derive(&self, password: String) -> Option<Bytes> {
+    pub async fn derive_keys(&self, password: String) -> Option<Bytes> {
         self.shared.derive(password).await
     }
 
@@ -199,49 +205,49 @@ impl Administration {
     pub async fn count(&self) -> (usize, usize, usize) {
         let mut total = (0, 0, 0);
         for router in &self.shared.routers {
-            let (entities, sessions, clients) = router.0.send(Count).await.unwrap_or_default();
+            let (entities, sessions, clients) = router.0.send(CountEntities).await.unwrap_or_default();
             total = (total.0 + entities, total.1 + sessions, total.2 + clients);
         }
         total
     }
 
     /// The value of a counter since the start of the process.
-    pub fn figure(&self, figure: Figure) -> u64 {
-        self.shared.figures.iter().map(|figures| figures.get(figure)).sum()
+    pub fn counter(&self, counter: RuntimeCounter) -> u64 {
+        self.shared.metrics.iter().map(|metrics| metrics.get(counter)).sum()
     }
 
     /// The histogram of all arbiters since the start of the process.
-    pub fn histogram(&self, latency: Latency) -> Histogram {
+    pub fn histogram(&self, latency: LatencyMetric) -> Histogram {
         let all = Histogram::default();
-        self.shared.figures.iter().for_each(|figures| all.add(figures.histogram(latency)));
+        self.shared.metrics.iter().for_each(|metrics| all.add(metrics.histogram(latency)));
         all
     }
 
     /// Tells every session that the process ends. The sessions then close their streams.
     pub async fn end_sessions(&self) {
-        self.wind(Wind::Down).await;
+        self.run_shutdown_step(ShutdownStep::EndSessions).await;
     }
 
     /// Makes every user write the state that is only in memory. The store has received the writes when this returns.
-    pub async fn settle(&self) {
-        self.wind(Wind::Up).await;
+    pub async fn flush_entities(&self) {
+        self.run_shutdown_step(ShutdownStep::Flush).await;
         // The question for the count waits behind the messages to the entities.
         self.count().await;
     }
 
     /// True if no arbiter has an event to handle, or a write under way. An event between two of them is not seen.
-    pub async fn is_done(&self) -> bool {
+    pub async fn is_idle(&self) -> bool {
         for router in &self.shared.routers {
-            if router.0.send(IsDone).await.is_ok_and(|is_done| !is_done) {
+            if router.0.send(CheckIdle).await.is_ok_and(|is_idle| !is_idle) {
                 return false;
             }
         }
         true
     }
 
-    async fn wind(&self, wind: Wind) {
+    async fn run_shutdown_step(&self, shutdown_step: ShutdownStep) {
         for router in &self.shared.routers {
-            let _ = router.0.send(wind).await;
+            let _ = router.0.send(shutdown_step).await;
         }
     }
 
@@ -252,29 +258,29 @@ impl Administration {
 }
 
 /// This process's place in a cluster, if there is one.
-pub struct Membership {
+pub struct ClusterMembership {
     member: MemberId,
-    table: Arc<Table>,
-    peers: Option<Arc<dyn Peers>>,
+    table: Arc<RoutingTable>,
+    peers: Option<Arc<dyn MemberTransport>>,
 }
 
-impl Membership {
+impl ClusterMembership {
     /// A server without a cluster. It owns every slot, and loads users that have something under way.
-    pub fn alone() -> Self {
+    pub fn standalone() -> Self {
         let member = MemberId(1);
-        Self { member, table: Arc::new(Table::alone(member)), peers: None }
+        Self { member, table: Arc::new(RoutingTable::standalone(member)), peers: None }
     }
 
     /// A member, with its first table. Its slots in this table are open, and their users that have something under
     /// way are loaded.
-    pub fn member(member: MemberId, table: Arc<Table>, peers: Arc<dyn Peers>) -> Self {
-        Self { member, table, peers: Some(peers) }
+    pub fn member(member: MemberId, table: Arc<RoutingTable>, transport: Arc<dyn MemberTransport>) -> Self {
+        Self { member, table, peers: Some(transport) }
     }
 }
 
 /// Why the runtime did not start.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum RuntimeStartError {
     /// An arbiter's thread ended at once.
     #[error("a worker thread did not start")]
     Arbiter,
@@ -282,78 +288,82 @@ pub enum StartError {
 
 /// The arbiters of this process.
 pub struct Runtime {
-    shared: Arc<Shared>,
+    shared: Arc<RuntimeShared>,
 }
 
 impl Runtime {
     /// Starts `count` arbiters, at least one. Must be called in an actix system.
     ///
     /// # Errors
-    /// See [`StartError`].
+    /// See [`RuntimeStartError`].
     pub async fn start(
         count: u16,
-        membership: Membership,
+        membership: ClusterMembership,
         hosts: Arc<Hosts>,
         store: Store,
-        derive: Derive,
-    ) -> Result<Self, StartError> {
+        key_deriver: KeyDeriver,
+    ) -> Result<Self, RuntimeStartError> {
         let mut arbiters = Vec::new();
         let mut routers = Vec::new();
         for number in 0..count.max(1) {
             let arbiter = Arbiter::new();
             let (started, address) = oneshot::channel();
             arbiter.spawn_fn(move || {
-                let _ = started.send(Router { arbiter: number }.start());
+                let _ = started.send(ArbiterRouter { arbiter: number }.start());
             });
-            let address = RouterAddress(address.await.map_err(|_| StartError::Arbiter)?);
+            let address = RouterAddress(address.await.map_err(|_| RuntimeStartError::Arbiter)?);
             store.register(number, Arc::new(address.clone()));
             routers.push(address);
             arbiters.push((arbiter.handle(), Arc::new(AtomicUsize::new(0))));
         }
-        let Membership { member, table, peers } = membership;
-        let figures = routers.iter().map(|_| Figures::new()).collect();
-        let shared = Arc::new(Shared {
+        let ClusterMembership { member, table, peers } = membership;
+        let metrics = routers.iter().map(|_| ArbiterMetrics::new()).collect();
+        let shared = Arc::new(RuntimeShared {
             member,
-            figures,
+            metrics,
             routers,
             arbiters,
             store,
-            settings: Settings::new(hosts),
-            derive: ArcSwap::from_pointee(derive),
+            settings: LiveSettings::new(hosts),
+            derive: ArcSwap::from_pointee(key_deriver),
             password_length_min: AtomicUsize::new(0),
-            deriving: Semaphore::new(hashing_max()),
+            hashing_permits: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),
-            asks: Asks::default(),
-            answering: Answering::new(),
-            relayed: Relayed::new(),
-            removed: OnceLock::new(),
-            called: OnceLock::new(),
-            waking: Waking::default(),
+            requests: RuntimeRequests::default(),
+            responder: MemberResponder::new(),
+            relay: RequestRelay::new(),
+            removal_handler: OnceLock::new(),
+            call_handler: OnceLock::new(),
+            preload_queue: PreloadQueue::default(),
             table,
             peers,
-            dialler: OnceLock::new(),
+            dialer: OnceLock::new(),
         });
         for router in &shared.routers {
-            router.0.send(Install(Arc::clone(&shared))).await.map_err(|_| StartError::Arbiter)?;
+            router
+                .0
+                .send(InstallRuntime(Arc::clone(&shared)))
+                .await
+                .map_err(|_| RuntimeStartError::Arbiter)?;
         }
         let ours = Slot::all().filter(|slot| shared.table.owner(*slot).member == Some(member));
-        preload::wake(&shared, ours);
+        preload::preload(&shared, ours);
         Ok(Self { shared })
     }
 
     /// The common state of all arbiters.
-    pub fn shared(&self) -> Arc<Shared> {
+    pub fn shared(&self) -> Arc<RuntimeShared> {
         Arc::clone(&self.shared)
     }
 
     /// The functions for administrators.
-    pub fn administration(&self) -> Administration {
-        Administration { shared: self.shared() }
+    pub fn handle(&self) -> RuntimeHandle {
+        RuntimeHandle { shared: self.shared() }
     }
 
     /// Runs `f` on the arbiter with the least load. The load is the number of live [`Arc`]s of the arbiter's counter.
     /// `f` gets one, which it must keep as long as its work counts as load.
-    pub fn place(&self, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
+    pub fn spawn_least_loaded(&self, f: impl FnOnce(Arc<AtomicUsize>) + Send + 'static) {
         let least = self.shared.arbiters.iter().min_by_key(|(_, load)| Arc::strong_count(load));
         if let Some((arbiter, load)) = least {
             let load = Arc::clone(load);
@@ -363,7 +373,7 @@ impl Runtime {
 
     /// Resolves with the reason once the store has failed. Nothing is acknowledged from then on. The process must
     /// end, and open the store again.
-    pub async fn store_failed(&self) -> Failure {
+    pub async fn store_failed(&self) -> StoreFailure {
         let mut failure = self.shared.failure.subscribe();
         let why = failure.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
         match why {

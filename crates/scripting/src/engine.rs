@@ -11,21 +11,21 @@ use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{AnyUserData, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 use serde_json::Value as Json;
 use stentor_entities::protocol::is_internal;
-use stentor_entities::scripts::{Call, Declared, Hook, Program};
-use stentor_entities::webhooks::Kind;
+use stentor_entities::scripts::{CompiledScript, HookCall, ScriptHook, ScriptManifest};
+use stentor_entities::webhooks::WebhookEventKind;
 
-use crate::budget::Budget;
+use crate::budget::ExecutionBudget;
 use crate::json::{from_luau, to_luau};
 use crate::limits::{GARBAGE_BYTES_MAX, LINE_CHARS_MAX, LINES_PER_SECOND_MAX, MEMORY_BYTES_MAX};
-use crate::stanza::Handle;
-use crate::{Source, functions};
+use crate::stanza::StanzaHandle;
+use crate::{ScriptSource, functions};
 
 thread_local! {
-    static ENGINES: RefCell<Vec<(Weak<Code>, Engine)>> = RefCell::default();
+    static INTERPRETERS: RefCell<Vec<(Weak<CompiledCode>, LuauInterpreter)>> = RefCell::default();
 }
 
 #[derive(Debug)]
-struct Code {
+struct CompiledCode {
     file: String,
     bytecode: Vec<u8>,
     options: Json,
@@ -33,24 +33,24 @@ struct Code {
 
 /// A compiled script.
 #[derive(Debug)]
-struct Luau {
+struct LuauProgram {
     name: String,
-    code: Arc<Code>,
+    code: Arc<CompiledCode>,
     /// When the last second of logging began, its lines, and those that were left out since the last line.
-    logged: Mutex<(Instant, u64, u64)>,
+    log_throttle: Mutex<(Instant, u64, u64)>,
 }
 
 /// The call that an interpreter runs.
 #[derive(Default)]
-pub(crate) struct Running {
-    call: RefCell<Option<Call>>,
-    pub budget: Budget,
+pub(crate) struct RunningCall {
+    call: RefCell<Option<HookCall>>,
+    pub budget: ExecutionBudget,
 }
 
-impl Running {
+impl RunningCall {
     pub(crate) fn with<T>(
         &self,
-        work: impl FnOnce(&mut Call) -> std::result::Result<T, String>,
+        work: impl FnOnce(&mut HookCall) -> std::result::Result<T, String>,
     ) -> Result<T> {
         let mut call = self.call.try_borrow_mut().map_err(Error::runtime)?;
         let call = call.as_mut().ok_or_else(|| Error::runtime("this works only inside a hook"))?;
@@ -58,113 +58,118 @@ impl Running {
     }
 }
 
-struct Engine {
+struct LuauInterpreter {
     /// The top of the file.
-    top: Function,
+    main_chunk: Function,
     /// The script's own variables. The standard ones are behind it, and cannot be changed.
     globals: Table,
     stanza: AnyUserData,
-    running: Rc<Running>,
+    running: Rc<RunningCall>,
     lua: Lua,
 }
 
-impl Engine {
-    fn new(code: &Code) -> Result<Self> {
+impl LuauInterpreter {
+    fn new(code: &CompiledCode) -> Result<Self> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
-        let (lua, running) = (Lua::new_with(libraries, LuaOptions::default())?, Rc::new(Running::default()));
+        let (lua, running) =
+            (Lua::new_with(libraries, LuaOptions::default())?, Rc::new(RunningCall::default()));
         functions::install(&lua, &running)?;
         lua.globals().set("options", to_luau(&lua, &code.options, true)?)?;
-        let stanza = lua.create_userdata(Handle(Rc::clone(&running)))?;
+        let stanza = lua.create_userdata(StanzaHandle(Rc::clone(&running)))?;
         lua.sandbox(true)?;
         let chunk =
             lua.load(&code.bytecode[..]).set_mode(ChunkMode::Binary).set_name(format!("={}", code.file));
-        let top = chunk.into_function()?;
+        let main_chunk = chunk.into_function()?;
         lua.set_memory_limit(MEMORY_BYTES_MAX)?;
         let counted = Rc::clone(&running);
         let file = code.file.clone();
         lua.set_interrupt(move |lua| {
-            let Err(error) = counted.budget.step(0) else { return Ok(VmState::Continue) };
+            let Err(error) = counted.budget.charge_step(0) else { return Ok(VmState::Continue) };
             // The library gives the error of an interrupt no place.
-            Err(match (counted.budget.spent.get(), lua.inspect_stack(0, |it| it.current_line()).flatten()) {
-                (Some(why), Some(line)) => Error::runtime(format!("{file}:{line}: {why}")),
-                _ => error,
-            })
+            Err(
+                match (counted.budget.exhausted.get(), lua.inspect_stack(0, |it| it.current_line()).flatten())
+                {
+                    (Some(why), Some(line)) => Error::runtime(format!("{file}:{line}: {why}")),
+                    _ => error,
+                },
+            )
         });
-        let engine = Self { top, globals: lua.globals(), stanza, running, lua };
+        let engine = Self { main_chunk, globals: lua.globals(), stanza, running, lua };
         // This compiles the file's regular expressions, so that no call pays for that. The next run has the same error.
-        let _ = engine.begin(|| Ok(()));
+        let _ = engine.with_main_chunk(|| Ok(()));
         Ok(engine)
     }
 
     /// Runs the top of the file, and then `work`.
-    fn begin<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    fn with_main_chunk<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         if self.lua.used_memory() > GARBAGE_BYTES_MAX {
             self.lua.gc_collect()?;
         }
         self.running.budget.reset();
-        let done = self.top.call::<()>(()).and_then(|()| work());
+        let done = self.main_chunk.call::<()>(()).and_then(|()| work());
         self.globals.clear()?;
-        match self.running.budget.spent.get() {
+        match self.running.budget.exhausted.get() {
             Some(why) if done.is_ok() => Err(Error::runtime(why)),
             _ => done,
         }
     }
 
-    fn run(&self, call: Call) -> (Call, Result<Json>) {
-        let (hook, about, has_stanza) = (call.hook, Arc::clone(&call.about), call.stanza.is_some());
+    fn run(&self, call: HookCall) -> (HookCall, Result<Json>) {
+        let (hook, context, has_stanza) = (call.hook, Arc::clone(&call.context), call.stanza.is_some());
         let mut call = Some(call);
-        let value = self.begin(|| {
+        let value = self.with_main_chunk(|| {
             self.running.call.replace(call.take());
-            let (function, about) =
-                (self.globals.raw_get::<Function>(hook.name())?, to_luau(&self.lua, &about, false)?);
+            let (function, context) =
+                (self.globals.raw_get::<Function>(hook.name())?, to_luau(&self.lua, &context, false)?);
             let value: Value =
-                if has_stanza { function.call((&self.stanza, about)) } else { function.call(about) }?;
+                if has_stanza { function.call((&self.stanza, context)) } else { function.call(context) }?;
             Ok(from_luau(&value)?.0)
         });
         (call.or_else(|| self.running.call.take()).expect("it is in one of the two places"), value)
     }
 
-    fn declared(&self) -> Result<Declared> {
-        let mistake = |text: String| Err(Error::RuntimeError(text));
+    fn declarations(&self) -> Result<ScriptManifest> {
+        let script_error = |text: String| Err(Error::RuntimeError(text));
         let list = |name| self.globals.raw_get::<Option<Vec<String>>>(name).map(Option::unwrap_or_default);
         let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|it| it.is_function());
         let hooks: Vec<_> =
-            Hook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
+            ScriptHook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
         let (named, namespaces) = (list("events")?, list("namespaces")?);
         // A node has no scripts.
-        let kinds = || Kind::NAMED.iter().filter(|(_, kind)| *kind != Kind::ItemPublished);
+        let kinds =
+            || WebhookEventKind::NAMED.iter().filter(|(_, kind)| *kind != WebhookEventKind::ItemPublished);
         if let Some(unknown) = named.iter().find(|name| kinds().all(|(known, _)| known != name)) {
             let known: Vec<_> = kinds().map(|(name, _)| *name).collect();
-            return mistake(format!("events has {unknown}; allowed: {}", known.join(", ")));
+            return script_error(format!("events has {unknown}; allowed: {}", known.join(", ")));
         }
         let events: Vec<_> =
             kinds().filter(|(name, _)| named.iter().any(|it| it == name)).map(|(_, it)| *it).collect();
-        let names: Vec<_> = Hook::NAMED.iter().map(|(name, _)| *name).collect();
+        let names: Vec<_> = ScriptHook::NAMED.iter().map(|(name, _)| *name).collect();
         let mut globals = self.globals.pairs::<String, Value>().flatten();
         // Such a function is most likely a hook with a mistake in its name.
         match globals.find(|(name, value)| value.is_function() && !names.contains(&name.as_str())) {
-            Some((name, _)) => mistake(format!(
+            Some((name, _)) => script_error(format!(
                 "{name} is no hook; write `local function {name}`, or one of: {}",
                 names.join(", ")
             )),
             None if hooks.is_empty() => {
-                mistake(format!("it defines no hook; there are: {}", names.join(", ")))
+                script_error(format!("it defines no hook; there are: {}", names.join(", ")))
             }
-            None if !events.is_empty() && !hooks.contains(&Hook::Event) => {
-                mistake("events needs the function event".to_owned())
+            None if !events.is_empty() && !hooks.contains(&ScriptHook::Event) => {
+                script_error("events needs the function event".to_owned())
             }
-            None if namespaces.is_empty() == hooks.contains(&Hook::Request) => {
-                mistake("the function request and the list namespaces need each other".to_owned())
+            None if namespaces.is_empty() == hooks.contains(&ScriptHook::Request) => {
+                script_error("the function request and the list namespaces need each other".to_owned())
             }
             None if namespaces.iter().any(|it| is_internal(it)) => {
-                mistake("namespaces has one of the server's own".to_owned())
+                script_error("namespaces has one of the server's own".to_owned())
             }
-            None => Ok(Declared { hooks, events, namespaces }),
+            None => Ok(ScriptManifest { hooks, events, namespaces }),
         }
     }
 }
 
-pub(crate) fn shortened(mut text: String) -> String {
+pub(crate) fn truncate_text(mut text: String) -> String {
     if let Some((end, _)) = text.char_indices().nth(LINE_CHARS_MAX) {
         text.truncate(end);
         text.push('…');
@@ -173,7 +178,7 @@ pub(crate) fn shortened(mut text: String) -> String {
 }
 
 /// An error as one line, which begins with the file, and with the line if that is known.
-fn described(file: &str, error: &Error) -> String {
+fn describe_error(file: &str, error: &Error) -> String {
     let (mut cause, mut trace) = (error, "");
     while let Error::CallbackError { traceback, cause: inner } = cause {
         (cause, trace) = (inner, traceback);
@@ -187,62 +192,68 @@ fn described(file: &str, error: &Error) -> String {
     let (text, inner) = text.split_once("\nstack traceback:").unwrap_or((&text, ""));
     let line = |trace: &str| trace.split_once(&format!("{file}:"))?.1.split(':').next()?.parse::<u32>().ok();
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    shortened(match line(trace).or_else(|| line(inner)) {
+    truncate_text(match line(trace).or_else(|| line(inner)) {
         _ if text.starts_with(file) => text,
         Some(line) => format!("{file}:{line}: {text}"),
         None => format!("{file}: {text}"),
     })
 }
 
-pub(crate) fn compile(source: Source<'_>) -> std::result::Result<(Arc<dyn Program>, Declared), String> {
+pub(crate) fn compile(
+    source: ScriptSource<'_>,
+) -> std::result::Result<(Arc<dyn CompiledScript>, ScriptManifest), String> {
     let compiled = || {
         let bytecode = Compiler::new().compile(source.text)?;
-        let code = Code { file: source.file.to_owned(), bytecode, options: source.options.clone() };
-        let engine = Engine::new(&code)?;
-        Ok((engine.begin(|| engine.declared())?, Arc::new(code)))
+        let code = CompiledCode { file: source.file.to_owned(), bytecode, options: source.options.clone() };
+        let interpreter = LuauInterpreter::new(&code)?;
+        Ok((interpreter.with_main_chunk(|| interpreter.declarations())?, Arc::new(code)))
     };
-    let (declared, code) = compiled().map_err(|error| described(source.file, &error))?;
+    let (manifest, code) = compiled().map_err(|error| describe_error(source.file, &error))?;
     Ok((
-        Arc::new(Luau { name: source.name.to_owned(), code, logged: Mutex::new((Instant::now(), 0, 0)) }),
-        declared,
+        Arc::new(LuauProgram {
+            name: source.name.to_owned(),
+            code,
+            log_throttle: Mutex::new((Instant::now(), 0, 0)),
+        }),
+        manifest,
     ))
 }
 
-impl Program for Luau {
-    fn run(&self, call: Call) -> (Call, std::result::Result<Json, String>) {
-        let (call, value) = ENGINES.with_borrow_mut(|engines| {
-            if let Some((_, engine)) =
+impl CompiledScript for LuauProgram {
+    fn run(&self, call: HookCall) -> (HookCall, std::result::Result<Json, String>) {
+        let (call, value) = INTERPRETERS.with_borrow_mut(|engines| {
+            if let Some((_, interpreter)) =
                 engines.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
             {
-                return engine.run(call);
+                return interpreter.run(call);
             }
             // A reload has replaced the scripts.
             engines.retain(|(code, _)| code.strong_count() > 0);
-            match Engine::new(&self.code) {
-                Ok(engine) => {
-                    let result = engine.run(call);
-                    engines.push((Arc::downgrade(&self.code), engine));
+            match LuauInterpreter::new(&self.code) {
+                Ok(interpreter) => {
+                    let result = interpreter.run(call);
+                    engines.push((Arc::downgrade(&self.code), interpreter));
                     result
                 }
                 Err(error) => (call, Err(error)),
             }
         });
-        (call, value.map_err(|error| described(&self.code.file, &error)))
+        (call, value.map_err(|error| describe_error(&self.code.file, &error)))
     }
 
     fn log(&self, owner: &str, is_failure: bool, line: &str) {
-        let (since, lines, unsaid) = &mut *self.logged.lock();
+        let (since, lines, suppressed) = &mut *self.log_throttle.lock();
         if since.elapsed() >= Duration::from_secs(1) {
             (*since, *lines) = (Instant::now(), 0);
         }
         *lines += 1;
         if *lines > LINES_PER_SECOND_MAX {
-            return *unsaid += 1;
+            return *suppressed += 1;
         }
-        let (script, unsaid) = (&self.name, std::mem::take(unsaid));
+        let (script, suppressed) = (&self.name, std::mem::take(suppressed));
         match is_failure {
-            true => tracing::warn!(script, owner, reason = line, unsaid, "a script has failed"),
-            false => tracing::info!(script, owner, line, unsaid, "a script says"),
+            true => tracing::warn!(script, owner, reason = line, unsaid = suppressed, "a script has failed"),
+            false => tracing::info!(script, owner, line, unsaid = suppressed, "a script says"),
         }
     }
 }

@@ -13,15 +13,15 @@ use mlua::{Table, UserData, UserDataMethods, Value, Variadic};
 use regex::{Regex, RegexBuilder};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
-use stentor_entities::scripts::{Action, Question};
+use stentor_entities::scripts::{ScriptAction, WebRequest};
 use stentor_xmpp::Jid;
 
-use crate::engine::{Running, shortened};
+use crate::engine::{RunningCall, truncate_text};
 use crate::json::{from_luau, to_luau};
 use crate::limits::{REGEX_BYTES_MAX, REGEXES_MAX};
 
 /// The standard functions that would load code, keep something beyond a call, or give another result in each run.
-const REMOVED: [&str; 7] =
+const REMOVED_GLOBALS: [&str; 7] =
     ["collectgarbage", "gcinfo", "getfenv", "loadstring", "print", "require", "setfenv"];
 
 /// Searches for plain text are single steps, and take the product of both sizes at worst.
@@ -40,22 +40,25 @@ end
 "#;
 
 /// A regular expression, which takes linear time.
-struct Pattern(Regex, Rc<Running>);
+struct ScriptRegex(Regex, Rc<RunningCall>);
 
-impl UserData for Pattern {
+impl UserData for ScriptRegex {
     fn add_methods<M: UserDataMethods<Self>>(methods: &mut M) {
         methods.add_method("find", |_, Self(regex, running), text: Option<BorrowedStr>| {
             let Some(text) = text else { return Ok(None) };
-            running.budget.step(text.len()).map(|()| regex.find(&text).map(|found| found.as_str().to_owned()))
+            running
+                .budget
+                .charge_step(text.len())
+                .map(|()| regex.find(&text).map(|found| found.as_str().to_owned()))
         });
         methods.add_method(
             "replace",
             |_, Self(regex, running), (text, by): (Option<BorrowedStr>, BorrowedStr)| {
                 let Some(text) = text else { return Ok(None) };
                 let (mut replaced, mut end) = (String::new(), 0);
-                running.budget.step(text.len())?;
+                running.budget.charge_step(text.len())?;
                 for found in regex.find_iter(&text) {
-                    running.budget.step(by.len())?;
+                    running.budget.charge_step(by.len())?;
                     replaced.extend([text.get(end..found.start()).unwrap_or_default(), &by]);
                     end = found.end();
                 }
@@ -66,23 +69,23 @@ impl UserData for Pattern {
 }
 
 /// Adds functions to a table. Each gets the running call.
-struct Adding<'a>(&'a Lua, &'a Rc<Running>, Table);
+struct FunctionRegistrar<'a>(&'a Lua, &'a Rc<RunningCall>, Table);
 
-impl Adding<'_> {
-    fn add<A: FromLuaMulti, R: IntoLuaMulti>(
+impl FunctionRegistrar<'_> {
+    fn register<A: FromLuaMulti, R: IntoLuaMulti>(
         &self,
         name: &str,
-        function: impl Fn(&Lua, &Rc<Running>, A) -> Result<R> + 'static,
+        function: impl Fn(&Lua, &Rc<RunningCall>, A) -> Result<R> + 'static,
     ) -> Result<()> {
         let running = Rc::clone(self.1);
         self.2.set(name, self.0.create_function(move |lua, arguments| function(lua, &running, arguments))?)
     }
 }
 
-impl Running {
+impl RunningCall {
     fn json(&self, value: &Value) -> Result<Json> {
         let (json, bytes) = from_luau(value)?;
-        self.budget.step(bytes).map(|()| json)
+        self.budget.charge_step(bytes).map(|()| json)
     }
 }
 
@@ -90,16 +93,16 @@ fn address(text: &str) -> Result<Jid> {
     Jid::parse(text).map_err(|why| Error::runtime(format!("{text:?} is no address: {why}")))
 }
 
-pub(crate) fn install(lua: &Lua, running: &Rc<Running>) -> Result<()> {
-    REMOVED.into_iter().try_for_each(|name| lua.globals().set(name, Value::Nil))?;
+pub(crate) fn install(lua: &Lua, running: &Rc<RunningCall>) -> Result<()> {
+    REMOVED_GLOBALS.into_iter().try_for_each(|name| lua.globals().set(name, Value::Nil))?;
     lua.load(PRELUDE).set_name("=prelude").exec()?;
-    let global = Adding(lua, running, lua.globals());
-    of_the_call(&global)?;
-    pure(&global)?;
-    let json = Adding(lua, running, lua.create_table()?);
-    json.add("encode", |_, it, value: Value| Ok(it.json(&value)?.to_string()))?;
-    json.add("decode", |lua, it, text: BorrowedStr| {
-        it.budget.step(text.len())?;
+    let global = FunctionRegistrar(lua, running, lua.globals());
+    install_call_functions(&global)?;
+    install_pure_functions(&global)?;
+    let json = FunctionRegistrar(lua, running, lua.create_table()?);
+    json.register("encode", |_, it, value: Value| Ok(it.json(&value)?.to_string()))?;
+    json.register("decode", |lua, it, text: BorrowedStr| {
+        it.budget.charge_step(text.len())?;
         to_luau(
             lua,
             &serde_json::from_str(&text).map_err(|why| Error::runtime(format!("this is no JSON: {why}")))?,
@@ -109,79 +112,81 @@ pub(crate) fn install(lua: &Lua, running: &Rc<Running>) -> Result<()> {
     lua.globals().set("json", json.2)
 }
 
-fn of_the_call(global: &Adding<'_>) -> Result<()> {
-    global.add("now", |_, it, ()| it.with(|call| Ok(call.now as f64 / 1_000.0)))?;
-    global.add("get", |lua, it, name: BorrowedStr| {
+fn install_call_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
+    global.register("now", |_, it, ()| it.with(|call| Ok(call.now as f64 / 1_000.0)))?;
+    global.register("get", |lua, it, name: BorrowedStr| {
         it.with(|call| Ok(to_luau(lua, call.get(&name), false)))?
     })?;
-    global.add("set", |_, it, (name, value, seconds): (BorrowedStr, Value, Option<f64>)| {
+    global.register("set", |_, it, (name, value, seconds): (BorrowedStr, Value, Option<f64>)| {
         let value = it.json(&value)?;
         it.with(|call| call.set(&name, value, seconds))
     })?;
-    global.add("count", |_, it, (name, seconds): (BorrowedStr, Option<f64>)| {
-        it.with(|call| call.count(&name, seconds))
+    global.register("count", |_, it, (name, seconds): (BorrowedStr, Option<f64>)| {
+        it.with(|call| call.increment(&name, seconds))
     })?;
-    global.add("timer", |_, it, (name, seconds, data): (BorrowedStr, Option<f64>, Value)| {
+    global.register("timer", |_, it, (name, seconds, data): (BorrowedStr, Option<f64>, Value)| {
         let data = it.json(&data)?;
-        it.with(|call| call.timer(&name, seconds, data))
+        it.with(|call| call.set_timer(&name, seconds, data))
     })?;
-    global.add("send", |_, it, (to, text): (String, Value)| match it.json(&text)? {
-        Json::String(text) if !text.is_empty() => it.with(|call| call.act(Action::Send { to, text })),
+    global.register("send", |_, it, (to, text): (String, Value)| match it.json(&text)? {
+        Json::String(text) if !text.is_empty() => {
+            it.with(|call| call.add_action(ScriptAction::Send { to, text }))
+        }
         _ => Err(Error::runtime("send needs an address and a text")),
     })?;
-    global.add("call", |_, it, (operation, input): (String, Value)| {
+    global.register("call", |_, it, (operation, input): (String, Value)| {
         let input = if input.is_nil() { json!({}) } else { it.json(&input)? };
-        it.with(|call| call.act(Action::Call { operation, input }))
+        it.with(|call| call.add_action(ScriptAction::HookCall { operation, input }))
     })?;
-    global.add("ask", |lua, it, (service, body): (String, Value)| {
+    global.register("ask", |lua, it, (service, body): (String, Value)| {
         let body = it.json(&body)?;
-        to_luau(lua, &it.with(|call| call.ask(Question { service, body }))?, false)
+        to_luau(lua, &it.with(|call| call.call_service(WebRequest { service, body }))?, false)
     })?;
-    global.add("log", |_, it, parts: Variadic<Value>| {
+    global.register("log", |_, it, parts: Variadic<Value>| {
         let parts: Vec<_> =
-            parts.iter().take(16).map(|it| it.to_string().map(shortened)).collect::<Result<_>>()?;
-        it.with(|call| call.log(shortened(parts.join(" "))))
+            parts.iter().take(16).map(|it| it.to_string().map(truncate_text)).collect::<Result<_>>()?;
+        it.with(|call| call.log(truncate_text(parts.join(" "))))
     })?;
-    global.add("tally", |_, it, name: BorrowedStr| it.with(|call| call.tally(&name)))
+    global.register("tally", |_, it, name: BorrowedStr| it.with(|call| call.increment_metric(&name)))
 }
 
-fn pure(global: &Adding<'_>) -> Result<()> {
-    global.add("refuse", |lua, _, (text, condition): (Option<String>, Option<String>)| {
-        let text = text.map_or_else(|| "This is not allowed here.".to_owned(), shortened);
+fn install_pure_functions(global: &FunctionRegistrar<'_>) -> Result<()> {
+    global.register("refuse", |lua, _, (text, condition): (Option<String>, Option<String>)| {
+        let text = text.map_or_else(|| "This is not allowed here.".to_owned(), truncate_text);
         to_luau(lua, &json!({ "refuse": text, "condition": condition }), false)
     })?;
-    global.add("bare", |_, _, text: BorrowedStr| Ok(address(&text)?.bare().to_owned()))?;
-    global.add("domain", |_, _, text: BorrowedStr| Ok(address(&text)?.domain().to_owned()))?;
-    global.add("in_network", |_, _, (address, network): (BorrowedStr, BorrowedStr)| {
+    global.register("bare", |_, _, text: BorrowedStr| Ok(address(&text)?.bare().to_owned()))?;
+    global.register("domain", |_, _, text: BorrowedStr| Ok(address(&text)?.domain().to_owned()))?;
+    global.register("in_network", |_, _, (address, network): (BorrowedStr, BorrowedStr)| {
         let network: IpNet = network
             .parse()
             .map_err(|_| Error::runtime(format!("{} is no network, such as 10.0.0.0/8", &*network)))?;
         Ok(address.parse::<IpAddr>().is_ok_and(|address| network.contains(&address.to_canonical())))
     })?;
-    global.add("sha256", |_, it, text: BorrowedBytes| {
-        it.budget.step(text.len()).map(|()| HEXLOWER.encode(&Sha256::digest(&*text)))
+    global.register("sha256", |_, it, text: BorrowedBytes| {
+        it.budget.charge_step(text.len()).map(|()| HEXLOWER.encode(&Sha256::digest(&*text)))
     })?;
-    global.add("hmac_sha256", |_, it, (key, text): (BorrowedBytes, BorrowedBytes)| {
-        it.budget.step(key.len() + text.len())?;
+    global.register("hmac_sha256", |_, it, (key, text): (BorrowedBytes, BorrowedBytes)| {
+        it.budget.charge_step(key.len() + text.len())?;
         let mac = Hmac::<Sha256>::new_from_slice(&key).map_err(Error::runtime)?;
         Ok(HEXLOWER.encode(&mac.chain_update(&*text).finalize().into_bytes()))
     })?;
     // The top of a file runs with each call, so an expression is compiled only the first time.
     let known = RefCell::new(HashMap::<String, AnyUserData>::new());
-    global.add("regex", move |lua, it, pattern: BorrowedStr| {
+    global.register("regex", move |lua, it, script_regex: BorrowedStr| {
         let mut known = known.borrow_mut();
-        if let Some(compiled) = known.get(&*pattern) {
+        if let Some(compiled) = known.get(&*script_regex) {
             return Ok(compiled.clone());
         }
         let regex =
-            RegexBuilder::new(&pattern).size_limit(REGEX_BYTES_MAX).build().map_err(Error::runtime)?;
-        it.budget.look_at_time()?;
+            RegexBuilder::new(&script_regex).size_limit(REGEX_BYTES_MAX).build().map_err(Error::runtime)?;
+        it.budget.check_cpu_time()?;
         if known.len() >= REGEXES_MAX {
             // Luau does not know their size, and would keep them for long.
             known.drain().try_for_each(|(_, compiled)| compiled.destroy())?;
         }
-        let compiled = lua.create_userdata(Pattern(regex, Rc::clone(it)))?;
-        known.insert(pattern.to_owned(), compiled.clone());
+        let compiled = lua.create_userdata(ScriptRegex(regex, Rc::clone(it)))?;
+        known.insert(script_regex.to_owned(), compiled.clone());
         Ok(compiled)
     })
 }

@@ -34,11 +34,11 @@ pub(crate) fn to_luau(lua: &Lua, json: &Json, is_readonly: bool) -> Result<Value
 /// Returns the value, and its size.
 pub(crate) fn from_luau(value: &Value) -> Result<(Json, usize)> {
     let mut bytes = 0;
-    converted(value, 0, &mut bytes).map(|json| (json, bytes))
+    convert_value(value, 0, &mut bytes).map(|json| (json, bytes))
 }
 
 /// The limits also end a table that has itself, or has another one many times.
-fn converted(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json> {
+fn convert_value(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json> {
     *bytes += 8 + value.as_string().map_or(0, |text| text.as_bytes().len());
     if depth > VALUE_DEPTH_MAX || *bytes > VALUE_BYTES_MAX {
         return Err(Error::runtime(format!(
@@ -56,7 +56,7 @@ fn converted(value: &Value, depth: usize, bytes: &mut usize) -> Result<Json> {
             let (length, mut items, mut fields) = (table.raw_len(), Vec::new(), Map::new());
             for pair in table.pairs::<Value, Value>() {
                 let (key, item) = pair?;
-                match (converted(&key, depth, bytes)?, converted(&item, depth + 1, bytes)?) {
+                match (convert_value(&key, depth, bytes)?, convert_value(&item, depth + 1, bytes)?) {
                     (Json::String(name), field) if length == 0 => drop(fields.insert(name, field)),
                     (Json::Number(index), item)
                         if index.as_u64().is_some_and(|it| (1..=length as u64).contains(&it)) =>

@@ -27,11 +27,11 @@ mod tests;
 use std::sync::Arc;
 
 use serde_json::Value;
-use stentor_entities::scripts::{Declared, Program};
+use stentor_entities::scripts::{CompiledScript, ScriptManifest};
 
 /// A script's text, and what its settings give it.
 #[derive(Clone, Copy, Debug)]
-pub struct Source<'a> {
+pub struct ScriptSource<'a> {
     /// The script's name.
     pub name: &'a str,
     /// The file, as errors name it.
@@ -46,7 +46,7 @@ pub struct Source<'a> {
 ///
 /// # Errors
 /// A sentence, which begins with the file and the line if the mistake has one.
-pub fn compile(source: Source<'_>) -> Result<(Arc<dyn Program>, Declared), String> {
+pub fn compile(source: ScriptSource<'_>) -> Result<(Arc<dyn CompiledScript>, ScriptManifest), String> {
     #[cfg(feature = "luau")]
     return engine::compile(source);
     #[cfg(not(feature = "luau"))]

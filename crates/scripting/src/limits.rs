@@ -9,7 +9,7 @@ pub(crate) const STEP_BYTES: usize = 32;
 /// The CPU time of one call. It only ends calls whose single steps are slow, such as those that copy megabytes.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(250);
 /// Steps between two looks at the CPU time.
-pub(crate) const STEPS_UNTIMED: u64 = 64;
+pub(crate) const STEPS_PER_TIME_CHECK: u64 = 64;
 /// The memory of one interpreter.
 pub(crate) const MEMORY_BYTES_MAX: usize = 16 << 20;
 /// With more garbage, it is collected before the next call. Luau does not collect when an allocation fails.

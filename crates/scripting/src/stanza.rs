@@ -4,17 +4,17 @@ use std::rc::Rc;
 
 use mlua::{Error, Lua, Result, UserData, UserDataFields, UserDataMethods, Value};
 use serde_json::{Map, Value as Json, json};
-use stentor_xml::Node;
+use stentor_xml::ElementRef;
 use stentor_xmpp::{Jid, Stanza, StanzaType, ns};
 
-use crate::engine::Running;
+use crate::engine::RunningCall;
 use crate::json::to_luau;
 use crate::limits::VALUE_DEPTH_MAX;
 
 /// Stands for the stanza of the running call.
-pub(crate) struct Handle(pub Rc<Running>);
+pub(crate) struct StanzaHandle(pub Rc<RunningCall>);
 
-impl Handle {
+impl StanzaHandle {
     fn read<T>(&self, read: impl FnOnce(&Stanza) -> T) -> Result<T> {
         self.0.with(|call| call.stanza.as_ref().map(read).ok_or_else(|| "this hook has no stanza".to_owned()))
     }
@@ -26,12 +26,12 @@ impl Handle {
             let child = stanza.children().find(|it| fits(name, it.name) && fits(namespace, it.namespace));
             (child.map_or(0, |it| it.bytes.len()), child.map(|child| stanza.element(child)))
         })?;
-        self.0.budget.step(size)?;
+        self.0.budget.charge_step(size)?;
         to_luau(lua, &child.map(|child| tree(child.root(), 0)).transpose()?.unwrap_or_default(), true)
     }
 }
 
-fn tree(element: Node<'_>, depth: usize) -> Result<Json> {
+fn tree(element: ElementRef<'_>, depth: usize) -> Result<Json> {
     if depth > VALUE_DEPTH_MAX {
         return Err(Error::runtime(format!("the element has more than {VALUE_DEPTH_MAX} levels")));
     }
@@ -46,7 +46,7 @@ fn tree(element: Node<'_>, depth: usize) -> Result<Json> {
     Ok(tree)
 }
 
-fn type_of(stanza: &Stanza) -> &'static str {
+fn stanza_type(stanza: &Stanza) -> &'static str {
     match stanza.stanza_type() {
         StanzaType::Message(kind) => kind.name().unwrap_or("normal"),
         StanzaType::Presence(kind) => kind.name().unwrap_or("available"),
@@ -55,25 +55,29 @@ fn type_of(stanza: &Stanza) -> &'static str {
 }
 
 /// The texts in all languages, so that none passes a filter unseen.
-fn body_of(stanza: &Stanza) -> Option<String> {
+fn body_text(stanza: &Stanza) -> Option<String> {
     let bodies = stanza.children().filter(|child| child.is("body", ns::CLIENT));
     bodies.map(|body| stanza.element(body).text()).reduce(|all, next| format!("{all}\n{next}"))
 }
 
-impl UserData for Handle {
+impl UserData for StanzaHandle {
     fn add_fields<F: UserDataFields<Self>>(fields: &mut F) {
         fields.add_field_method_get("from", |_, it| it.read(|stanza| stanza.from().map(Jid::to_string)));
         fields.add_field_method_get("to", |_, it| it.read(|stanza| stanza.to().map(Jid::to_string)));
         fields.add_field_method_get("id", |_, it| it.read(|stanza| stanza.id().map(str::to_owned)));
-        fields.add_field_method_get("type", |_, it| it.read(type_of));
+        fields.add_field_method_get("type", |_, it| it.read(stanza_type));
         fields.add_field_method_get("payload", |lua, it| it.child(lua, None, None));
         fields.add_field_method_get("body", |_, it| {
-            let body = it.read(body_of)?;
-            it.0.budget.step(body.as_ref().map_or(0, String::len)).map(|()| body)
+            let body = it.read(body_text)?;
+            it.0.budget.charge_step(body.as_ref().map_or(0, String::len)).map(|()| body)
         });
         fields.add_field_method_set("body", |_, it, text: Option<String>| {
-            it.0.budget.step(it.read(Stanza::size)?)?;
-            if it.read(body_of)? == text { Ok(()) } else { it.0.with(|call| call.set_body(text.as_deref())) }
+            it.0.budget.charge_step(it.read(Stanza::size)?)?;
+            if it.read(body_text)? == text {
+                Ok(())
+            } else {
+                it.0.with(|call| call.set_body(text.as_deref()))
+            }
         });
     }
 
@@ -82,11 +86,11 @@ impl UserData for Handle {
             it.child(lua, Some(&name), namespace.as_deref())
         });
         methods.add_method("add", |_, it, xml: String| {
-            it.0.budget.step(it.read(Stanza::size)? + xml.len())?;
-            it.0.with(|call| call.add(&xml))
+            it.0.budget.charge_step(it.read(Stanza::size)? + xml.len())?;
+            it.0.with(|call| call.add_child(&xml))
         });
         methods.add_method("remove", |_, it, (name, namespace): (String, String)| {
-            it.0.with(|call| call.remove(&name, &namespace))
+            it.0.with(|call| call.remove_children(&name, &namespace))
         });
     }
 }

@@ -1,16 +1,16 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use stentor_entities::scripts::{Call, Hook, Script};
+use stentor_entities::scripts::{HookCall, Script, ScriptHook};
 use stentor_xmpp::Stanza;
 
-use crate::{Source, compile};
+use crate::{ScriptSource, compile};
 
 fn script(text: &str) -> Result<Arc<Script>, String> {
-    let (program, declared) =
-        compile(Source { name: "t", file: "t.luau", text, options: &json!({ "list": [1] }) })?;
+    let (program, manifest) =
+        compile(ScriptSource { name: "t", file: "t.luau", text, options: &json!({ "list": [1] }) })?;
     let (name, services) = ("t".to_owned(), vec!["s".to_owned()]);
-    let (domains, figures) = Default::default();
+    let (domains, metrics) = Default::default();
     let (allows_on_failure, has_role, answer_milliseconds_max) = (false, false, 1);
     Ok(Arc::new(Script {
         name,
@@ -20,15 +20,15 @@ fn script(text: &str) -> Result<Arc<Script>, String> {
         has_role,
         services,
         answer_milliseconds_max,
-        declared,
+        manifest,
         program,
-        figures,
+        metrics,
     }))
 }
 
-fn call(script: &Arc<Script>) -> Call {
+fn call(script: &Arc<Script>) -> HookCall {
     let xml = "<message from='a@x/r' to='b@y' id='1' type='chat'><body>Ünë text</body><x xmlns='urn:x' a='1'><y>z</y></x></message>";
-    Call::new(script, Hook::Sent, 5_000, Stanza::parse(xml).ok(), Arc::new(json!({ "age": 7 })))
+    HookCall::new(script, ScriptHook::Sent, 5_000, Stanza::parse(xml).ok(), Arc::new(json!({ "age": 7 })))
 }
 
 /// The text of the refusal with which these statements end, or the reason of their failure.
@@ -116,9 +116,9 @@ fn no_variable_outlives_a_call() {
 fn question_stands_even_if_the_script_catches_it() {
     let script =
         script("function sent() local _, it = pcall(ask, 's', { 1 }) return refuse(it.word) end").unwrap();
-    assert_eq!(call(&script).run().0.work.question.unwrap().body, json!([1]));
+    assert_eq!(call(&script).run().0.effects.request.unwrap().body, json!([1]));
     let mut again = call(&script);
-    again.answers.push(("s".to_owned(), Ok(json!({ "word": "no" }))));
+    again.responses.push(("s".to_owned(), Ok(json!({ "word": "no" }))));
     assert_eq!(again.run().1.unwrap().refuse.unwrap(), "no");
 }
 
@@ -134,7 +134,7 @@ fn mistakes_of_a_file_are_named() {
         ("events = { 'account.new' } function event() end", "events has account.new; allowed: "),
         ("function request() end", "need each other"),
     ] {
-        let mistake = script(text).expect_err(text);
-        assert!(mistake.contains(expected), "{text}: {mistake}");
+        let error = script(text).expect_err(text);
+        assert!(error.contains(expected), "{text}: {error}");
     }
 }

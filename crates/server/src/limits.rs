@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use stentor_admin::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_LINGER};
+use stentor_admin::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_LINGER_TIMEOUT};
 
 /// File descriptors that clients cannot use. They are reserved for the control socket, the store, HTTP, and the links
 /// between members.
-pub const DESCRIPTORS_KEPT: u64 = 256;
+pub const DESCRIPTORS_RESERVED: u64 = 256;
 
-const _: () = assert!(DESCRIPTORS_KEPT as usize > 4 * CONTROL_CONNECTIONS_MAX);
+const _: () = assert!(DESCRIPTORS_RESERVED as usize > 4 * CONTROL_CONNECTIONS_MAX);
 
 /// If the configuration has no limit for streams, there may be one for each so many bytes of memory. That is about what
 /// an idle one needs, with its account.
@@ -30,42 +30,44 @@ const _: () = assert!(HTTP_CONNECTIONS_MIN as usize > stentor_net::limits::HTTP_
 pub const BOSH_SESSIONS_MIN: u64 = 10_000;
 
 /// The time between two checks whether all sessions have ended, while the server drains.
-pub const DRAIN_CHECK: Duration = Duration::from_millis(20);
+pub const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time limit for moving a draining member's accounts to the others. Some hundred slots take about a second. The
 /// rest moves when the member leaves.
-pub const MOVE_TIME: Duration = Duration::from_secs(60);
+pub const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time limit for the store to remove a member that leaves, or to report that others have removed it. It is
 /// enough for an answer, and longer than a lease.
-pub const LEAVE_TIME: Duration = Duration::from_secs(5);
+pub const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time limit from the end of the sessions to the end of the process. In this time, the control socket finishes
 /// its replies, a member leaves, and the store closes. It is longer than the first two together. So if it is not
 /// enough, the store is the cause.
-pub const END_TIME: Duration = Duration::from_secs(10);
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// When the server ends: the time to store the stanzas that other servers have sent.
-pub const PEERS_TIME: Duration = Duration::from_secs(2);
+pub const PEER_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-const _: () =
-    assert!(PEERS_TIME.as_secs() + CONTROL_LINGER.as_secs() + LEAVE_TIME.as_secs() < END_TIME.as_secs());
+const _: () = assert!(
+    PEER_DRAIN_TIMEOUT.as_secs() + CONTROL_LINGER_TIMEOUT.as_secs() + LEAVE_TIMEOUT.as_secs()
+        < SHUTDOWN_TIMEOUT.as_secs()
+);
 
 /// The time between two checks whether a member still has its lease, while it moves its accounts.
-pub const LEASE_CHECK: Duration = Duration::from_millis(200);
+pub const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The time between two checks whether certificates expire soon, or were renewed.
-pub const CERTIFICATES_CHECK: Duration = Duration::from_secs(24 * 3_600);
+pub const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
 /// How long the certificate of a stored domain is used before its files are read again.
-pub const CERTIFICATE_KEPT: Duration = Duration::from_secs(3_600);
+pub const CERTIFICATE_CACHE_TTL: Duration = Duration::from_secs(3_600);
 
 /// The same if they could not be used.
-pub const CERTIFICATE_MISSED: Duration = Duration::from_secs(10);
+pub const CERTIFICATE_ERROR_TTL: Duration = Duration::from_secs(10);
 
 /// How long the store may take to answer a question about readiness. A server with slower logins is not ready, and
 /// the answer must not be delayed any longer.
-pub const READY_TIME: Duration = Duration::from_secs(2);
+pub const READINESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The size of one script's actions that wait. Beyond it, the oldest are dropped, and count as a failure.
 pub(crate) const SCRIPT_BACKLOG_BYTES_MAX: u64 = 1 << 30;
@@ -77,7 +79,7 @@ pub(crate) const WARNINGS_MAX: usize = 200;
 pub(crate) const WARNING_CHARS_MAX: usize = 1_000;
 
 /// How long `stentor setup` waits for the certificate. An order takes some seconds.
-pub(crate) const SETUP_TIME: Duration = Duration::from_secs(180);
+pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The time between two of its questions.
-pub(crate) const SETUP_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const SETUP_POLL_INTERVAL: Duration = Duration::from_millis(500);

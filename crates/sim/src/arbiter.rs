@@ -4,58 +4,58 @@
 mod actor;
 mod driver;
 
-use crate::crowd::Holds;
-use crate::member::Outgoing;
-use crate::session::Session;
-use crate::stage::{InMember, Stage};
-use actor::Actor;
-pub(crate) use driver::{Questioner, Questions};
+use crate::context::{MemberEvent, SimContext};
+use crate::load::MemberMemory;
+use crate::member::MemberOutput;
+use crate::session::SimSession;
+use actor::SimActor;
+pub(crate) use driver::{SimRequester, SimRequests};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::SessionEnd;
-use stentor_cluster::arbiter::{ArbiterState, Driver, ToMember};
-use stentor_cluster::wire::Source;
-use stentor_engine::{Event, Key, Mail, SessionKey, ToSession};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
+use stentor_cluster::wire::EventSource;
+use stentor_engine::{EntityEvent, EntityKey, SessionKey, SupervisorMessage, ToSession};
 use stentor_entities::Hosts;
 
 /// An arbiter of a simulated member.
 #[derive(Debug)]
-pub(crate) struct Arbiter {
+pub(crate) struct SimArbiter {
     state: ArbiterState,
     pub hosts: Arc<Hosts>,
-    questions: Arc<Questions>,
-    entities: BTreeMap<Key, Actor>,
-    sessions: BTreeMap<u64, Session>,
+    requests: Arc<SimRequests>,
+    entities: BTreeMap<EntityKey, SimActor>,
+    sessions: BTreeMap<u64, SimSession>,
     actors: u64,
 }
 
 /// An arbiter while it handles an event.
-pub(crate) struct Turn<'a> {
-    pub arbiter: &'a mut Arbiter,
-    pub stage: &'a mut Stage,
-    pub out: &'a mut Outgoing,
+pub(crate) struct SimDriver<'a> {
+    pub arbiter: &'a mut SimArbiter,
+    pub sim: &'a mut SimContext,
+    pub out: &'a mut MemberOutput,
 }
 
-impl Arbiter {
-    pub(crate) fn new(state: ArbiterState, hosts: Arc<Hosts>, questions: Arc<Questions>) -> Self {
+impl SimArbiter {
+    pub(crate) fn new(state: ArbiterState, hosts: Arc<Hosts>, requests: Arc<SimRequests>) -> Self {
         let (entities, sessions) = (BTreeMap::new(), BTreeMap::new());
-        Self { state, hosts, questions, entities, sessions, actors: 0 }
+        Self { state, hosts, requests, entities, sessions, actors: 0 }
     }
 
-    /// Moves its users and its sessions into `holds`. The rest stays.
-    pub(crate) fn give_up(&mut self, holds: &mut Holds) {
+    /// Moves its users and its sessions into `memory`. The rest stays.
+    pub(crate) fn move_memory_into(&mut self, memory: &mut MemberMemory) {
         let (entities, sessions) = (std::mem::take(&mut self.entities), std::mem::take(&mut self.sessions));
-        let owner = |session: &Session| self.state.table().owner(session.slot()).member;
-        let is_elsewhere = |session: &&Session| owner(session) != Some(self.state.me());
-        holds.users += entities.len();
-        holds.sessions += sessions.len();
-        holds.sessions_of_others += sessions.values().filter(is_elsewhere).count();
-        holds.for_users.add(entities);
-        holds.for_sessions.add(sessions);
+        let owner = |session: &SimSession| self.state.table().owner(session.slot()).member;
+        let is_elsewhere = |session: &&SimSession| owner(session) != Some(self.state.me());
+        memory.users += entities.len();
+        memory.sessions += sessions.len();
+        memory.remote_sessions += sessions.values().filter(is_elsewhere).count();
+        memory.for_users.add(entities);
+        memory.for_sessions.add(sessions);
     }
 
     /// A client has connected.
-    pub(crate) fn open(&mut self, serial: u64, make: impl FnOnce(SessionKey) -> Session) {
+    pub(crate) fn open(&mut self, serial: u64, make: impl FnOnce(SessionKey) -> SimSession) {
         let key = self.session_key(serial);
         self.sessions.insert(serial, make(key));
     }
@@ -65,76 +65,86 @@ impl Arbiter {
     }
 }
 
-impl Turn<'_> {
-    pub(crate) fn handle(&mut self, what: InMember) {
+impl SimDriver<'_> {
+    pub(crate) fn handle(&mut self, what: MemberEvent) {
         match what {
-            InMember::Arbiter(_, what) => self.decide().take(what),
-            InMember::Event(key, event) => self.decide().dispatch(Source::Member, key, event),
-            InMember::News(key, epoch, news) => self.decide().deliver_own(&key, epoch, Event::Peer(news)),
-            InMember::Mail(key, number, mail) => self.mail(&key, number, mail),
-            InMember::Offer(table, offer) => {
-                if let Some(epoch) = self.decide().takes_offers(&offer.recipient, table) {
-                    self.post(&offer.recipient, epoch, Mail::Offer(Arc::clone(&offer)));
+            MemberEvent::Arbiter(_, what) => self.decide().handle(what),
+            MemberEvent::Event(key, event) => self.decide().dispatch(EventSource::Member, key, event),
+            MemberEvent::Peer(key, epoch, news) => {
+                self.decide().deliver_own(&key, epoch, EntityEvent::Peer(news))
+            }
+            MemberEvent::Mail(key, number, mail) => self.handle_mail(&key, number, mail),
+            MemberEvent::Offer(table, offer) => {
+                if let Some(epoch) = self.decide().epoch_for_offer(&offer.recipient, table) {
+                    self.post(&offer.recipient, epoch, SupervisorMessage::Offer(Arc::clone(&offer)));
                 }
             }
-            InMember::Rows(key, epoch, token, rows) => self.decide().loaded(&key, epoch, token, rows),
-            InMember::Timer(_, timer) => self.decide().expired(timer),
-            InMember::Session(serial, message) => self.told(serial, message),
-            InMember::Wire(serial, what) => self.session(serial, |session, stage| session.read(what, stage)),
-            InMember::Flushed(serial, n) => self.session(serial, |session, stage| session.flushed(n, stage)),
-            InMember::Cut(serial) => self.session(serial, Session::lose),
-            InMember::SessionTimer(serial, timer) => {
-                self.session(serial, |session, stage| session.timer(timer, stage));
+            MemberEvent::Rows(key, epoch, token, rows) => {
+                self.decide().on_query_result(&key, epoch, token, rows)
             }
-            InMember::End(_) => {
+            MemberEvent::Timer(_, timer) => self.decide().on_timer(timer),
+            MemberEvent::Session(serial, message) => self.deliver_to_session(serial, message),
+            MemberEvent::Wire(serial, what) => {
+                self.with_session(serial, |session, sim| session.read(what, sim))
+            }
+            MemberEvent::Flushed(serial, n) => {
+                self.with_session(serial, |session, sim| session.on_flushed(n, sim))
+            }
+            MemberEvent::Cut(serial) => self.with_session(serial, SimSession::on_connection_lost),
+            MemberEvent::SimSessionTimer(serial, timer) => {
+                self.with_session(serial, |session, sim| session.on_timer(timer, sim));
+            }
+            MemberEvent::End(_) => {
                 let sessions: Vec<u64> = self.arbiter.sessions.keys().copied().collect();
-                sessions.into_iter().for_each(|serial| self.session(serial, Session::lose));
+                sessions
+                    .into_iter()
+                    .for_each(|serial| self.with_session(serial, SimSession::on_connection_lost));
             }
             _ => {}
         }
     }
 
     /// A message to another member found no room on the link.
-    pub(crate) fn not_sent(&mut self, item: ToMember) {
-        self.stage.trace(|| format!("not sent: {item:?}"));
-        if let ToMember::Event { event: Event::Relay(stanza), .. } = &item {
-            self.stage.coverage.lost_errors += u64::from(stanza.is_error());
+    pub(crate) fn on_send_failed(&mut self, item: ToMember) {
+        self.sim.trace(|| format!("not sent: {item:?}"));
+        if let ToMember::Event { event: EntityEvent::Relay(stanza), .. } = &item {
+            self.sim.coverage.lost_errors += u64::from(stanza.is_error());
         }
-        self.decide().not_sent(item);
+        self.decide().on_send_failed(item);
     }
 
-    fn session(&mut self, serial: u64, f: impl FnOnce(&mut Session, &mut Stage)) {
+    fn with_session(&mut self, serial: u64, f: impl FnOnce(&mut SimSession, &mut SimContext)) {
         let session = self.arbiter.sessions.get_mut(&serial);
         if let Some(session) = session.filter(|session| !session.is_over()) {
-            f(session, self.stage);
-            self.hear(serial);
+            f(session, self.sim);
+            self.dispatch_session_events(serial);
         }
     }
 
     /// Delivers a message from a user to a session of this arbiter.
-    fn told(&mut self, serial: u64, message: ToSession) {
+    fn deliver_to_session(&mut self, serial: u64, message: ToSession) {
         let is_reattaching = matches!(message, ToSession::Reattach);
         if let Some(session) = self.arbiter.sessions.get_mut(&serial) {
-            session.user(message, self.stage);
-            self.hear(serial);
+            session.user(message, self.sim);
+            self.dispatch_session_events(serial);
             if is_reattaching {
-                self.decide().session_attached(serial);
+                self.decide().on_session_attached(serial);
             }
         }
     }
 
     /// Sends a session's events on.
-    fn hear(&mut self, serial: u64) {
-        for (key, event) in std::mem::take(&mut self.stage.said) {
-            self.decide().dispatch(Source::Member, key, event);
+    fn dispatch_session_events(&mut self, serial: u64) {
+        for (key, event) in std::mem::take(&mut self.sim.session_events) {
+            self.decide().dispatch(EventSource::Member, key, event);
         }
-        if let Some((user, attachment, why)) = self.stage.ended.take() {
+        if let Some((user, attachment, reason)) = self.sim.ended.take() {
             let session = self.arbiter.session_key(serial);
-            let end = SessionEnd { session, user: &user, attachment: &attachment, peer: None, why };
-            self.decide().session_ends(end);
+            let end = SessionEnd { session, user: &user, attachment: &attachment, peer: None, reason };
+            self.decide().on_session_end(end);
         }
-        if self.arbiter.sessions.get(&serial).is_some_and(Session::is_over) {
-            self.decide().session_attached(serial);
+        if self.arbiter.sessions.get(&serial).is_some_and(SimSession::is_over) {
+            self.decide().on_session_attached(serial);
         }
     }
 }

@@ -1,46 +1,46 @@
 //! A client that follows the specifications. It connects and disconnects, is silent for a while, loses its
 //! connection, and resumes by XEP-0198.
 
-mod abroad;
 mod device;
+mod input;
+mod muc;
 mod phone;
 mod presence;
-mod told;
-mod visit;
+mod remote;
 
+use crate::context::{FromClient, FromServer, MemberEvent, ProcessId, SimContext, SimEvent, SimMessageId};
 use crate::member::DOMAIN;
-use crate::presence::Stay;
-use crate::stage::{FromClient, FromServer, Happening, Id, InMember, Place, Stage};
+use crate::presence::PresencePeriod;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use stentor_engine::{Key, StreamId};
+use stentor_engine::{EntityKey, StreamId};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Counter, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
+use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, StanzaCounter, ns};
 
 pub(crate) use device::node;
-pub(crate) use visit::{check_room, room};
+pub(crate) use muc::{check_room, room};
 
 /// The client's behaviour for the whole run.
 #[derive(Clone, Debug)]
-struct Habits {
+struct ClientBehavior {
     /// True if the client uses stream management.
-    manages: bool,
+    uses_sm: bool,
     /// True if the client requests resumable streams.
     resumes: bool,
     /// True if the client sends available presence before it enables stream management.
-    is_hasty: bool,
+    has_early_presence: bool,
     /// How many requests for acknowledgement it answers, per mille.
-    answers: u64,
+    ack_rate: u64,
     /// The longest time until it reads its input.
-    slow: u64,
+    read_delay_max: u64,
     /// How often it tries to reconnect when it wakes while disconnected, per mille.
-    returns: u64,
+    reconnect_rate: u64,
     /// The resource that it asks for. `None` if the server chooses.
     resource: Option<Box<str>>,
 }
 
 /// A stream with the client's own counts.
 #[derive(Debug, Default)]
-struct Stream {
+struct SimStream {
     /// The number of the stream among those of this client.
     number: u64,
     id: Option<StreamId>,
@@ -51,59 +51,59 @@ struct Stream {
     handled: u64,
     /// The last `h` from the server.
     acknowledged: u64,
-    unacknowledged: VecDeque<(Option<Id>, Stanza)>,
+    unacknowledged: VecDeque<(Option<SimMessageId>, Stanza)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    Asking,
+enum ConnectionPhase {
+    Binding,
     Bound,
 }
 
 /// A simulated client.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub(crate) struct SimClient {
     index: usize,
     account: u64,
-    habits: Habits,
-    connection: Option<(u64, Phase)>,
+    behavior: ClientBehavior,
+    connection: Option<(u64, ConnectionPhase)>,
     /// When it lost the connection of its stream. `closes` tells whether it has closed the stream.
     lost: Option<u64>,
     closes: bool,
     /// The process to which it connects.
-    place: Place,
-    stream: Option<Stream>,
+    process_id: ProcessId,
+    stream: Option<SimStream>,
     streams: u64,
     /// Messages without acknowledgement from earlier streams. The flag tells whether the server may have handled
     /// them.
-    again: VecDeque<(Id, Stanza, bool)>,
+    resend_queue: VecDeque<(SimMessageId, Stanza, bool)>,
     sent: u64,
     jid: Option<FullJid>,
     is_available: bool,
     /// Identifies its presence to others while it is available.
-    stay: Option<Stay>,
+    presence_period: Option<PresencePeriod>,
     /// Counts the periods in which it accepts messages. `is_ready` tells whether it does, as the server has
     /// confirmed.
     period: u64,
     is_ready: bool,
     /// Its presence stanzas that the server has not confirmed yet. `takes_messages` tells whether it accepts messages
     /// by the last one.
-    unheard: u32,
-    takes_messages: bool,
+    unconfirmed_presence: u32,
+    accepts_messages: bool,
     /// True if the server has sent the client its own presence.
-    is_shown: bool,
+    has_own_presence: bool,
     silent_until: u64,
     /// Input that it has not read.
     inbox: VecDeque<FromServer>,
     /// The available contacts as reported on this stream. `gone` has those that were reported as unavailable.
-    view: BTreeMap<Box<str>, Stay>,
-    gone: BTreeSet<Box<str>>,
+    view: BTreeMap<Box<str>, PresencePeriod>,
+    unavailable: BTreeSet<Box<str>>,
     roster: BTreeMap<Box<str>, Box<str>>,
     /// The available contacts at the other cluster.
-    abroad: BTreeSet<Box<str>>,
-    visit: Option<visit::Visit>,
+    remote_contacts: BTreeSet<Box<str>>,
+    room_state: Option<muc::SimOccupant>,
     /// `None` if it is no phone.
-    phone: Option<phone::Step>,
+    phone: Option<phone::PhoneState>,
 }
 
 /// The address of an account.
@@ -111,50 +111,50 @@ pub(crate) fn account(number: u64) -> BareJid {
     BareJid::parse(&format!("user{number}@{DOMAIN}")).expect("an address of letters and digits")
 }
 
-impl Client {
-    pub(crate) fn new(index: usize, account: u64, stage: &mut Stage) -> Self {
-        let random = &mut stage.random;
-        let manages = random.chance(900);
-        let habits = Habits {
-            manages,
+impl SimClient {
+    pub(crate) fn new(index: usize, account: u64, sim: &mut SimContext) -> Self {
+        let random = &mut sim.random;
+        let uses_sm = random.chance(900);
+        let behavior = ClientBehavior {
+            uses_sm,
             // A client that cannot resume does not acknowledge errors before it sends again, so there must be room
             // for them.
-            resumes: random.chance(850) || stage.plan.errors_max < 100,
-            is_hasty: random.chance(200),
-            answers: *random.pick(&[1_000, 1_000, 700, 200]).unwrap_or(&1_000),
-            slow: *random.pick(&[0, 0, 20, 3_000]).unwrap_or(&0),
-            returns: *random.pick(&[900, 300, 50]).unwrap_or(&900),
+            resumes: random.chance(850) || sim.plan.errors_max < 100,
+            has_early_presence: random.chance(200),
+            ack_rate: *random.pick(&[1_000, 1_000, 700, 200]).unwrap_or(&1_000),
+            read_delay_max: *random.pick(&[0, 0, 20, 3_000]).unwrap_or(&0),
+            reconnect_rate: *random.pick(&[900, 300, 50]).unwrap_or(&900),
             resource: random.chance(700).then(|| format!("r{index}").into()),
         };
-        let is_phone = stage.listeners.is_some() && manages && index.is_multiple_of(3);
+        let is_phone = sim.listeners.is_some() && uses_sm && index.is_multiple_of(3);
         Self {
             index,
             account,
-            habits,
+            behavior,
             connection: None,
             lost: None,
             closes: false,
-            place: stage.here,
+            process_id: sim.current_process,
             stream: None,
             streams: 0,
-            again: VecDeque::new(),
+            resend_queue: VecDeque::new(),
             sent: 0,
             jid: None,
             is_available: false,
-            stay: None,
+            presence_period: None,
             period: 0,
             is_ready: false,
-            unheard: 0,
-            takes_messages: false,
-            is_shown: false,
+            unconfirmed_presence: 0,
+            accepts_messages: false,
+            has_own_presence: false,
             silent_until: 0,
             inbox: VecDeque::new(),
             view: BTreeMap::new(),
-            gone: BTreeSet::new(),
+            unavailable: BTreeSet::new(),
             roster: BTreeMap::new(),
-            abroad: BTreeSet::new(),
-            visit: None,
-            phone: is_phone.then_some(phone::Step::Asks("enable")),
+            remote_contacts: BTreeSet::new(),
+            room_state: None,
+            phone: is_phone.then_some(phone::PhoneState::Requesting("enable")),
         }
     }
 
@@ -168,8 +168,8 @@ impl Client {
     }
 
     /// The process at the other end of its connection.
-    pub(crate) fn place(&self) -> Place {
-        self.place
+    pub(crate) fn process_id(&self) -> ProcessId {
+        self.process_id
     }
 
     /// The period in which it accepts messages, if it does and the server has confirmed that.
@@ -198,185 +198,185 @@ impl Client {
     }
 
     /// Why it is not at rest. `None` if it is.
-    pub(crate) fn unrest(&self) -> Option<&'static str> {
+    pub(crate) fn busy_reason(&self) -> Option<&'static str> {
         match (&self.connection, &self.stream) {
-            (Some((_, Phase::Bound)), Some(stream)) => {
-                if self.habits.manages && !stream.is_managed {
+            (Some((_, ConnectionPhase::Bound)), Some(stream)) => {
+                if self.behavior.uses_sm && !stream.is_managed {
                     return Some("waits for management");
                 }
-                let waits = self.habits.manages && stream.unacknowledged.iter().any(|(id, _)| id.is_some());
-                (waits || !self.again.is_empty()).then_some("waits for an acknowledgement")
+                let waits = self.behavior.uses_sm && stream.unacknowledged.iter().any(|(id, _)| id.is_some());
+                (waits || !self.resend_queue.is_empty()).then_some("waits for an acknowledgement")
             }
             _ => Some("has no stream"),
         }
     }
 
-    fn write(&self, what: FromClient, stage: &mut Stage) {
+    fn write(&self, what: FromClient, sim: &mut SimContext) {
         if let Some((connection, _)) = self.connection {
-            stage.coverage.said += 1;
-            stage.trace(|| format!("client {} writes {what:?}", self.index));
-            stage.wire(self.place, connection, what);
+            sim.coverage.client_inputs += 1;
+            sim.trace(|| format!("client {} writes {what:?}", self.index));
+            sim.send_from_client(self.process_id, connection, what);
         }
     }
 
-    fn send(&mut self, id: Option<Id>, stanza: Stanza, stage: &mut Stage) {
+    fn send(&mut self, id: Option<SimMessageId>, stanza: Stanza, sim: &mut SimContext) {
         let Some(stream) = &mut self.stream else { return };
         if stream.is_counting {
             stream.sent += 1;
             stream.unacknowledged.push_back((id, stanza.clone()));
         }
-        self.write(FromClient::Stanza(stanza), stage);
+        self.write(FromClient::Stanza(stanza), sim);
     }
 
     fn is_bound(&self) -> bool {
-        matches!(self.connection, Some((_, Phase::Bound)))
+        matches!(self.connection, Some((_, ConnectionPhase::Bound)))
     }
 
     /// Lets the client act. `ready` has the clients that accept messages: client, period, account.
-    pub(crate) fn wake(&mut self, ready: &[(usize, u64, u64)], stage: &mut Stage) {
-        let now = stage.queue.now();
+    pub(crate) fn wake(&mut self, ready: &[(usize, u64, u64)], sim: &mut SimContext) {
+        let now = sim.queue.now();
         // In a cluster there are many clients, so each acts rarely.
-        let at_rest = if stage.is_shared() { 10_000 } else { 2_000 };
-        let pause = if stage.is_ending { at_rest } else { stage.random.between(1, stage.plan.pause_most) };
-        stage.queue.after(pause, Happening::Wake(self.index));
-        if stage.is_ending {
+        let at_rest = if sim.is_shared() { 10_000 } else { 2_000 };
+        let pause = if sim.is_ending { at_rest } else { sim.random.between(1, sim.plan.pause_max) };
+        sim.queue.after(pause, SimEvent::Wake(self.index));
+        if sim.is_ending {
             self.silent_until = self.silent_until.min(now);
         }
-        self.read_on(stage);
-        if stage.is_ending {
-            return self.come_to_rest(stage);
+        self.resume_reading(sim);
+        if sim.is_ending {
+            return self.wind_down(sim);
         }
         if now < self.silent_until {
             return;
         }
         if self.connection.is_none() {
-            if stage.random.chance(self.habits.returns) {
-                self.connect(stage);
+            if sim.random.chance(self.behavior.reconnect_rate) {
+                self.connect(sim);
             }
-        } else if stage.random.chance(stage.plan.connection_lost) {
-            self.lose(stage);
+        } else if sim.random.chance(sim.plan.connection_lost) {
+            self.drop_connection(sim);
         } else if self.is_bound() {
-            self.act(ready, stage);
+            self.act(ready, sim);
         }
     }
 
-    fn come_to_rest(&mut self, stage: &mut Stage) {
+    fn wind_down(&mut self, sim: &mut SimContext) {
         if self.connection.is_none() {
-            self.connect(stage);
+            self.connect(sim);
         } else if self.is_bound() {
-            if !self.takes_messages {
-                self.announce(PresenceType::Available, 0, stage);
+            if !self.accepts_messages {
+                self.send_presence(PresenceType::Available, 0, sim);
             }
-            if self.unrest() == Some("waits for an acknowledgement") {
-                self.write(FromClient::Request, stage);
+            if self.busy_reason() == Some("waits for an acknowledgement") {
+                self.write(FromClient::Request, sim);
             }
-            self.acknowledge(stage);
-            self.ask_for_roster(stage);
-            if self.is_guest() {
-                self.stay(stage);
+            self.acknowledge(sim);
+            self.request_roster(sim);
+            if self.uses_room() {
+                self.remain_in_room(sim);
             }
         }
     }
 
-    fn act(&mut self, ready: &[(usize, u64, u64)], stage: &mut Stage) {
-        if self.is_guest() && stage.random.chance(200) {
-            return self.attend(stage);
+    fn act(&mut self, ready: &[(usize, u64, u64)], sim: &mut SimContext) {
+        if self.uses_room() && sim.random.chance(200) {
+            return self.act_in_room(sim);
         }
-        if stage.abroad.is_some() && stage.random.chance(300) {
-            return self.act_abroad(stage);
+        if sim.remote.is_some() && sim.random.chance(300) {
+            return self.act_on_remote(sim);
         }
-        if stage.devices.is_some() && stage.plan.has_room_for_nodes() && stage.random.chance(100) {
-            return self.use_node(stage);
+        if sim.devices.is_some() && sim.plan.has_room_for_nodes() && sim.random.chance(100) {
+            return self.use_node(sim);
         }
-        if matches!(self.phone, Some(phone::Step::Asks(_))) && stage.random.chance(200) {
-            return self.ask_for_push(stage);
+        if matches!(self.phone, Some(phone::PhoneState::Requesting(_))) && sim.random.chance(200) {
+            return self.send_push_request(sim);
         }
-        match stage.random.below(100) {
+        match sim.random.below(100) {
             0..60 => {
-                let count = if stage.random.chance(stage.plan.burst) { 350 } else { 1 };
-                let count = stage.random.between(1, 3).max(count);
-                let target = stage.random.below(stage.plan.accounts);
+                let count = if sim.random.chance(sim.plan.burst) { 350 } else { 1 };
+                let count = sim.random.between(1, 3).max(count);
+                let target = sim.random.below(sim.plan.accounts);
                 for _ in 0..count {
-                    self.send_message(target, ready, stage);
+                    self.send_message(target, ready, sim);
                 }
             }
             60..70 => {
-                stage.coverage.requests += 1;
-                self.write(FromClient::Request, stage);
+                sim.coverage.requests += 1;
+                self.write(FromClient::Request, sim);
             }
-            70..75 => self.announce(PresenceType::Unavailable, 0, stage),
-            75..83 => self.announce(PresenceType::Available, 0, stage),
-            83..85 => self.announce(PresenceType::Available, -1, stage),
+            70..75 => self.send_presence(PresenceType::Unavailable, 0, sim),
+            75..83 => self.send_presence(PresenceType::Available, 0, sim),
+            83..85 => self.send_presence(PresenceType::Available, -1, sim),
             85..87 => {
-                self.ends_stay(stage);
+                self.end_presence_period(sim);
                 self.closes = true;
-                self.write(FromClient::Close, stage);
+                self.write(FromClient::Close, sim);
             }
             87..90 => {
-                stage.coverage.silences += 1;
-                self.silent_until = stage.queue.now() + stage.random.between(1_000, 60_000);
+                sim.coverage.silences += 1;
+                self.silent_until = sim.queue.now() + sim.random.between(1_000, 60_000);
             }
-            90..93 => self.subscribe(stage),
-            93..95 => self.acknowledge(stage),
-            _ => self.ask_for_roster(stage),
+            90..93 => self.subscribe(sim),
+            93..95 => self.acknowledge(sim),
+            _ => self.request_roster(sim),
         }
     }
 
-    fn connect(&mut self, stage: &mut Stage) {
-        if self.is_asleep(stage) {
+    fn connect(&mut self, sim: &mut SimContext) {
+        if self.is_asleep(sim) {
             return;
         }
-        let Some(place) = stage.random.pick(&stage.serving).copied() else { return };
-        self.place = place;
-        stage.connections += 1;
-        self.connection = Some((stage.connections, Phase::Asking));
+        let Some(process_id) = sim.random.pick(&sim.serving).copied() else { return };
+        self.process_id = process_id;
+        sim.connections += 1;
+        self.connection = Some((sim.connections, ConnectionPhase::Binding));
         self.inbox.clear();
-        let user = Key::User(account(self.account));
-        let Habits { slow, manages, is_hasty, .. } = self.habits;
-        let is_unmanaged = is_hasty || !manages;
-        self.write(FromClient::Open { client: self.index, slow, is_unmanaged, user }, stage);
+        let user = EntityKey::User(account(self.account));
+        let ClientBehavior { read_delay_max, uses_sm, has_early_presence, .. } = self.behavior;
+        let is_unmanaged = has_early_presence || !uses_sm;
+        self.write(FromClient::Open { client: self.index, slow: read_delay_max, is_unmanaged, user }, sim);
         match self.stream.as_ref().and_then(|stream| Some((stream.id?, stream.handled))) {
-            Some((id, handled)) => self.write(FromClient::Resume(id, Counter(handled as u32)), stage),
+            Some((id, handled)) => self.write(FromClient::Resume(id, StanzaCounter(handled as u32)), sim),
             None => {
-                self.give_up_stream(stage);
-                self.write(FromClient::Bind(self.habits.resource.clone()), stage);
+                self.abandon_stream(sim);
+                self.write(FromClient::Bind(self.behavior.resource.clone()), sim);
             }
         }
     }
 
     /// The connection is lost. The session notices it after a while, or never.
-    fn lose(&mut self, stage: &mut Stage) {
+    fn drop_connection(&mut self, sim: &mut SimContext) {
         let Some((connection, phase)) = self.connection.take() else { return };
         self.is_ready = false;
-        self.note_lost(phase, stage);
-        if stage.random.chance(700) {
-            let delay = stage.random.below(10_000);
-            stage.about(self.place, delay, InMember::Cut(connection));
+        self.record_lost(phase, sim);
+        if sim.random.chance(700) {
+            let delay = sim.random.below(10_000);
+            sim.send_connection_event(self.process_id, delay, MemberEvent::Cut(connection));
         }
         if self.stream.as_ref().is_some_and(|stream| stream.id.is_none()) {
-            self.give_up_stream(stage);
+            self.abandon_stream(sim);
         }
     }
 
     /// The stream has ended, and the client will not learn how many of its stanzas were handled.
-    fn give_up_stream(&mut self, stage: &mut Stage) {
+    fn abandon_stream(&mut self, sim: &mut SimContext) {
         let Some(stream) = self.stream.take() else { return };
         let waiting = stream.unacknowledged.into_iter();
-        self.again.extend(waiting.filter_map(|(id, stanza)| Some((id?, stanza, true))));
+        self.resend_queue.extend(waiting.filter_map(|(id, stanza)| Some((id?, stanza, true))));
         self.is_available = false;
-        self.ends_stay(stage);
+        self.end_presence_period(sim);
         self.is_ready = false;
     }
 
-    fn send_message(&mut self, target: u64, ready: &[(usize, u64, u64)], stage: &mut Stage) {
-        let random = &mut stage.random;
+    fn send_message(&mut self, target: u64, ready: &[(usize, u64, u64)], sim: &mut SimContext) {
+        let random = &mut sim.random;
         let kind = if random.chance(800) { MessageType::Chat } else { MessageType::Normal };
         let bare = account(target);
         let mut is_to_all = false;
         let to: Jid = match random.below(20) {
             0 => Jid::parse(&format!("nobody@{DOMAIN}")).expect("an address of letters"),
             1..4 => {
-                let resource = format!("r{}", random.below(stage.plan.clients));
+                let resource = format!("r{}", random.below(sim.plan.clients));
                 bare.with_resource(&resource).map_or_else(|_| bare.to_jid(), Jid::from)
             }
             _ => {
@@ -386,27 +386,27 @@ impl Client {
         };
         let awaited = ready.iter().filter(|(_, _, account)| is_to_all && *account == target);
         let awaited = awaited.map(|(client, period, _)| (*client, *period)).collect();
-        self.compose(kind, to, awaited, stage);
+        self.compose(kind, to, awaited, sim);
     }
 
     /// Sends a message with an id. `awaited` has the clients that must get it, each with its period.
-    fn compose(&mut self, kind: MessageType, to: Jid, awaited: Vec<(usize, u64)>, stage: &mut Stage) {
+    fn compose(&mut self, kind: MessageType, to: Jid, awaited: Vec<(usize, u64)>, sim: &mut SimContext) {
         self.sent += 1;
-        let id = Id { client: self.index, n: self.sent };
+        let id = SimMessageId { client: self.index, n: self.sent };
         let mut stanza = Stanza::message(kind);
         stanza.set_id(Some(&id.to_string()));
         let text = format!("{id}{to}");
         stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
         stanza.push(&ElementBuilder::new("origin-id", ns::STANZA_IDS).attr("id", id.to_string()).build());
         stanza.set_to(Some(to.clone()));
-        stage.note_for_listeners(id, self.account, &to);
-        stage.history.send(id, self.streams, account(self.account), to, awaited);
-        self.send(Some(id), stanza, stage);
+        sim.record_for_listeners(id, self.account, &to);
+        sim.history.send(id, self.streams, account(self.account), to, awaited);
+        self.send(Some(id), stanza, sim);
     }
 
-    fn acknowledge(&mut self, stage: &mut Stage) {
+    fn acknowledge(&mut self, sim: &mut SimContext) {
         if let Some(stream) = self.stream.as_ref().filter(|stream| stream.is_managed) {
-            self.write(FromClient::Acknowledge(Counter(stream.handled as u32)), stage);
+            self.write(FromClient::Acknowledge(StanzaCounter(stream.handled as u32)), sim);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The runs in which an event must occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Of {
+pub enum CoverageScope {
     /// All runs.
     Any,
     /// Runs with one member and its own disk.
@@ -36,8 +36,8 @@ macro_rules! coverage {
             }
 
             /// Each event: the runs in which it must occur, its name, and its count.
-            pub fn counts(&self) -> Vec<(Of, &'static str, u64)> {
-                vec![$((Of::$of, $what, self.$name),)*]
+            pub fn counts(&self) -> Vec<(CoverageScope, &'static str, u64)> {
+                vec![$((CoverageScope::$of, $what, self.$name),)*]
             }
         }
     };
@@ -47,7 +47,7 @@ coverage! {
     steps: Any "steps",
     members: Any "members",
     users: Any "users",
-    said: Any "stanzas and questions of clients",
+    client_inputs: Any "stanzas and questions of clients",
     messages: Any "messages sent",
     acknowledged: Any "messages acknowledged",
     delivered: Any "deliveries",
@@ -63,7 +63,7 @@ coverage! {
     failed_resumes: Any "streams not resumed, with a count",
     unknown_resumes: Any "streams not resumed, without a count",
     resent: Any "messages that a client sent again",
-    repeats: Any "forwards repeated",
+    retries: Any "forwards repeated",
     dedupe_hits: Any "forwards recognised",
     gaps: Any "forwards after a gap",
     refused_forwards: Any "forwards refused at a gate",
@@ -74,14 +74,14 @@ coverage! {
     silences: Any "clients that fell silent",
     requests: Any "acknowledgements asked for",
     subscriptions: Any "changes of subscriptions",
-    answers: Any "answers about users, to operators",
+    operator_responses: Any "answers about users, to operators",
     entered: Any "times a client entered a room",
-    heard: Any "messages heard in a room",
-    heard_late: Several "of these heard by catching up",
-    told_gone: Any "clients told that somebody is gone",
-    told_early: Any "of these before the other's client knew",
-    told_apart: Several "of these of whom members had been apart",
-    told_again: Several "clients told again that somebody is gone",
+    room_messages: Any "messages heard in a room",
+    room_messages_caught_up: Several "of these heard by catching up",
+    unavailable_seen: Any "clients told that somebody is gone",
+    unavailable_early: Any "of these before the other's client knew",
+    unavailable_partitioned: Several "of these of whom members had been apart",
+    unavailable_duplicates: Several "clients told again that somebody is gone",
     refused_events: Several "events refused for want of room",
     faults: Several "faults that began",
     overlapping: Several "faults that overlapped with another",
@@ -126,8 +126,8 @@ coverage! {
     notifications: Devices "notifications of a node received",
     events: Listeners "events that a webhook got",
     events_again: Listeners "events that it got again",
-    questions_of_scripts: Scripts "questions of scripts",
-    questions_lost: Scripts "questions of scripts without an answer",
+    script_requests: Scripts "questions of scripts",
+    script_requests_lost: Scripts "questions of scripts without an answer",
     phones_woken: Listeners "phones that were woken",
     phones_disabled: Listeners "phones that had disabled push, and slept through a message",
     shares: Listeners "contacts by a group in the end",
@@ -135,20 +135,32 @@ coverage! {
     raises: Listeners "format levels raised amid faults",
     raises_refused: Listeners "format levels not raised for an old member",
     too_old: Listeners "old members that joined after the level was raised",
-    abroad: Two "messages between clusters acknowledged",
-    abroad_again: Two "messages between clusters that were sent again",
-    abroad_errors: Two "errors on the wire between clusters",
-    abroad_stanzas: Two "stanzas on the wire between clusters",
-    abroad_breaks: Two "connections between clusters that broke",
-    abroad_contacts: Two "available contacts seen at the other cluster",
+    remote_acknowledged: Two "messages between clusters acknowledged",
+    remote_retries: Two "messages between clusters that were sent again",
+    remote_errors: Two "errors on the wire between clusters",
+    remote_stanzas: Two "stanzas on the wire between clusters",
+    remote_breaks: Two "connections between clusters that broke",
+    remote_contacts: Two "available contacts seen at the other cluster",
 }
 
 impl Coverage {
     /// Events that should have occurred, but did not.
     pub fn missing(&self, members: usize) -> Vec<&'static str> {
-        let other = if members == 1 { Of::Several } else { Of::One };
-        let is_due = |of| of != other && !matches!(of, Of::Two | Of::Devices | Of::Listeners | Of::Scripts);
-        let missing = self.counts().into_iter().filter(|(of, _, count)| is_due(*of) && *count == 0);
+        let other = if members == 1 { CoverageScope::Several } else { CoverageScope::One };
+        let is_due = |coverage_scope| {
+            coverage_scope != other
+                && !matches!(
+                    coverage_scope,
+                    CoverageScope::Two
+                        | CoverageScope::Devices
+                        | CoverageScope::Listeners
+                        | CoverageScope::Scripts
+                )
+        };
+        let missing = self
+            .counts()
+            .into_iter()
+            .filter(|(coverage_scope, _, count)| is_due(*coverage_scope) && *count == 0);
         missing.map(|(_, name, _)| name).collect()
     }
 }

@@ -1,24 +1,24 @@
 //! Checks what devices get besides messages: the notifications of a durable node, and copies of what their account
 //! has sent.
 
-use crate::history::Delivery;
-use crate::stage::Id;
+use crate::context::SimMessageId;
+use crate::history::ObservedDelivery;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The records of a run with devices.
 #[derive(Debug, Default)]
-pub(crate) struct Devices {
+pub(crate) struct DeviceChecker {
     /// True if a client knows that the node exists.
     pub has_node: bool,
     /// The clients that have asked for a subscription, and whether they know that they have it.
     subscribers: BTreeMap<usize, bool>,
-    items: BTreeMap<Id, Item>,
+    items: BTreeMap<SimMessageId, TrackedItem>,
     /// Each copy of a sent message, with the client and the stream that got it.
-    copies: BTreeSet<(Id, usize, u64)>,
+    copies: BTreeSet<(SimMessageId, usize, u64)>,
 }
 
 #[derive(Debug)]
-struct Item {
+struct TrackedItem {
     /// The clients that were subscribers when it was sent.
     awaited: Vec<usize>,
     /// True if its publisher got a result.
@@ -27,28 +27,28 @@ struct Item {
     notified: BTreeSet<(usize, u64)>,
 }
 
-impl Devices {
+impl DeviceChecker {
     pub(crate) fn is_subscriber(&self, client: usize) -> bool {
         self.subscribers.get(&client) == Some(&true)
     }
 
-    pub(crate) fn asks_to_subscribe(&mut self, client: usize) {
+    pub(crate) fn on_subscribe_request(&mut self, client: usize) {
         self.subscribers.entry(client).or_default();
     }
 
-    pub(crate) fn subscribed(&mut self, client: usize) {
+    pub(crate) fn on_subscribed(&mut self, client: usize) {
         self.subscribers.insert(client, true);
     }
 
     /// The id of the item that this client is about to publish.
-    pub(crate) fn publishes(&mut self, client: usize) -> Id {
-        let id = Id { client, n: self.items.len() as u64 };
+    pub(crate) fn next_item_id(&mut self, client: usize) -> SimMessageId {
+        let id = SimMessageId { client, n: self.items.len() as u64 };
         let awaited = self.subscribers.keys().copied().filter(|it| self.is_subscriber(*it)).collect();
-        self.items.insert(id, Item { awaited, is_published: false, notified: BTreeSet::new() });
+        self.items.insert(id, TrackedItem { awaited, is_published: false, notified: BTreeSet::new() });
         id
     }
 
-    pub(crate) fn published(&mut self, id: Id) {
+    pub(crate) fn on_published(&mut self, id: SimMessageId) {
         if let Some(item) = self.items.get_mut(&id) {
             item.is_published = true;
         }
@@ -58,7 +58,10 @@ impl Devices {
     ///
     /// # Errors
     /// It has not subscribed, or its stream had the item before.
-    pub(crate) fn notified(&mut self, Delivery { id, client, stream, .. }: Delivery) -> Result<(), String> {
+    pub(crate) fn on_notification(
+        &mut self,
+        ObservedDelivery { id, client, stream, .. }: ObservedDelivery,
+    ) -> Result<(), String> {
         let is_new = self.items.get_mut(&id).is_some_and(|item| item.notified.insert((client, stream)));
         match (self.subscribers.contains_key(&client), is_new) {
             (false, _) => Err(format!("client {client} got the item {id} of another device")),
@@ -71,7 +74,10 @@ impl Devices {
     ///
     /// # Errors
     /// Its stream had the copy before.
-    pub(crate) fn copied(&mut self, Delivery { id, client, stream, .. }: Delivery) -> Result<(), String> {
+    pub(crate) fn on_carbon(
+        &mut self,
+        ObservedDelivery { id, client, stream, .. }: ObservedDelivery,
+    ) -> Result<(), String> {
         let is_new = self.copies.insert((id, client, stream));
         is_new
             .then_some(())

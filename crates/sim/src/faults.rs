@@ -1,13 +1,13 @@
 //! Faults of members, of connections between them, and of the store: when they begin, and which overlap.
 
-use crate::network::StoreState;
-use crate::process::Process;
-use crate::stage::{Happening, Place, Stage};
+use crate::context::{ProcessId, SimContext, SimEvent};
+use crate::network::SimStoreState;
+use crate::process::SimProcess;
 use std::collections::BTreeMap;
 
 /// A fault that lasts for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
+pub(crate) enum SimFault {
     /// The process has ended.
     Kill(usize),
     /// The process stands still.
@@ -16,30 +16,30 @@ pub(crate) enum Fault {
     /// first.
     Cut(usize, usize),
     /// The two cannot reach each other.
-    Part(usize, usize),
+    Partition(usize, usize),
     /// The process cannot reach the store.
-    Storeless(usize),
+    StoreUnreachable(usize),
     /// The store cannot be reached, or is slow.
     Store,
 }
 
 /// A planned event for processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum FaultEvent {
     /// A random fault begins. `then` more follow, each while the one before lasts.
-    Wrong { then: u64 },
+    RandomFault { then: u64 },
     /// A random member is killed.
-    Death,
+    KillRandom,
     /// This incarnation is killed.
-    Crash(Place),
+    Crash(ProcessId),
     /// A process is started.
     Start(usize),
     /// A paused process continues.
-    Continue(Place),
+    Continue(ProcessId),
     /// A random member drains and leaves, if possible. It returns later.
     Drain,
     /// A fault of the network or the store ends.
-    Right(Fault),
+    Repair(SimFault),
 }
 
 /// The number of faults in a chain, in which each begins while the one before lasts.
@@ -47,24 +47,24 @@ const CHAIN: u64 = 5;
 /// The longest time from one of them to the next.
 const CHAIN_STEP: u64 = 3_000;
 /// How many random faults are tried until one can begin.
-const DRAWS: u64 = 100;
+const ATTEMPTS_MAX: u64 = 100;
 
 /// The current faults. The value tells whether another one has overlapped.
 #[derive(Debug, Default)]
-pub(crate) struct Faults(BTreeMap<Fault, bool>);
+pub(crate) struct ActiveFaults(BTreeMap<SimFault, bool>);
 
-impl Faults {
-    pub(crate) fn is_on(&self, fault: Fault) -> bool {
+impl ActiveFaults {
+    pub(crate) fn is_active(&self, fault: SimFault) -> bool {
         self.0.contains_key(&fault)
     }
 
     /// True if there is any fault.
-    pub(crate) fn is_any(&self) -> bool {
+    pub(crate) fn has_any(&self) -> bool {
         !self.0.is_empty()
     }
 
     /// Begins a fault. Returns the number of faults that overlap for the first time.
-    fn begin(&mut self, fault: Fault) -> u64 {
+    fn begin(&mut self, fault: SimFault) -> u64 {
         let alone = self.0.values_mut().filter(|overlaps| !**overlaps);
         let count = alone.map(|overlaps| *overlaps = true).count() as u64;
         let overlaps = !self.0.is_empty();
@@ -73,7 +73,7 @@ impl Faults {
     }
 
     /// Ends a fault, if it has not ended yet.
-    pub(crate) fn end(&mut self, fault: Fault) {
+    pub(crate) fn end(&mut self, fault: SimFault) {
         self.0.remove(&fault);
     }
 
@@ -83,7 +83,7 @@ impl Faults {
     }
 }
 
-impl Stage {
+impl SimContext {
     /// Plans the faults for a run with several members, between `from` and `to`. Some faults overlap, and members
     /// leave during them.
     pub(crate) fn plan_faults(&mut self, from: u64, to: u64) {
@@ -91,47 +91,47 @@ impl Stage {
         // The chain must end before all faults are healed.
         let chain_time = CHAIN * CHAIN_STEP;
         let chain = from + self.random.below(time.saturating_sub(chain_time));
-        let mut befalls = |from, most, fate| {
+        let mut befalls = |from, most, event| {
             let at = from + self.random.below(most);
-            self.queue.after(at, Happening::Fate(fate));
+            self.queue.after(at, SimEvent::Fault(event));
         };
-        befalls(from, time / 2, Fate::Death);
-        befalls(chain, 1, Fate::Wrong { then: CHAIN - 1 });
-        (CHAIN..self.plan.faults).for_each(|_| befalls(from, time, Fate::Wrong { then: 0 }));
-        (0..self.plan.drains).for_each(|_| befalls(chain, chain_time, Fate::Drain));
+        befalls(from, time / 2, FaultEvent::KillRandom);
+        befalls(chain, 1, FaultEvent::RandomFault { then: CHAIN - 1 });
+        (CHAIN..self.plan.faults).for_each(|_| befalls(from, time, FaultEvent::RandomFault { then: 0 }));
+        (0..self.plan.drains).for_each(|_| befalls(chain, chain_time, FaultEvent::Drain));
     }
 
     /// Plans for a run without faults that members leave and return, between `from` and `to`.
     pub(crate) fn plan_drains(&mut self, from: u64, to: u64) {
-        self.is_calm = true;
+        self.is_fault_free = true;
         for _ in 0..2 * self.plan.members {
             let at = from + self.random.below(to.saturating_sub(from));
-            self.queue.after(at, Happening::Fate(Fate::Drain));
+            self.queue.after(at, SimEvent::Fault(FaultEvent::Drain));
         }
     }
 
     /// A random fault that can begin at this time. `can_begin` decides that for processes.
-    pub(crate) fn draw_fault(&mut self, can_begin: impl Fn(&Self, Fault) -> bool) -> Option<Fault> {
+    pub(crate) fn random_fault(&mut self, can_begin: impl Fn(&Self, SimFault) -> bool) -> Option<SimFault> {
         let members = self.plan.members as u64;
-        (0..DRAWS).find_map(|_| {
+        (0..ATTEMPTS_MAX).find_map(|_| {
             let random = &mut self.random;
             let one = random.below(members) as usize;
             let other = (one + 1 + random.below(members - 1) as usize) % members as usize;
             let (low, high) = (one.min(other), one.max(other));
             let fault = match random.below(8) {
-                0 => Fault::Kill(one),
-                1 | 2 => Fault::Pause(one),
-                3 => Fault::Cut(low, high),
-                4 => Fault::Part(low, high),
-                5 => Fault::Storeless(one),
-                _ => Fault::Store,
+                0 => SimFault::Kill(one),
+                1 | 2 => SimFault::Pause(one),
+                3 => SimFault::Cut(low, high),
+                4 => SimFault::Partition(low, high),
+                5 => SimFault::StoreUnreachable(one),
+                _ => SimFault::Store,
             };
-            (!self.faults.is_on(fault) && can_begin(self, fault)).then_some(fault)
+            (!self.faults.is_active(fault) && can_begin(self, fault)).then_some(fault)
         })
     }
 
     /// Begins a fault. The caller must end it.
-    pub(crate) fn begins(&mut self, fault: Fault) {
+    pub(crate) fn begin_fault(&mut self, fault: SimFault) {
         self.trace(|| format!("{fault:?}"));
         self.coverage.faults += 1;
         self.coverage.overlapping += self.faults.begin(fault);
@@ -139,37 +139,37 @@ impl Stage {
     }
 
     /// Carries out a fault of the network or the store. Returns how long it lasts.
-    pub(crate) fn trouble(&mut self, fault: Fault) -> u64 {
+    pub(crate) fn inject_fault(&mut self, fault: SimFault) -> u64 {
         let mut long = self.random.between(500, 15_000);
         match fault {
-            Fault::Cut(a, b) => {
+            SimFault::Cut(a, b) => {
                 long = 1;
                 for connection in self.network.between(a, b) {
                     self.coverage.cuts += 1;
                     long = self.cut(connection).max(long);
                 }
             }
-            Fault::Part(a, b) => {
+            SimFault::Partition(a, b) => {
                 self.coverage.partitions += 1;
-                self.network.part(a, b);
+                self.network.partition(a, b);
             }
-            Fault::Storeless(at) => {
+            SimFault::StoreUnreachable(at) => {
                 self.coverage.partitions += 1;
-                self.network.storeless.insert(at);
+                self.network.without_store.insert(at);
             }
-            Fault::Store => {
+            SimFault::Store => {
                 self.coverage.outages += 1;
-                let slow = StoreState::Slow(self.random.between(100, 3_000));
-                self.network.store = if self.random.chance(500) { StoreState::Failing } else { slow };
+                let slow = SimStoreState::Slow(self.random.between(100, 3_000));
+                self.network.store = if self.random.chance(500) { SimStoreState::Failing } else { slow };
             }
-            Fault::Kill(_) | Fault::Pause(_) => {}
+            SimFault::Kill(_) | SimFault::Pause(_) => {}
         }
-        self.queue.after(long, Happening::Fate(Fate::Right(fault)));
+        self.queue.after(long, SimEvent::Fault(FaultEvent::Repair(fault)));
         long
     }
 
     /// Simulates a crash of a process with its own disk: some unsynced batches are lost.
-    pub(crate) fn crash_disk(&mut self, process: &Process) {
+    pub(crate) fn crash_disk(&mut self, process: &SimProcess) {
         let pending = self.disk.pending();
         let kept = self.random.below(pending as u64 + 1) as usize;
         self.trace(|| format!("a crash: {kept} of {pending} batches survive"));
@@ -177,7 +177,7 @@ impl Stage {
         self.coverage.kept_batches += kept as u64;
         self.coverage.lost_batches += (pending - kept) as u64;
         if let Some(batch) = process.member().and_then(|member| member.batch()).filter(|_| kept > 0) {
-            self.history.durable(batch);
+            self.history.on_durable(batch);
         }
         self.disk.crash(kept);
         self.history.recover(self.disk.durable());
@@ -195,15 +195,15 @@ mod tests {
 
     #[test]
     fn overlapping_faults_are_counted_once() {
-        let mut faults = Faults::default();
-        assert_eq!(faults.begin(Fault::Kill(0)), 0);
-        assert_eq!(faults.begin(Fault::Store), 2);
-        assert_eq!(faults.begin(Fault::Pause(1)), 1);
-        faults.end(Fault::Kill(0));
-        faults.end(Fault::Store);
-        faults.end(Fault::Pause(1));
-        assert_eq!(faults.begin(Fault::Kill(0)), 0);
-        faults.end(Fault::Kill(0));
-        assert_eq!(faults.begin(Fault::Store), 0);
+        let mut faults = ActiveFaults::default();
+        assert_eq!(faults.begin(SimFault::Kill(0)), 0);
+        assert_eq!(faults.begin(SimFault::Store), 2);
+        assert_eq!(faults.begin(SimFault::Pause(1)), 1);
+        faults.end(SimFault::Kill(0));
+        faults.end(SimFault::Store);
+        faults.end(SimFault::Pause(1));
+        assert_eq!(faults.begin(SimFault::Kill(0)), 0);
+        faults.end(SimFault::Kill(0));
+        assert_eq!(faults.begin(SimFault::Store), 0);
     }
 }

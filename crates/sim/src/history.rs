@@ -1,30 +1,30 @@
 //! Records which messages were sent, acknowledged, delivered and refused, and which are on disk. All guarantees are
 //! checked against this.
 
-use crate::abroad::is_abroad;
+use crate::context::{EntryPosition, SimMessageId};
 use crate::coverage::Coverage;
-use crate::stage::{Id, Position};
+use crate::remote_cluster::is_remote;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
-    Batch, CommitError, Epoch, Event, ForwardName, Key, LogId, MemberId, OpenRuns, Outcome, Slot, Write,
-    WriteSet,
+    CommitError, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, LogId, MemberId, Slot, StoreWrite,
+    UnsettledRanges, WriteBatch, WriteSet,
 };
 use stentor_store::LaneId;
 use stentor_xmpp::{BareJid, Jid};
 
-pub(crate) use abroad::Abroad;
-pub(crate) use received::Delivery;
-pub(crate) use rooms::Said;
+pub(crate) use received::ObservedDelivery;
+pub(crate) use remote::RemoteDelivery;
+pub(crate) use rooms::RoomMessageId;
 
 /// A message that the server must keep.
 #[derive(Debug, Default)]
-struct Sent {
+struct TrackedMessage {
     from: Option<BareJid>,
     /// The client's stream on which it was last sent.
     stream: u64,
     to: Option<Jid>,
     /// True if the message was refused, and its error was in the sender's log.
-    is_refused: bool,
+    is_rejected: bool,
     is_acknowledged: bool,
     /// How often each of the sender's clients got an error, by its stream.
     errors: BTreeMap<(usize, u64), u32>,
@@ -32,7 +32,7 @@ struct Sent {
     /// left it to the archive.
     is_handed_over: bool,
     /// True if the message was sent again by a client that could not know if it was handled.
-    is_doubtful: bool,
+    is_unconfirmed: bool,
     /// The streams of each client that received it.
     received: BTreeMap<usize, BTreeSet<u64>>,
     /// The clients that accepted messages when it was sent, each with its period.
@@ -43,42 +43,42 @@ struct Sent {
 
 /// The records of a run.
 #[derive(Debug)]
-pub(crate) struct History {
-    keeps: bool,
-    messages: BTreeMap<Id, Sent>,
+pub(crate) struct MessageHistory {
+    stores_messages: bool,
+    messages: BTreeMap<SimMessageId, TrackedMessage>,
     /// Messages that were acknowledged, but not delivered yet.
-    open: BTreeSet<Id>,
+    open: BTreeSet<SimMessageId>,
     /// The accounts that had sessions since the member started. The value tells whether one accepted messages without
     /// management.
     connected: BTreeMap<BareJid, bool>,
-    entries: HashMap<Position, Id>,
+    entries: HashMap<EntryPosition, SimMessageId>,
     /// The last message that was first delivered without delay, by sending client, its stream, and receiving client.
     order: BTreeMap<(usize, u64, usize), u64>,
-    forwarded: BTreeSet<ForwardName>,
-    confirmed: BTreeSet<ForwardName>,
+    forwarded: BTreeSet<ForwardId>,
+    confirmed: BTreeSet<ForwardId>,
     /// The last committed batch of each lane.
     lanes: BTreeMap<LaneId, u64>,
     /// The last writer in each slot.
     writers: BTreeMap<Slot, (Epoch, MemberId)>,
     /// The messages in the room, by their position in the log.
-    said: BTreeMap<Said, u64>,
+    room_messages: BTreeMap<RoomMessageId, u64>,
     violation: Option<String>,
     is_dirty: bool,
 }
 
-impl Sent {
+impl TrackedMessage {
     /// True if the sender's server has nothing more to do. What became of a message to the other cluster is checked
     /// at the end of a run.
     fn has_arrived(&self) -> bool {
-        !self.received.is_empty() || !self.errors.is_empty() || self.is_handed_over || self.is_abroad()
+        !self.received.is_empty() || !self.errors.is_empty() || self.is_handed_over || self.is_remote()
     }
 
-    fn is_abroad(&self) -> bool {
-        self.to.as_ref().is_some_and(is_abroad)
+    fn is_remote(&self) -> bool {
+        self.to.as_ref().is_some_and(is_remote)
     }
 
     /// Marks a settled message as handed over, if it may be on its way to a stream without management.
-    fn note_handed_over(&mut self, connected: &BTreeMap<BareJid, bool>) {
+    fn record_handed_over(&mut self, connected: &BTreeMap<BareJid, bool>) {
         self.is_handed_over |= self.may_be_handed_over(connected);
     }
 
@@ -87,17 +87,17 @@ impl Sent {
     /// accept messages to their bare JID at that time.
     fn may_be_handed_over(&self, connected: &BTreeMap<BareJid, bool>) -> bool {
         let (Some(from), Some(to)) = (&self.from, &self.to) else { return false };
-        if self.is_refused {
+        if self.is_rejected {
             return connected.contains_key(from);
         }
         connected.get(&to.to_bare()).is_some_and(|is_unmanaged| *is_unmanaged || !to.is_bare())
     }
 }
 
-impl History {
-    pub(crate) fn new(keeps: bool) -> Self {
+impl MessageHistory {
+    pub(crate) fn new(stores_messages: bool) -> Self {
         Self {
-            keeps,
+            stores_messages,
             messages: BTreeMap::new(),
             open: BTreeSet::new(),
             connected: BTreeMap::new(),
@@ -107,7 +107,7 @@ impl History {
             confirmed: BTreeSet::new(),
             lanes: BTreeMap::new(),
             writers: BTreeMap::new(),
-            said: BTreeMap::new(),
+            room_messages: BTreeMap::new(),
             violation: None,
             is_dirty: false,
         }
@@ -122,12 +122,19 @@ impl History {
         self.violation.as_deref()
     }
 
-    fn message(&mut self, id: Id) -> &mut Sent {
+    fn message(&mut self, id: SimMessageId) -> &mut TrackedMessage {
         self.messages.entry(id).or_default()
     }
 
     /// A client sends a message for the first time.
-    pub(crate) fn send(&mut self, id: Id, stream: u64, from: BareJid, to: Jid, awaited: Vec<(usize, u64)>) {
+    pub(crate) fn send(
+        &mut self,
+        id: SimMessageId,
+        stream: u64,
+        from: BareJid,
+        to: Jid,
+        awaited: Vec<(usize, u64)>,
+    ) {
         let message = self.message(id);
         message.stream = stream;
         message.from = Some(from);
@@ -137,7 +144,7 @@ impl History {
 
     /// The owner of these accounts may count live sessions as lost. Then messages for them may be delivered only to
     /// other sessions.
-    pub(crate) fn parted(&mut self, is_concerned: impl Fn(&BareJid) -> bool) {
+    pub(crate) fn on_partition(&mut self, is_concerned: impl Fn(&BareJid) -> bool) {
         for message in self.messages.values_mut() {
             if message.to.as_ref().is_some_and(|to| is_concerned(&to.to_bare())) {
                 message.awaited.clear();
@@ -146,22 +153,22 @@ impl History {
     }
 
     /// A client sends a message again on another stream.
-    pub(crate) fn resend(&mut self, id: Id, stream: u64, is_doubtful: bool) {
+    pub(crate) fn resend(&mut self, id: SimMessageId, stream: u64, is_unconfirmed: bool) {
         let message = self.message(id);
         message.stream = stream;
-        message.is_doubtful |= is_doubtful;
+        message.is_unconfirmed |= is_unconfirmed;
         if message.is_acknowledged {
             self.violate(format!("{id} was sent again though it was acknowledged: the checker is wrong"));
         }
     }
 
     /// True if a refused message was sent again. The server then takes it as a new one, which may succeed.
-    pub(crate) fn is_retried(&self, id: Id) -> bool {
-        self.messages.get(&id).is_some_and(|message| message.is_refused && message.is_doubtful)
+    pub(crate) fn is_retried(&self, id: SimMessageId) -> bool {
+        self.messages.get(&id).is_some_and(|message| message.is_rejected && message.is_unconfirmed)
     }
 
     /// The messages of an account.
-    pub(crate) fn sent_by(&self, account: &BareJid) -> impl Iterator<Item = Id> {
+    pub(crate) fn sent_by(&self, account: &BareJid) -> impl Iterator<Item = SimMessageId> {
         self.messages
             .iter()
             .filter(move |(_, message)| message.from.as_ref() == Some(account))
@@ -169,70 +176,70 @@ impl History {
     }
 
     /// True if a client has received this message.
-    pub(crate) fn is_delivered(&self, id: Id) -> bool {
+    pub(crate) fn is_delivered(&self, id: SimMessageId) -> bool {
         self.messages.get(&id).is_some_and(|message| !message.received.is_empty())
     }
 
     /// The stream on which the server got this message. `None` if it may have got it twice.
-    pub(crate) fn only_stream(&self, id: Id) -> Option<u64> {
-        self.messages.get(&id).filter(|message| !message.is_doubtful).map(|message| message.stream)
+    pub(crate) fn only_stream(&self, id: SimMessageId) -> Option<u64> {
+        self.messages.get(&id).filter(|message| !message.is_unconfirmed).map(|message| message.stream)
     }
 
     /// The server has acknowledged a message.
-    pub(crate) fn acknowledge(&mut self, id: Id) {
+    pub(crate) fn acknowledge(&mut self, id: SimMessageId) {
         self.message(id).is_acknowledged = true;
         self.open.insert(id);
         self.is_dirty = true;
     }
 
     /// A session begins.
-    pub(crate) fn connected(&mut self, user: &Key, is_unmanaged: bool) {
+    pub(crate) fn connected(&mut self, user: &EntityKey, is_unmanaged: bool) {
         *self.connected.entry(user.jid().clone()).or_default() |= is_unmanaged;
     }
 
     /// A message was sent to a stream without management.
     pub(crate) fn handed_over(&mut self, stanza: &[u8]) {
-        if let Some(id) = Id::find(stanza) {
+        if let Some(id) = SimMessageId::find(stanza) {
             self.message(id).is_handed_over = true;
         }
     }
 
     /// An entity has released an effect.
-    pub(crate) fn sent(&mut self, to: &Key, event: &Event, coverage: &mut Coverage) {
+    pub(crate) fn on_effect_sent(&mut self, to: &EntityKey, event: &EntityEvent, coverage: &mut Coverage) {
         let confirm = match event {
-            Event::Forward(forward) => {
-                coverage.repeats += u64::from(!self.forwarded.insert(forward.name.clone()));
+            EntityEvent::Forward(forward) => {
+                coverage.retries += u64::from(!self.forwarded.insert(forward.name.clone()));
                 return;
             }
-            Event::Confirm(confirm) => confirm,
-            Event::Relay(stanza) if stanza.is_error() => {
+            EntityEvent::Confirm(confirm) => confirm,
+            EntityEvent::Relay(stanza) if stanza.is_error() => {
                 // If nothing is kept, an error for a client that has disconnected is lost.
-                if let Some(id) = Id::find(&stanza.to_bytes()) {
+                if let Some(id) = SimMessageId::find(&stanza.to_bytes()) {
                     self.message(id).is_handed_over = true;
                 }
                 return;
             }
             _ => return,
         };
-        if confirm.outcome == Outcome::Gap {
+        if confirm.outcome == ForwardOutcome::Gap {
             coverage.gaps += 1;
             return;
         }
-        let name = ForwardName { sender: to.clone(), id: confirm.id };
+        let name = ForwardId { sender: to.clone(), id: confirm.id };
         coverage.dedupe_hits += u64::from(!self.confirmed.insert(name));
     }
 
     /// True if this batch was committed before.
-    pub(crate) fn is_repeated(&self, lane: LaneId, number: u64) -> bool {
+    pub(crate) fn is_duplicate(&self, lane: LaneId, number: u64) -> bool {
         self.lanes.get(&lane).is_some_and(|last| *last >= number)
     }
 
     /// A batch was committed to the shared store, except for these owners.
-    pub(crate) fn committed_in(
+    pub(crate) fn on_lane_commit(
         &mut self,
         lane: LaneId,
-        batch: &Batch,
-        refused: &[(Key, CommitError)],
+        batch: &WriteBatch,
+        refused: &[(EntityKey, CommitError)],
         coverage: &mut Coverage,
     ) {
         self.lanes.insert(lane, batch.number);
@@ -254,17 +261,17 @@ impl History {
             }
             self.writers.insert(slot, writer);
         }
-        self.durable(&taken);
+        self.on_durable(&taken);
     }
 
     /// A batch is on disk.
-    pub(crate) fn durable(&mut self, batch: &Batch) {
+    pub(crate) fn on_durable(&mut self, batch: &WriteBatch) {
         // Moved out for a while, because a copy for each batch would be slow in a crowd.
         let connected = std::mem::take(&mut self.connected);
         for set in &batch.sets {
             for write in &set.writes {
                 match write {
-                    Write::Put { .. } => {
+                    StoreWrite::Put { .. } => {
                         if let Some(runs) = archives::runs(write, archives::TAKEN_RUNS) {
                             self.hand_over(&set.owner, &runs, &connected);
                         }
@@ -273,30 +280,30 @@ impl History {
                         let closed = self
                             .entries
                             .extract_if(|(owner, id), _| *owner == set.owner && !runs.contains(*id));
-                        let closed: Vec<Id> = closed.map(|(_, id)| id).collect();
+                        let closed: Vec<SimMessageId> = closed.map(|(_, id)| id).collect();
                         for id in closed {
                             let message = self.message(id);
                             let is_to_owner = |to: &Jid| to.to_bare() == *set.owner.jid();
                             message.is_handed_over |=
                                 displaces && message.to.as_ref().is_some_and(is_to_owner);
-                            self.leave(id, &set.owner, &connected);
+                            self.on_entry_settled(id, &set.owner, &connected);
                         }
                     }
-                    Write::Append(append) => {
-                        self.enter(set.owner.clone(), append.id, &append.value);
-                        self.enter_room(&set.owner, &append.value);
+                    StoreWrite::Append(append) => {
+                        self.on_entry_appended(set.owner.clone(), append.id, &append.value);
+                        self.record_room_entry(&set.owner, &append.value);
                     }
-                    Write::Trim { first, last } => {
+                    StoreWrite::Trim { first, last } => {
                         let removed = self
                             .entries
                             .extract_if(|(owner, id), _| *owner == set.owner && (first..=last).contains(&id));
-                        let removed: Vec<Id> = removed.map(|(_, id)| id).collect();
-                        removed.into_iter().for_each(|id| self.leave(id, &set.owner, &connected));
+                        let removed: Vec<SimMessageId> = removed.map(|(_, id)| id).collect();
+                        removed.into_iter().for_each(|id| self.on_entry_settled(id, &set.owner, &connected));
                     }
-                    Write::Amend { id, value: None, .. } => {
-                        let place = (set.owner.clone(), *id);
-                        if let Some(id) = self.entries.remove(&place) {
-                            self.leave(id, &set.owner, &connected);
+                    StoreWrite::Amend { id, value: None, .. } => {
+                        let process_id = (set.owner.clone(), *id);
+                        if let Some(id) = self.entries.remove(&process_id) {
+                            self.on_entry_settled(id, &set.owner, &connected);
                         }
                     }
                     _ => {}
@@ -312,43 +319,43 @@ impl History {
         /// The limit is 1,000, but notifications count too.
         const FULL: usize = 900;
         let mut open = self.entries.keys().filter(|(owner, _)| *owner == set.owner);
-        set.writes.iter().any(|write| matches!(write, Write::Append(append) if append.contact.is_some()))
+        set.writes.iter().any(|write| matches!(write, StoreWrite::Append(append) if append.contact.is_some()))
             && open.nth(FULL).is_some()
     }
 
     /// These entries are recorded as handed to a client. They stay in the log for other clients.
-    fn hand_over(&mut self, owner: &Key, runs: &OpenRuns, connected: &BTreeMap<BareJid, bool>) {
+    fn hand_over(&mut self, owner: &EntityKey, runs: &UnsettledRanges, connected: &BTreeMap<BareJid, bool>) {
         let taken = self.entries.iter().filter(|((of, id), _)| of == owner && runs.contains(*id));
         for id in taken.map(|(_, id)| *id).collect::<Vec<_>>() {
             let message = self.message(id);
             if message.to.as_ref().is_some_and(|to| to.to_bare() == *owner.jid()) {
-                message.note_handed_over(connected);
+                message.record_handed_over(connected);
             }
         }
     }
 
     /// An entry of this message was settled.
-    fn leave(&mut self, id: Id, owner: &Key, connected: &BTreeMap<BareJid, bool>) {
+    fn on_entry_settled(&mut self, id: SimMessageId, owner: &EntityKey, connected: &BTreeMap<BareJid, bool>) {
         let message = self.message(id);
         message.entries = message.entries.saturating_sub(1);
-        if message.is_refused || message.to.as_ref().is_some_and(|to| to.to_bare() == *owner.jid()) {
-            message.note_handed_over(connected);
+        if message.is_rejected || message.to.as_ref().is_some_and(|to| to.to_bare() == *owner.jid()) {
+            message.record_handed_over(connected);
         }
         self.is_dirty = true;
     }
 
-    fn enter(&mut self, owner: Key, at: LogId, value: &[u8]) {
-        let Some(id) = Id::find(value) else { return };
+    fn on_entry_appended(&mut self, owner: EntityKey, at: LogId, value: &[u8]) {
+        let Some(id) = SimMessageId::find(value) else { return };
         self.entries.insert((owner, at), id);
         let is_error = value.windows(13).any(|part| part == b" type='error'");
         let message = self.message(id);
         message.entries += 1;
-        message.is_refused |= is_error;
+        message.is_rejected |= is_error;
     }
 
     /// Checks after each step that every acknowledged message is in a log or was delivered.
     pub(crate) fn check(&mut self) {
-        if !std::mem::take(&mut self.is_dirty) || !self.keeps {
+        if !std::mem::take(&mut self.is_dirty) || !self.stores_messages {
             return;
         }
         let mut lost = None;
@@ -368,14 +375,14 @@ impl History {
     }
 
     /// Checks at the end of a run that every acknowledged message was delivered, and that none is lost or undecided.
-    pub(crate) fn conclude(&mut self, may_lose: bool, is_ready: impl Fn(usize, u64) -> bool) {
+    pub(crate) fn check_final(&mut self, may_lose: bool, is_ready: impl Fn(usize, u64) -> bool) {
         let mut violations = Vec::new();
         for (id, message) in &self.messages {
             let has_arrived = message.has_arrived();
             if message.is_acknowledged && !has_arrived && !may_lose {
                 violations.push(format!("{id} to {:?} was acknowledged and nobody got it", message.to));
             }
-            if has_arrived && message.errors.is_empty() && !message.is_refused && !may_lose {
+            if has_arrived && message.errors.is_empty() && !message.is_rejected && !may_lose {
                 for (client, period) in &message.awaited {
                     if is_ready(*client, *period) && !message.received.contains_key(client) {
                         violations.push(format!("client {client} was ready for {id} and never got it"));
@@ -399,9 +406,9 @@ impl History {
     }
 }
 
-mod abroad;
 mod archives;
 mod received;
+mod remote;
 mod rooms;
 #[cfg(test)]
 mod tests;

@@ -15,33 +15,33 @@
 //!
 //! Accounts can also have a webhook, push and groups, and the format level can rise while the members run.
 //!
-//! A [`crowd`] is another kind of run. It has no faults, and shows how much memory many users need.
+//! A [`load`] is another kind of run. It has no faults, and shows how much memory many users need.
 
-mod abroad;
 mod arbiter;
 mod client;
+mod context;
 mod coverage;
-mod crowd;
 mod devices;
 mod faults;
 mod history;
 mod listeners;
-mod mail;
+mod load;
 mod member;
+mod member_event;
 mod network;
 mod plan;
 mod presence;
 mod process;
 mod queue;
 mod random;
+mod remote_cluster;
 mod scripts;
 mod session;
 mod shared_store;
-mod stage;
 mod upgrade;
 mod wire;
 mod world;
 
-pub use coverage::{Coverage, Of};
-pub use crowd::{Held, Holds, crowd};
-pub use world::{Failure, Options, run};
+pub use coverage::{Coverage, CoverageScope};
+pub use load::{MemberMemory, OpaqueData, run_load};
+pub use world::{SimFailure, SimOptions, run};

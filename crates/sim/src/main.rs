@@ -2,10 +2,10 @@
 //! [--listeners] [--scripts] [--upgrade] [--seeds N] [--from N] [--seed N] [--trace]`.
 
 use std::process::ExitCode;
-use stentor_sim::{Coverage, Options, run};
+use stentor_sim::{Coverage, SimOptions, run};
 
 fn main() -> ExitCode {
-    let (mut from, mut count, mut members, mut options) = (0, 200, None, Options::default());
+    let (mut from, mut count, mut members, mut options) = (0, 200, None, SimOptions::default());
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         let number = |text: Option<String>| text.and_then(|text| text.parse::<u64>().ok());
@@ -15,7 +15,7 @@ fn main() -> ExitCode {
                 Some(())
             }
             "--calm" => {
-                options.is_calm = true;
+                options.is_fault_free = true;
                 Some(())
             }
             "--federated" => {

@@ -9,18 +9,18 @@ use std::fmt;
 /// A stay: the time during which a client is available. It ends when the client says so, or when its stream is given
 /// up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stay {
+pub(crate) struct PresencePeriod {
     pub client: usize,
     pub number: u64,
 }
 
-impl fmt::Display for Stay {
+impl fmt::Display for PresencePeriod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.client, self.number)
     }
 }
 
-impl Stay {
+impl PresencePeriod {
     /// Reads a stay from the status of a presence stanza.
     pub(crate) fn parse(status: &str) -> Option<Self> {
         let (client, number) = status.split_once(' ')?;
@@ -30,89 +30,94 @@ impl Stay {
 
 /// A stay that has not ended, as far as its client knows.
 #[derive(Debug)]
-struct Current {
+struct ActivePresence {
     number: u64,
     /// The client's account.
     account: u64,
     /// True if a slot's owner has counted the client's session as lost by mistake.
-    was_apart: bool,
+    was_partitioned: bool,
     /// The reports that it has ended: when, and to which client.
-    doubts: Vec<(u64, usize)>,
+    unavailable_reports: Vec<(u64, usize)>,
 }
 
 /// The stays of all clients.
 #[derive(Debug, Default)]
-pub(crate) struct Presence {
-    stays: u64,
+pub(crate) struct PresenceChecker {
+    periods: u64,
     /// The current stays by client.
-    current: BTreeMap<usize, Current>,
+    current: BTreeMap<usize, ActivePresence>,
     /// Pairs of accounts of which one has cancelled a subscription to the other.
-    estranged: BTreeSet<(u64, u64)>,
+    unsubscribed: BTreeSet<(u64, u64)>,
 }
 
-impl Presence {
+impl PresenceChecker {
     /// A client becomes available.
-    pub(crate) fn begins(&mut self, client: usize, account: u64) -> Stay {
-        self.stays += 1;
-        let current = Current { number: self.stays, account, was_apart: false, doubts: Vec::new() };
-        self.current.insert(client, current);
-        Stay { client, number: self.stays }
+    pub(crate) fn on_available(&mut self, client: usize, account: u64) -> PresencePeriod {
+        self.periods += 1;
+        let presence = ActivePresence {
+            number: self.periods,
+            account,
+            was_partitioned: false,
+            unavailable_reports: Vec::new(),
+        };
+        self.current.insert(client, presence);
+        PresencePeriod { client, number: self.periods }
     }
 
     /// A client becomes unavailable, or its stream is given up.
-    pub(crate) fn ends(&mut self, client: usize) {
+    pub(crate) fn on_unavailable(&mut self, client: usize) {
         self.current.remove(&client);
     }
 
     /// One of these accounts cancels a subscription to the other.
-    pub(crate) fn estranged(&mut self, one: u64, other: u64) {
-        self.estranged.extend([(one, other), (other, one)]);
+    pub(crate) fn unsubscribed(&mut self, one: u64, other: u64) {
+        self.unsubscribed.extend([(one, other), (other, one)]);
     }
 
     /// The owner of these accounts counts streams as lost that may still be resumed.
-    pub(crate) fn parted(&mut self, is_concerned: impl Fn(u64) -> bool) {
+    pub(crate) fn on_partition(&mut self, is_concerned: impl Fn(u64) -> bool) {
         for current in self.current.values_mut() {
-            current.was_apart |= is_concerned(current.account);
+            current.was_partitioned |= is_concerned(current.account);
         }
     }
 
     /// True if the client's user entity may not know of the stay.
-    pub(crate) fn is_doubtful(&self, client: usize) -> bool {
-        self.current.get(&client).is_some_and(|current| current.was_apart)
+    pub(crate) fn is_unconfirmed(&self, client: usize) -> bool {
+        self.current.get(&client).is_some_and(|current| current.was_partitioned)
     }
 
     /// A client of an account learns that a stay has ended.
-    pub(crate) fn told(
+    pub(crate) fn on_unavailable_seen(
         &mut self,
         now: u64,
         (watcher, account): (usize, u64),
-        stay: Stay,
+        period: PresencePeriod,
         coverage: &mut Coverage,
     ) {
-        match self.current.get_mut(&stay.client).filter(|current| current.number == stay.number) {
-            None => coverage.told_gone += 1,
-            Some(current) if self.estranged.contains(&(account, current.account)) => {}
+        match self.current.get_mut(&period.client).filter(|current| current.number == period.number) {
+            None => coverage.unavailable_seen += 1,
+            Some(current) if self.unsubscribed.contains(&(account, current.account)) => {}
             // The user entity may have waited for this client since.
-            Some(current) if current.was_apart => coverage.told_apart += 1,
+            Some(current) if current.was_partitioned => coverage.unavailable_partitioned += 1,
             Some(current) => {
                 // The client itself may not know it yet.
-                coverage.told_early += 1;
-                current.doubts.push((now, watcher));
+                coverage.unavailable_early += 1;
+                current.unavailable_reports.push((now, watcher));
             }
         }
     }
 
     /// The client's user still had its resource at this time or later. Returns the violation, if there is one.
-    pub(crate) fn holds(&self, client: usize, at: u64) -> Option<String> {
+    pub(crate) fn check_still_bound(&self, client: usize, at: u64) -> Option<String> {
         let current = self.current.get(&client)?;
-        let (when, watcher) = current.doubts.iter().find(|(when, _)| *when < at)?;
+        let (when, watcher) = current.unavailable_reports.iter().find(|(when, _)| *when < at)?;
         Some(format!(
             "client {watcher} was told at {when} that client {client} is gone, whose stream was kept"
         ))
     }
 
     /// Checks at the end of a run that every available client has its resource.
-    pub(crate) fn conclude(&self) -> Option<String> {
-        self.current.keys().find_map(|client| self.holds(*client, u64::MAX))
+    pub(crate) fn check_final(&self) -> Option<String> {
+        self.current.keys().find_map(|client| self.check_still_bound(*client, u64::MAX))
     }
 }

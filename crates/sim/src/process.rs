@@ -4,46 +4,51 @@
 mod gossip;
 mod links;
 
-use crate::crowd::Holds;
+use crate::context::{MemberEvent, ProcessClock, ProcessId, SimContext, ToProcess, ToStore};
 use crate::listeners::groups_key;
-use crate::member::{Died, Member, Outgoing, Parcel};
-use crate::queue::End;
-use crate::stage::{Clock, InMember, Place, Stage, ToProcess, ToStore};
+use crate::load::MemberMemory;
+use crate::member::{MemberEnvelope, MemberOutput, ProcessExit, SimMember};
+use crate::queue::SimEndpoint;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
-use links::Links;
+use links::SimLinks;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_cluster::arbiter::{HandOvers, Report, Round, ToArbiter, ToMember, by_arbiter, open, rerouted};
-use stentor_cluster::wire::Carried;
-use stentor_cluster::{Action, Ending, Gossip, Hint, PeerMessage, Steward};
-use stentor_engine::{Ask, Command, Event, FormatLevel, MemberId, MemberInfo, Planted, Slot, Table};
+use stentor_cluster::arbiter::{
+    ArbiterBarrier, ArbiterReport, HandoverProgress, ToArbiter, ToMember, group_by_arbiter, rerouted, unpack,
+};
+use stentor_cluster::wire::FramePayload;
+use stentor_cluster::{CoordinatorAction, Gossip, GossipHint, MembershipEnd, PeerMessage, SlotCoordinator};
+use stentor_engine::{
+    EntityCommand, EntityEvent, FormatLevel, InjectedBugs, MemberId, MemberInfo, RequestId, RoutingTable,
+    Slot,
+};
 
 /// A simulated process.
 #[derive(Debug)]
-pub(crate) struct Process {
-    pub place: Place,
-    pub clock: Clock,
+pub(crate) struct SimProcess {
+    pub process_id: ProcessId,
+    pub clock: ProcessClock,
     /// The events that have arrived while the process stands still. `None` if it runs.
     pub paused: Option<VecDeque<ToProcess>>,
-    planted: Planted,
+    injected_bugs: InjectedBugs,
     /// `None` in a server without a cluster.
-    steward: Option<Steward>,
+    coordinator: Option<SlotCoordinator>,
     id: Option<MemberId>,
-    member: Option<Member>,
-    links: Links,
+    member: Option<SimMember>,
+    links: SimLinks,
     /// None before it has joined.
     gossip: Option<Gossip>,
     /// The members that its gossip has reported as dead or suspected.
-    doubted: BTreeSet<MemberId>,
+    suspected: BTreeSet<MemberId>,
     /// The version of the installed table.
     version: u64,
     /// The reports of its arbiters.
-    hand_overs: HandOvers,
+    handovers: HandoverProgress,
     next_tick: Option<u64>,
 }
 
 /// The time from the end of its sessions until a drained member leaves.
-const END_TIME: u64 = 1_000;
+const LEAVE_DELAY: u64 = 1_000;
 
 /// The address of a process in the table. The port is its number.
 fn info(at: usize) -> MemberInfo {
@@ -54,52 +59,56 @@ fn info(at: usize) -> MemberInfo {
         link: address,
         gossip: address,
         weight: 4,
-        wire: stentor_cluster::wire::Version::RANGE,
-        settings: 7,
+        wire_versions: stentor_cluster::wire::WireVersion::RANGE,
+        settings_digest: 7,
         levels: Default::default(),
     }
 }
 
-impl Process {
+impl SimProcess {
     /// Starts the process.
-    pub(crate) fn start(stage: &mut Stage, planted: Planted) -> Self {
-        let place = stage.here;
-        stage.clock = stage.boot();
-        stage.network.alive.insert(place.at, place.incarnation);
-        let is_shared = stage.is_shared();
-        let info = MemberInfo { levels: stage.choose_program(), ..info(place.at) };
+    pub(crate) fn start(sim: &mut SimContext, injected_bugs: InjectedBugs) -> Self {
+        let process_id = sim.current_process;
+        sim.clock = sim.boot();
+        sim.network.alive.insert(process_id.index, process_id.incarnation);
+        let is_shared = sim.is_shared();
+        let info = MemberInfo { levels: sim.choose_program(), ..info(process_id.index) };
         let mut process = Self {
-            place,
-            clock: stage.clock,
+            process_id,
+            clock: sim.clock,
             paused: None,
-            planted,
-            steward: is_shared.then(|| Steward::new(info).planted(planted)),
+            injected_bugs,
+            coordinator: is_shared.then(|| SlotCoordinator::new(info).injected_bugs(injected_bugs)),
             id: None,
             member: None,
-            links: Links::default(),
+            links: SimLinks::default(),
             gossip: None,
-            doubted: BTreeSet::new(),
+            suspected: BTreeSet::new(),
             version: 0,
-            hand_overs: HandOvers::new(usize::from(stage.plan.arbiters)),
+            handovers: HandoverProgress::new(usize::from(sim.plan.arbiters)),
             next_tick: None,
         };
         if is_shared {
-            stage.later(0, ToProcess::Tick);
+            sim.schedule(0, ToProcess::Tick);
         } else {
-            let me = MemberId(u64::from(place.incarnation));
-            let table = Arc::new(Table::alone(me));
-            process.member = Some(Member::start(me, &table, stage, planted));
+            let me = MemberId(u64::from(process_id.incarnation));
+            let table = Arc::new(RoutingTable::standalone(me));
+            process.member = Some(SimMember::start(me, &table, sim, injected_bugs));
             // A server loads its senders when it starts. Clients load the users, but may never ask these.
-            let node = stage.devices.is_some().then(crate::client::node);
-            for key in node.into_iter().chain(stage.listeners.is_some().then(groups_key)) {
-                stage.about(place, 0, InMember::Event(key, Event::Command(Ask(0), Command::Settle)));
+            let node = sim.devices.is_some().then(crate::client::node);
+            for key in node.into_iter().chain(sim.listeners.is_some().then(groups_key)) {
+                sim.send_connection_event(
+                    process_id,
+                    0,
+                    MemberEvent::Event(key, EntityEvent::Command(RequestId(0), EntityCommand::Flush)),
+                );
             }
         }
         process
     }
 
     /// The member in it.
-    pub(crate) fn member(&self) -> Option<&Member> {
+    pub(crate) fn member(&self) -> Option<&SimMember> {
         self.member.as_ref()
     }
 
@@ -111,33 +120,33 @@ impl Process {
     }
 
     /// Its data, divided into users, sessions and the rest.
-    pub(crate) fn into_holds(mut self) -> Holds {
-        let mut holds = Holds::default();
+    pub(crate) fn into_memory(mut self) -> MemberMemory {
+        let mut memory = MemberMemory::default();
         if let Some(member) = &mut self.member {
-            member.give_up(&mut holds);
+            member.move_memory_into(&mut memory);
         }
-        holds.beside.add(self);
-        holds
+        memory.other.add(self);
+        memory
     }
 
     fn may_release(&self, now: u64) -> bool {
-        self.steward.as_ref().is_none_or(|steward| steward.may_release(now))
+        self.coordinator.as_ref().is_none_or(|coordinator| coordinator.may_release(now))
     }
 
     /// Handles an event.
-    pub(crate) fn handle(&mut self, what: ToProcess, stage: &mut Stage) -> Result<(), Died> {
-        let now = stage.time().monotonic;
-        stage.may_release = self.may_release(now);
-        let mut out = Outgoing::default();
+    pub(crate) fn handle(&mut self, what: ToProcess, sim: &mut SimContext) -> Result<(), ProcessExit> {
+        let now = sim.time().monotonic;
+        sim.may_release = self.may_release(now);
+        let mut out = MemberOutput::default();
         match what {
             ToProcess::Member(what) | ToProcess::Peer(_, what) => {
                 if let Some(member) = &mut self.member {
-                    member.handle(what, stage, &mut out)?;
+                    member.handle(what, sim, &mut out)?;
                 }
             }
-            ToProcess::Answered(question, reply) => {
-                if let Some(steward) = &mut self.steward {
-                    steward.answered(now, question, reply);
+            ToProcess::Reply(request, reply) => {
+                if let Some(coordinator) = &mut self.coordinator {
+                    coordinator.on_reply(now, request, reply);
                 }
             }
             ToProcess::Tick => {
@@ -145,80 +154,85 @@ impl Process {
                     return Ok(());
                 }
                 self.next_tick = None;
-                if let Some(steward) = &mut self.steward {
-                    steward.tick(now);
+                if let Some(coordinator) = &mut self.coordinator {
+                    coordinator.tick(now);
                 }
                 self.links.tick(now);
-                if self.gossip_due().is_some_and(|due| due <= now) {
-                    self.gossip(now, stage, |gossip, now, out| gossip.time(now, out));
+                if self.gossip_deadline().is_some_and(|due| due <= now) {
+                    self.gossip(now, sim, |gossip, now, out| gossip.handle_timeout(now, out));
                 }
             }
-            ToProcess::Connected(member, connection) => self.links.connected(now, member, connection, stage),
-            ToProcess::Bytes(connection, bytes) => self.links.read(now, connection, &bytes, stage),
-            ToProcess::Closed(connection) => self.links.closed(now, connection),
+            ToProcess::Connected(member, connection) => self.links.on_connected(now, member, connection, sim),
+            ToProcess::Bytes(connection, bytes) => self.links.read(now, connection, &bytes, sim),
+            ToProcess::Closed(connection) => self.links.on_closed(now, connection),
             ToProcess::Datagram(_, datagram) => {
-                self.gossip(now, stage, |gossip, now, out| gossip.datagram(now, &datagram, out));
+                self.gossip(now, sim, |gossip, now, out| gossip.handle_datagram(now, &datagram, out));
             }
             ToProcess::Drain => {
-                if let Some(steward) = &mut self.steward {
-                    steward.drain(now);
+                if let Some(coordinator) = &mut self.coordinator {
+                    coordinator.drain(now);
                 }
             }
             ToProcess::Leave => {
-                if let Some(steward) = &mut self.steward {
-                    steward.leave(now);
+                if let Some(coordinator) = &mut self.coordinator {
+                    coordinator.leave(now);
                 }
-                self.gossip(now, stage, |gossip, now, out| gossip.leave(now, out));
+                self.gossip(now, sim, |gossip, now, out| gossip.leave(now, out));
             }
         }
-        self.settle(now, out, stage)
+        self.run_until_idle(now, out, sim)
     }
 
     /// Carries out everything that follows, until there is nothing more to do.
-    fn settle(&mut self, now: u64, mut out: Outgoing, stage: &mut Stage) -> Result<(), Died> {
-        if self.steward.is_none() {
+    fn run_until_idle(
+        &mut self,
+        now: u64,
+        mut out: MemberOutput,
+        sim: &mut SimContext,
+    ) -> Result<(), ProcessExit> {
+        if self.coordinator.is_none() {
             return Ok(());
         }
         loop {
-            let mut is_quiet = out.parcels.is_empty() && out.reports.is_empty();
-            for (from, item) in self.send(std::mem::take(&mut out.parcels), stage) {
-                stage.coverage.full += 1;
+            let mut is_quiet = out.envelopes.is_empty() && out.reports.is_empty();
+            for (from, item) in self.send(std::mem::take(&mut out.envelopes), sim) {
+                sim.coverage.full += 1;
                 if let Some(member) = &mut self.member {
-                    member.not_sent(from, item, stage, &mut out);
+                    member.on_send_failed(from, item, sim, &mut out);
                 }
             }
             for report in std::mem::take(&mut out.reports) {
                 self.report(now, report);
             }
-            is_quiet &= !self.follow(now, stage)?;
-            is_quiet &= !self.drive_links(now, stage);
+            is_quiet &= !self.run_actions(now, sim)?;
+            is_quiet &= !self.drive_links(now, sim);
             if is_quiet {
                 break;
             }
         }
-        let deadlines = self.steward.as_ref().and_then(Steward::next_deadline).into_iter();
-        let due = deadlines.chain(self.links.next_deadline()).chain(self.gossip_due()).min();
+        let deadlines = self.coordinator.as_ref().and_then(SlotCoordinator::next_deadline).into_iter();
+        let due = deadlines.chain(self.links.next_deadline()).chain(self.gossip_deadline()).min();
         if let Some(due) = due
             && self.next_tick.is_none_or(|next| due < next)
         {
             self.next_tick = Some(due);
-            stage.later(due.saturating_sub(now).max(1), ToProcess::Tick);
+            sim.schedule(due.saturating_sub(now).max(1), ToProcess::Tick);
         }
         Ok(())
     }
 
     /// Puts the arbiters' messages to other members on the links. Returns the messages that found no room. Messages
     /// without a link are routed again if there is a newer table, and otherwise returned as well.
-    fn send(&mut self, parcels: Vec<Parcel>, stage: &mut Stage) -> Vec<(u16, ToMember)> {
+    fn send(&mut self, parcels: Vec<MemberEnvelope>, sim: &mut SimContext) -> Vec<(u16, ToMember)> {
         let mut loads: BTreeMap<(u16, MemberId, u64), Vec<ToMember>> = BTreeMap::new();
-        for Parcel { from, table, to, what } in parcels {
+        for MemberEnvelope { from, table, to, what } in parcels {
             loads.entry((from, to, table)).or_default().push(what);
         }
         let mut back = Vec::new();
         for ((from, to, table), items) in loads {
             let items = match self.links.send(to, items) {
                 Err(items) if table < self.version => {
-                    self.reroute(to, items, stage);
+                    self.reroute(to, items, sim);
                     continue;
                 }
                 Ok(items) | Err(items) => items,
@@ -228,177 +242,185 @@ impl Process {
         back
     }
 
-    fn report(&mut self, now: u64, report: Report) {
-        let Some(steward) = &mut self.steward else { return };
+    fn report(&mut self, now: u64, report: ArbiterReport) {
+        let Some(coordinator) = &mut self.coordinator else { return };
         match report {
-            Report::Quiet(slot) => steward.quiet(now, slot),
-            Report::HandedOver { arbiter, version } => {
-                self.hand_overs.said(arbiter, version, version);
-                if let Some(version) = self.hand_overs.take(self.version) {
-                    steward.handed_over(now, version);
+            ArbiterReport::Quiesced(slot) => coordinator.on_quiesced(now, slot),
+            ArbiterReport::HandedOver { arbiter, version } => {
+                self.handovers.record(arbiter, version, version);
+                if let Some(version) = self.handovers.take_completed(self.version) {
+                    coordinator.on_handed_over(now, version);
                 }
             }
         }
     }
 
     /// Carries out the steward's actions. Returns whether there were any.
-    fn follow(&mut self, now: u64, stage: &mut Stage) -> Result<bool, Died> {
+    fn run_actions(&mut self, now: u64, sim: &mut SimContext) -> Result<bool, ProcessExit> {
         let mut did = false;
-        while let Some(action) = self.steward.as_mut().and_then(Steward::poll) {
+        while let Some(action) = self.coordinator.as_mut().and_then(SlotCoordinator::poll) {
             did = true;
-            if !matches!(action, Action::Ask(_) | Action::Lease { .. }) {
-                stage.trace(|| shown(&action));
+            if !matches!(action, CoordinatorAction::Request(_) | CoordinatorAction::Lease { .. }) {
+                sim.trace(|| describe(&action));
             }
             match action {
-                Action::Ask(request) => stage.ask_store(ToStore::Ask(request)),
+                CoordinatorAction::Request(request) => sim.send_to_store(ToStore::Register(request)),
                 // A process reads the level again after it has joined.
-                Action::Joined(_) if stage.is_old(self.place) && stage.level() == FormatLevel::NEWEST => {
-                    stage.coverage.too_old += 1;
-                    return Err(Died);
+                CoordinatorAction::Joined(_)
+                    if sim.is_old(self.process_id) && sim.level() == FormatLevel::NEWEST =>
+                {
+                    sim.coverage.too_old += 1;
+                    return Err(ProcessExit);
                 }
-                Action::Joined(id) => {
+                CoordinatorAction::Joined(id) => {
                     self.id = Some(id);
                     self.links.me = Some(id);
-                    self.join_gossip(now, id, stage);
+                    self.join_gossip(now, id, sim);
                 }
-                Action::Lease { .. } => {
-                    stage.may_release = self.may_release(now);
-                    self.tell_arbiters(|| ToArbiter::Released, stage);
+                CoordinatorAction::Lease { .. } => {
+                    sim.may_release = self.may_release(now);
+                    self.notify_arbiters(|| ToArbiter::LeaseRenewed, sim);
                 }
-                Action::Connect(member, info) => self.links.add(now, member, &info, stage),
-                Action::Install(table) => self.install(now, table, stage),
-                Action::Gone(member) => {
-                    let lost = self.links.remove(member, stage);
-                    self.reroute(member, lost, stage);
-                    let round = Round::new(usize::from(stage.plan.arbiters));
-                    self.tell_arbiters(|| ToArbiter::Gone(member, round.clone()), stage);
+                CoordinatorAction::Connect(member, info) => self.links.add(now, member, &info, sim),
+                CoordinatorAction::Install(table) => self.install(now, table, sim),
+                CoordinatorAction::MemberRemoved(member) => {
+                    let lost = self.links.remove(member, sim);
+                    self.reroute(member, lost, sim);
+                    let barrier = ArbiterBarrier::new(usize::from(sim.plan.arbiters));
+                    self.notify_arbiters(|| ToArbiter::MemberRemoved(member, barrier.clone()), sim);
                 }
-                Action::Unreachable(member) => {
-                    self.tell_arbiters(|| ToArbiter::Unreachable(member), stage);
+                CoordinatorAction::Unreachable(member) => {
+                    self.notify_arbiters(|| ToArbiter::Unreachable(member), sim);
                 }
-                Action::Gathered { slots, missed } => {
+                CoordinatorAction::Gathered { slots, missed } => {
                     if !missed.is_empty() {
-                        stage.parted(&slots);
+                        sim.on_partition(&slots);
                     }
                     let slots: Arc<[Slot]> = slots.into();
-                    self.tell_arbiters(|| ToArbiter::Gathered(Arc::clone(&slots)), stage);
+                    self.notify_arbiters(|| ToArbiter::Gathered(Arc::clone(&slots)), sim);
                 }
-                Action::Quiesce(slots) => {
+                CoordinatorAction::Quiesce(slots) => {
                     let slots: Arc<[Slot]> = slots.into();
-                    self.tell_arbiters(|| ToArbiter::Quiesce(Arc::clone(&slots)), stage);
+                    self.notify_arbiters(|| ToArbiter::Quiesce(Arc::clone(&slots)), sim);
                 }
-                Action::Tell(to, message) => self.links.tell(to, message),
-                Action::Drained => {
+                CoordinatorAction::Send(to, message) => self.links.send_peer_message(to, message),
+                CoordinatorAction::Drained => {
                     // Clients resume at other members. The last messages of their sessions must be sent before the
                     // member leaves.
-                    stage.serving.retain(|serving| *serving != self.place);
-                    for arbiter in 0..stage.plan.arbiters {
-                        stage.send(End::Process, End::Arbiter(arbiter), InMember::End(arbiter));
+                    sim.serving.retain(|serving| *serving != self.process_id);
+                    for arbiter in 0..sim.plan.arbiters {
+                        sim.send(
+                            SimEndpoint::Process,
+                            SimEndpoint::Arbiter(arbiter),
+                            MemberEvent::End(arbiter),
+                        );
                     }
-                    stage.later(END_TIME, ToProcess::Leave);
+                    sim.schedule(LEAVE_DELAY, ToProcess::Leave);
                 }
-                Action::Ended(ending) => {
-                    stage.coverage.left += u64::from(ending == Ending::Left);
-                    return Err(Died);
+                CoordinatorAction::Ended(membership_end) => {
+                    sim.coverage.left += u64::from(membership_end == MembershipEnd::Left);
+                    return Err(ProcessExit);
                 }
             }
         }
         Ok(did)
     }
 
-    fn tell_arbiters(&self, what: impl Fn() -> ToArbiter, stage: &mut Stage) {
+    fn notify_arbiters(&self, what: impl Fn() -> ToArbiter, sim: &mut SimContext) {
         if self.member.is_some() {
-            for arbiter in 0..stage.plan.arbiters {
-                let what = InMember::Arbiter(arbiter, what());
-                stage.send(End::Process, End::Arbiter(arbiter), what);
+            for arbiter in 0..sim.plan.arbiters {
+                let what = MemberEvent::Arbiter(arbiter, what());
+                sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), what);
             }
         }
     }
 
-    fn install(&mut self, now: u64, table: Arc<Table>, stage: &mut Stage) {
+    fn install(&mut self, now: u64, table: Arc<RoutingTable>, sim: &mut SimContext) {
         let Some(me) = self.id else { return };
         self.version = table.version();
-        self.follow_level(stage.level());
+        self.follow_level(sim.level());
         self.links.install(self.version);
-        self.gossip(now, stage, |gossip, now, _| gossip.table(&table, now));
+        self.gossip(now, sim, |gossip, now, _| gossip.set_table(&table, now));
         if self.member.is_none() {
-            self.member = Some(Member::start(me, &table, stage, self.planted));
+            self.member = Some(SimMember::start(me, &table, sim, self.injected_bugs));
             // There are no sessions here that would have to attach.
-            for arbiter in 0..stage.plan.arbiters {
-                let report = Report::HandedOver { arbiter, version: table.version() };
+            for arbiter in 0..sim.plan.arbiters {
+                let report = ArbiterReport::HandedOver { arbiter, version: table.version() };
                 self.report(now, report);
             }
         } else {
-            self.tell_arbiters(|| ToArbiter::Table(Arc::clone(&table)), stage);
+            self.notify_arbiters(|| ToArbiter::Table(Arc::clone(&table)), sim);
         }
     }
 
     /// Routes messages that a lost member did not receive again, with the current table.
-    fn reroute(&self, member: MemberId, items: Vec<ToMember>, stage: &mut Stage) {
+    fn reroute(&self, member: MemberId, items: Vec<ToMember>, sim: &mut SimContext) {
         let items = rerouted(self.version, items);
-        stage.coverage.rerouted += items.len() as u64;
-        self.take_from_member(member, items, stage);
+        sim.coverage.rerouted += items.len() as u64;
+        self.dispatch_from_member(member, items, sim);
     }
 
     /// Lets the links work. Returns whether anything happened.
-    fn drive_links(&mut self, now: u64, stage: &mut Stage) -> bool {
+    fn drive_links(&mut self, now: u64, sim: &mut SimContext) -> bool {
         let mut arrived = Vec::new();
-        let mut did = self.links.drive(now, self.version, &mut arrived, stage);
-        if let Some(steward) = &mut self.steward {
+        let mut did = self.links.drive(now, self.version, &mut arrived, sim);
+        if let Some(coordinator) = &mut self.coordinator {
             for (member, lost) in std::mem::take(&mut self.links.changed) {
                 did = true;
-                steward.linked(now, member, lost.is_none());
-                if lost == Some(stentor_cluster::link::LinkLost::Silent) {
-                    steward.was_silent(now, member);
+                coordinator.on_link_changed(now, member, lost.is_none());
+                if lost == Some(stentor_cluster::link::DisconnectReason::Silent) {
+                    coordinator.on_link_timeout(now, member);
                 }
             }
             if let Some(version) = self.links.awaited.take() {
-                steward.hint(now, Hint::Version(version));
+                coordinator.on_hint(now, GossipHint::Version(version));
             }
         }
         for (member, carried) in arrived {
             did = true;
-            stage.trace(|| format!("arrives from {member:?}: {carried:?}"));
-            self.hand_on(now, member, carried, stage);
+            sim.trace(|| format!("arrives from {member:?}: {carried:?}"));
+            self.dispatch(now, member, carried, sim);
         }
         did
     }
 
-    fn hand_on(&mut self, now: u64, from: MemberId, carried: Carried, stage: &mut Stage) {
-        match carried {
-            Carried::Peer(PeerMessage::Membership(bytes)) => {
-                self.gossip(now, stage, |gossip, now, out| gossip.membership(now, from, &bytes, out));
+    fn dispatch(&mut self, now: u64, from: MemberId, frame_payload: FramePayload, sim: &mut SimContext) {
+        match frame_payload {
+            FramePayload::Peer(PeerMessage::Membership(bytes)) => {
+                self.gossip(now, sim, |gossip, now, out| gossip.handle_membership(now, from, &bytes, out));
             }
-            Carried::Peer(message) => {
-                if let Some(steward) = &mut self.steward {
-                    steward.told(now, from, &message);
+            FramePayload::Peer(message) => {
+                if let Some(coordinator) = &mut self.coordinator {
+                    coordinator.handle_peer_message(now, from, &message);
                 }
             }
-            carried => {
+            frame_payload => {
                 let mut items = Vec::new();
-                open(carried, &mut items);
-                self.take_from_member(from, items, stage);
+                unpack(frame_payload, &mut items);
+                self.dispatch_from_member(from, items, sim);
             }
         }
     }
 
     /// Distributes the messages of another member among the arbiters.
-    fn take_from_member(&self, member: MemberId, items: Vec<ToMember>, stage: &mut Stage) {
+    fn dispatch_from_member(&self, member: MemberId, items: Vec<ToMember>, sim: &mut SimContext) {
         let Some(serving) = &self.member else { return };
-        let sorted = by_arbiter(stage.plan.arbiters, serving.questions(), items);
+        let sorted = group_by_arbiter(sim.plan.arbiters, serving.requests(), items);
         for (arbiter, items) in (0..).zip(sorted).filter(|(_, items)| !items.is_empty()) {
-            let what = InMember::Arbiter(arbiter, ToArbiter::FromMember(member, items));
-            stage.send(End::Process, End::Arbiter(arbiter), what);
+            let what = MemberEvent::Arbiter(arbiter, ToArbiter::FromMember(member, items));
+            sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), what);
         }
     }
 }
 
 /// The action in a short form for traces.
-fn shown(action: &Action) -> String {
+fn describe(action: &CoordinatorAction) -> String {
     match action {
-        Action::Install(table) => format!("installs table {}", table.version()),
-        Action::Gathered { slots, missed } => format!("gathered {} slots, without {missed:?}", slots.len()),
-        Action::Quiesce(slots) => format!("quiesces {} slots", slots.len()),
+        CoordinatorAction::Install(table) => format!("installs table {}", table.version()),
+        CoordinatorAction::Gathered { slots, missed } => {
+            format!("gathered {} slots, without {missed:?}", slots.len())
+        }
+        CoordinatorAction::Quiesce(slots) => format!("quiesces {} slots", slots.len()),
         action => format!("{action:?}"),
     }
 }

@@ -2,14 +2,14 @@
 //! as they were sent.
 
 use std::collections::{BTreeMap, HashMap};
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 
 /// A source or target of messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum End {
+pub(crate) enum SimEndpoint {
     Arbiter(u16),
     /// The mailbox of an entity.
-    Entity(Key),
+    Entity(EntityKey),
     /// The mailbox of a session.
     Session(u64),
     /// A client's end of a connection, with the session's serial number.
@@ -25,14 +25,14 @@ pub(crate) enum End {
 
 /// A queue of future events.
 #[derive(Debug)]
-pub(crate) struct Queue<T> {
+pub(crate) struct SimEventQueue<T> {
     now: u64,
     serial: u64,
     waiting: BTreeMap<(u64, u64), T>,
-    last: HashMap<(usize, End, End), u64>,
+    last: HashMap<(usize, SimEndpoint, SimEndpoint), u64>,
 }
 
-impl<T> Queue<T> {
+impl<T> SimEventQueue<T> {
     pub(crate) fn new() -> Self {
         Self { now: 0, serial: 0, waiting: BTreeMap::new(), last: HashMap::new() }
     }
@@ -49,7 +49,7 @@ impl<T> Queue<T> {
     }
 
     /// Adds a message after this delay. It arrives after all earlier ones from the same source to the same target.
-    pub(crate) fn send(&mut self, process: usize, from: End, to: End, delay: u64, what: T) {
+    pub(crate) fn send(&mut self, process: usize, from: SimEndpoint, to: SimEndpoint, delay: u64, what: T) {
         let last = self.last.entry((process, from, to)).or_default();
         *last = (*last).max(self.now + delay);
         self.serial += 1;
@@ -66,7 +66,7 @@ impl<T> Queue<T> {
         self.now = self.now.max(now);
     }
 
-    pub(crate) fn next(&mut self) -> Option<T> {
+    pub(crate) fn pop(&mut self) -> Option<T> {
         let ((at, _), what) = self.waiting.pop_first()?;
         self.now = at;
         Some(what)

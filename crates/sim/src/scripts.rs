@@ -2,33 +2,35 @@
 //! service, which is slow, and sometimes silent. They are written in Rust, since the interpreter is no pure code.
 
 use crate::client::account;
-use crate::stage::{Id, InMember, Stage};
+use crate::context::{MemberEvent, SimContext, SimMessageId};
 use serde_json::Value;
 use std::sync::Arc;
-use stentor_engine::{Event, Key, Query, Rows};
-use stentor_entities::protocol::Internal;
-use stentor_entities::protocol::scripts::{Answered, Asks};
-use stentor_entities::scripts::{Call, Declared, Hook, Kept, Program, Question, Script};
+use stentor_engine::{EntityEvent, EntityKey, QueryResult, StoreQuery};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_entities::scripts::{
+    CompiledScript, HookCall, Script, ScriptHook, ScriptManifest, ScriptValue, WebRequest,
+};
 use stentor_entities::user::collection::STATE;
 use stentor_xmpp::{IqType, Stanza};
 
 /// Milliseconds after which the service's answer is too late.
-const ANSWER_TIME: u64 = 300;
+const RESPONSE_TIMEOUT: u64 = 300;
 
 /// True for a message that the sender's script refuses.
-pub(crate) fn is_refused(id: Id) -> bool {
+pub(crate) fn is_rejected(id: SimMessageId) -> bool {
     id.n.is_multiple_of(11)
 }
 
 #[derive(Debug)]
-struct InRust(fn(&mut Call, Id) -> Result<Value, String>);
+struct NativeScript(fn(&mut HookCall, SimMessageId) -> Result<Value, String>);
 
-impl Program for InRust {
-    fn run(&self, mut call: Call) -> (Call, Result<Value, String>) {
+impl CompiledScript for NativeScript {
+    fn run(&self, mut call: HookCall) -> (HookCall, Result<Value, String>) {
         let bytes = call.stanza.as_ref().map(Stanza::to_bytes).unwrap_or_default();
         // Messages in the room have no such id, so their size stands for it.
-        let id = Id::find(&bytes)
-            .unwrap_or(Id { client: usize::MAX, n: bytes.iter().map(|it| u64::from(*it)).sum() });
+        let id = SimMessageId::find(&bytes)
+            .unwrap_or(SimMessageId { client: usize::MAX, n: bytes.iter().map(|it| u64::from(*it)).sum() });
         let value = self.0(&mut call, id);
         (call, value)
     }
@@ -36,28 +38,28 @@ impl Program for InRust {
     fn log(&self, _: &str, _: bool, _: &str) {}
 }
 
-fn counts(call: &mut Call, id: Id) -> Result<Value, String> {
+fn counting_script(call: &mut HookCall, id: SimMessageId) -> Result<Value, String> {
     if id.client == usize::MAX {
         return Ok(Value::Null);
     }
-    if is_refused(id) {
+    if is_rejected(id) {
         return Ok(serde_json::json!({ "refuse": "no" }));
     }
-    let count = call.count("sent", None)?;
-    call.add(&format!("<count xmlns='urn:example:sim' n='{count}'/>")).map(|()| Value::Null)
+    let count = call.increment("sent", None)?;
+    call.add_child(&format!("<count xmlns='urn:example:sim' n='{count}'/>")).map(|()| Value::Null)
 }
 
-fn asks(call: &mut Call, id: Id) -> Result<Value, String> {
-    let turn = if call.hook == Hook::Sent { 0 } else { 1 };
+fn requesting_script(call: &mut HookCall, id: SimMessageId) -> Result<Value, String> {
+    let turn = if call.hook == ScriptHook::Sent { 0 } else { 1 };
     match id.n % 7 == turn {
-        true => call.ask(Question { service: "service".to_owned(), body: Value::Null }),
+        true => call.call_service(WebRequest { service: "service".to_owned(), body: Value::Null }),
         false => Ok(Value::Null),
     }
 }
 
 /// The settings of the scripts.
 pub(crate) fn scripts() -> Arc<[Arc<Script>]> {
-    let script = |name: &str, hooks: &[Hook], program| {
+    let script = |name: &str, hooks: &[ScriptHook], program| {
         Arc::new(Script {
             name: name.to_owned(),
             digest: String::new(),
@@ -65,42 +67,50 @@ pub(crate) fn scripts() -> Arc<[Arc<Script>]> {
             allows_on_failure: true,
             has_role: false,
             services: vec!["service".to_owned()],
-            answer_milliseconds_max: ANSWER_TIME,
-            declared: Declared { hooks: hooks.to_vec(), ..Declared::default() },
-            program: Arc::new(InRust(program)),
-            figures: Arc::default(),
+            answer_milliseconds_max: RESPONSE_TIMEOUT,
+            manifest: ScriptManifest { hooks: hooks.to_vec(), ..ScriptManifest::default() },
+            program: Arc::new(NativeScript(program)),
+            metrics: Arc::default(),
         })
     };
-    let asking = [Hook::Sent, Hook::Received, Hook::RoomEnter, Hook::RoomMessage];
-    [script("counts", &[Hook::Sent], counts), script("asks", &asking, asks)].into()
+    let asking = [ScriptHook::Sent, ScriptHook::Received, ScriptHook::RoomEnter, ScriptHook::RoomMessage];
+    [script("counts", &[ScriptHook::Sent], counting_script), script("asks", &asking, requesting_script)]
+        .into()
 }
 
-impl Stage {
+impl SimContext {
     /// Answers the question of a script.
     pub(crate) fn serve_script(&mut self, request: &Stanza) {
-        let Some((asks, owner)) = Asks::within(request).zip(request.from()) else { return };
-        self.coverage.questions_of_scripts += 1;
+        let Some((requesting_script, owner)) = ScriptServiceRequest::from_stanza(request).zip(request.from())
+        else {
+            return;
+        };
+        self.coverage.script_requests += 1;
         if self.random.chance(20) {
-            return self.coverage.questions_lost += 1;
+            return self.coverage.script_requests_lost += 1;
         }
-        let answer = Answered { id: asks.id, answer: Ok(Value::Null) };
+        let answer = ScriptServiceResponse { id: requesting_script.id, answer: Ok(Value::Null) };
         let answer = Stanza::iq(IqType::Result, "script").with_to(owner.clone()).with(&answer.to_element());
-        let key = if owner.to_bare() == crate::client::room() { Key::Room } else { Key::User };
+        let key = if owner.to_bare() == crate::client::room() { EntityKey::Room } else { EntityKey::User };
         let delay = self.random.between(1, 40);
-        self.after(delay, InMember::Event(key(owner.to_bare()), Event::Relay(answer)));
+        self.after(delay, MemberEvent::Event(key(owner.to_bare()), EntityEvent::Relay(answer)));
     }
 
     /// Checks at the end of a run that no refused message was delivered, and that each other one was counted once.
     pub(crate) fn check_scripts(&mut self) {
-        for jid in (0..self.plan.accounts).map(account).filter(|_| self.has_scripts && self.plan.keeps) {
-            let query = Query::Record { collection: STATE, key: "script counts value sent".into() };
-            let Rows::Record(record) = self.disk.durable().query(&Key::User(jid.clone()), &query) else {
+        for jid in
+            (0..self.plan.accounts).map(account).filter(|_| self.has_scripts && self.plan.stores_messages)
+        {
+            let query = StoreQuery::Record { collection: STATE, key: "script counts value sent".into() };
+            let QueryResult::Record(record) =
+                self.disk.durable().query(&EntityKey::User(jid.clone()), &query)
+            else {
                 continue;
             };
-            let kept = record.and_then(|it| serde_json::from_slice::<Kept>(&it.value).ok());
-            let count = kept.and_then(|it| it.value.as_u64()).unwrap_or(0);
+            let script_value = record.and_then(|it| serde_json::from_slice::<ScriptValue>(&it.value).ok());
+            let count = script_value.and_then(|it| it.value.as_u64()).unwrap_or(0);
             let (refused, others): (Vec<_>, Vec<_>) =
-                self.history.sent_by(&jid).partition(|id| is_refused(*id));
+                self.history.sent_by(&jid).partition(|id| is_rejected(*id));
             let least = others.iter().filter(|id| self.history.is_delivered(**id)).count() as u64;
             // A message that was refused later counts anew if its client sends it again.
             let most: u64 = others.iter().map(|id| if self.history.is_retried(*id) { 4 } else { 1 }).sum();

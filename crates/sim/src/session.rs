@@ -1,26 +1,28 @@
 //! A session like the server's, but without sockets and login. It has the attachment, the window, and the requests
 //! and answers of stream management.
 
-mod asking;
+mod ack_requests;
 mod attaching;
 
-use crate::queue::End;
-use crate::stage::{FromClient, FromServer, Happening, Stage};
+use crate::context::{FromClient, FromServer, SimContext, SimEvent};
+use crate::queue::SimEndpoint;
 use std::collections::VecDeque;
-use stentor_cluster::EndReason;
-use stentor_engine::{Asking, Attachment, Event, FromSession, Key, SessionKey, Slot, ToSession};
+use stentor_cluster::SessionEndReason;
+use stentor_engine::{
+    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, Slot, ToSession,
+};
 
 /// Sent stanzas after which the user entity gets a report.
 const UNREPORTED_MAX: u64 = 64;
 
 /// A simulated session.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub(crate) struct SimSession {
     key: SessionKey,
     client: usize,
     /// The longest time until the client reads its input.
-    slow: u64,
-    user: Key,
+    read_delay_max: u64,
+    user: EntityKey,
     attachment: Option<Attachment>,
     /// Input that was not handled yet.
     input: VecDeque<FromClient>,
@@ -30,20 +32,20 @@ pub(crate) struct Session {
     is_attaching: bool,
     /// The number of attachments.
     attached: u64,
-    is_owed: bool,
+    is_ack_pending: bool,
     /// When the user was asked the question that has no answer yet.
-    asked: u64,
+    requested_at: u64,
     is_requested: bool,
-    is_timed: bool,
-    was_heard: bool,
+    is_timer_set: bool,
+    has_responded: bool,
     /// True if the client was active since the last check. `was_asked` tells whether it was asked then.
     is_active: bool,
-    was_asked: bool,
+    was_probed: bool,
     requests: u64,
     watched: Option<u64>,
     is_closing: bool,
     /// The request for a resource that has no answer yet.
-    asking: Option<Asking>,
+    bind_request: Option<AttachRequest>,
     is_over: bool,
     /// True if the session's stream was managed when it ended.
     was_managed: bool,
@@ -53,29 +55,29 @@ pub(crate) struct Session {
     before: u64,
 }
 
-impl Session {
-    pub(crate) fn new(key: SessionKey, client: usize, slow: u64, user: Key) -> Self {
+impl SimSession {
+    pub(crate) fn new(key: SessionKey, client: usize, read_delay_max: u64, user: EntityKey) -> Self {
         Self {
             key,
             client,
-            slow,
+            read_delay_max,
             user,
             attachment: None,
             input: VecDeque::new(),
             is_waiting: false,
             is_attaching: false,
             attached: 0,
-            is_owed: false,
-            asked: 0,
+            is_ack_pending: false,
+            requested_at: 0,
             is_requested: false,
-            is_timed: false,
-            was_heard: false,
+            is_timer_set: false,
+            has_responded: false,
             is_active: true,
-            was_asked: false,
+            was_probed: false,
             requests: 0,
             watched: None,
             is_closing: false,
-            asking: None,
+            bind_request: None,
             is_over: false,
             was_managed: false,
             outbound: 0,
@@ -93,31 +95,37 @@ impl Session {
         self.user.slot()
     }
 
-    fn tell_user(&self, event: FromSession, stage: &mut Stage) {
-        stage.trace(|| format!("session {} -> {}: {event:?}", self.key.serial, self.user.jid()));
-        stage.said.push((self.user.clone(), Event::Session(self.key, event)));
+    fn send_to_user(&self, event: FromSession, sim: &mut SimContext) {
+        sim.trace(|| format!("session {} -> {}: {event:?}", self.key.serial, self.user.jid()));
+        sim.session_events.push((self.user.clone(), EntityEvent::Session(self.key, event)));
     }
 
-    fn write(&self, what: FromServer, stage: &mut Stage) {
-        let slow = if stage.is_ending { 0 } else { self.slow };
-        let delay = stage.random.below(stage.plan.network_most + slow + 1);
+    fn write(&self, what: FromServer, sim: &mut SimContext) {
+        let read_delay_max = if sim.is_ending { 0 } else { self.read_delay_max };
+        let delay = sim.random.below(sim.plan.client_delay_max + read_delay_max + 1);
         let serial = self.key.serial;
-        let what = Happening::Client(self.client, serial, what);
-        stage.queue.send(stage.here.at, End::Session(serial), End::Client(serial), delay, what);
+        let what = SimEvent::Client(self.client, serial, what);
+        sim.queue.send(
+            sim.current_process.index,
+            SimEndpoint::Session(serial),
+            SimEndpoint::Client(serial),
+            delay,
+            what,
+        );
     }
 
     /// Handles the client's input.
-    pub(crate) fn read(&mut self, what: FromClient, stage: &mut Stage) {
-        self.was_heard = true;
+    pub(crate) fn read(&mut self, what: FromClient, sim: &mut SimContext) {
+        self.has_responded = true;
         self.is_active = true;
         self.input.push_back(what);
-        self.go_on(stage);
+        self.process_input(sim);
     }
 
     /// Handles as much input as possible.
-    fn go_on(&mut self, stage: &mut Stage) {
+    fn process_input(&mut self, sim: &mut SimContext) {
         while !self.is_over && !self.is_waiting && !self.is_attaching && !self.is_closing {
-            let room = self.attachment.as_ref().map_or(1, Attachment::room);
+            let room = self.attachment.as_ref().map_or(1, Attachment::remaining_capacity);
             if room == 0 {
                 break;
             }
@@ -131,82 +139,84 @@ impl Session {
             if !stanzas.is_empty() {
                 if let Some(attachment) = &mut self.attachment {
                     let event = attachment.receive(stanzas);
-                    self.tell_user(event, stage);
+                    self.send_to_user(event, sim);
                 }
                 continue;
             }
             let Some(what) = self.input.pop_front() else { break };
-            self.take(what, stage);
+            self.handle_input(what, sim);
         }
     }
 
-    fn take(&mut self, what: FromClient, stage: &mut Stage) {
+    fn handle_input(&mut self, what: FromClient, sim: &mut SimContext) {
         let attachment = self.attachment.as_ref().map_or(0, Attachment::number);
         match what {
             FromClient::Open { .. } | FromClient::Stanza(_) => {}
             FromClient::Bind(resource) => {
-                let made = u128::from(stage.random.next());
+                let made = u128::from(sim.random.next());
                 let resource = resource.unwrap_or_else(|| format!("{made:032x}").into());
-                self.ask(Asking::Bind(resource), stage);
+                self.request_resource(AttachRequest::Bind(resource), sim);
             }
             FromClient::Resume(stream, h) => {
-                self.ask(Asking::Resume(stream, h), stage);
+                self.request_resource(AttachRequest::Resume(stream, h), sim);
             }
             FromClient::Enable(resume) => {
                 let Some(attached) = &mut self.attachment else { return };
-                let stream = stentor_engine::StreamId(u128::from(stage.random.next()));
+                let stream = stentor_engine::StreamId(u128::from(sim.random.next()));
                 if let Some(event) = attached.enable(stream, resume, None) {
                     self.is_waiting = true;
-                    self.tell_user(event, stage);
+                    self.send_to_user(event, sim);
                 }
             }
             FromClient::Request => {
-                if !std::mem::replace(&mut self.is_owed, true) {
-                    self.asked = stage.queue.now();
-                    self.tell_user(FromSession::Request { attachment }, stage);
+                if !std::mem::replace(&mut self.is_ack_pending, true) {
+                    self.requested_at = sim.queue.now();
+                    self.send_to_user(FromSession::AckRequest { attachment }, sim);
                 }
             }
             FromClient::Acknowledge(h) => {
                 self.is_requested = false;
                 let Some(attached) = &mut self.attachment else { return };
-                if let Err(error) = attached.acknowledged(h) {
-                    stage.history.violate(format!("client {} acknowledged wrongly: {error}", self.client));
+                if let Err(error) = attached.on_ack(h) {
+                    sim.history.violate(format!("client {} acknowledged wrongly: {error}", self.client));
                 }
-                self.tell_user(FromSession::Acknowledged { attachment, h }, stage);
+                self.send_to_user(FromSession::Acknowledged { attachment, h }, sim);
             }
             FromClient::Close => {
                 self.is_closing = true;
-                self.tell_user(FromSession::Request { attachment }, stage);
+                self.send_to_user(FromSession::AckRequest { attachment }, sim);
             }
         }
     }
 
     /// Handles a message of the user.
-    pub(crate) fn user(&mut self, message: ToSession, stage: &mut Stage) {
-        stage.trace(|| format!("{} -> session {}: {}", self.user.jid(), self.key.serial, shown(&message)));
+    pub(crate) fn user(&mut self, message: ToSession, sim: &mut SimContext) {
+        sim.trace(|| format!("{} -> session {}: {}", self.user.jid(), self.key.serial, describe(&message)));
         // If nothing is kept, the error for a refused message is lost when its stream ends.
         if let ToSession::Outbound { stanza, .. } = &message
-            && !stage.plan.keeps
+            && !sim.plan.stores_messages
             && stentor_xmpp::Stanza::from_bytes(stanza).is_some_and(|it| it.is_error())
         {
-            stage.history.handed_over(stanza);
+            sim.history.handed_over(stanza);
         }
         if self.is_over {
             if let ToSession::Outbound { stanza, .. } = &message
                 && !self.was_managed
             {
-                stage.history.handed_over(stanza);
+                sim.history.handed_over(stanza);
             }
             return;
         }
         let answers = matches!(
             message,
             ToSession::Bound { .. }
-                | ToSession::BindRefused(_)
+                | ToSession::BindRejected(_)
                 | ToSession::Resumed(_)
                 | ToSession::ResumeFailed { .. }
         );
-        if answers && self.asking.take_if(|asking| asking.is_answered_by(&message)).is_none() {
+        if answers
+            && self.bind_request.take_if(|bind_request| bind_request.is_answered_by(&message)).is_none()
+        {
             // The request was repeated, and this is a second answer.
             return;
         }
@@ -215,128 +225,128 @@ impl Session {
                 let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) else {
                     return;
                 };
-                attached.sent(&stanza, entry, waiting);
+                attached.on_sent(&stanza, entry, waiting);
                 if !attached.is_managed() {
-                    stage.history.handed_over(&stanza);
+                    sim.history.handed_over(&stanza);
                 }
                 self.outbound += 1;
-                self.write(FromServer::Stanza(stanza, self.outbound), stage);
-                self.consider_request(stage);
+                self.write(FromServer::Stanza(stanza, self.outbound), sim);
+                self.request_ack_if_due(sim);
             }
             ToSession::Confirmed { attachment, inbound } => {
                 if let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) {
                     attached.confirmed(inbound);
                 }
             }
-            ToSession::Answer { attachment, inbound } => self.answer(attachment, inbound, stage),
+            ToSession::AckResponse { attachment, inbound } => self.send_ack(attachment, inbound, sim),
             ToSession::Bound { attachment, jid } => {
                 self.is_waiting = false;
                 self.attachment = Some(Attachment::bound(attachment, jid.clone()));
-                self.write(FromServer::Bound(jid), stage);
+                self.write(FromServer::Bound(jid), sim);
             }
-            ToSession::BindRefused(_) => {
+            ToSession::BindRejected(_) => {
                 self.is_waiting = false;
-                self.write(FromServer::BindRefused, stage);
+                self.write(FromServer::BindRefused, sim);
             }
             ToSession::Resumed(resumed) => {
                 self.is_waiting = false;
-                stage.holds(self.client, self.asked);
+                sim.check_still_bound(self.client, self.requested_at);
                 let attached = Attachment::resumed(&resumed);
-                self.write(FromServer::Resumed(attached.handled()), stage);
+                self.write(FromServer::Resumed(attached.handled()), sim);
                 self.attachment = Some(attached);
-                for copy in resumed.again {
-                    self.write(FromServer::Stanza(copy.stanza, 0), stage);
+                for copy in resumed.resend {
+                    self.write(FromServer::Stanza(copy.stanza, 0), sim);
                 }
-                self.consider_request(stage);
+                self.request_ack_if_due(sim);
             }
             ToSession::ResumeFailed { handled } => {
                 self.is_waiting = false;
-                self.write(FromServer::Failed(handled), stage);
+                self.write(FromServer::Failed(handled), sim);
             }
             ToSession::ManagementEnabled { resumable, .. } => {
                 self.is_waiting = false;
                 if let Some(attached) = &mut self.attachment {
-                    attached.enabled(resumable);
+                    attached.on_enabled(resumable);
                 }
-                self.write(FromServer::Enabled(resumable), stage);
+                self.write(FromServer::Enabled(resumable), sim);
             }
             ToSession::Snapshot { attachment, snapshot } => {
                 if let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) {
-                    attached.note(snapshot);
+                    attached.set_snapshot(snapshot);
                 }
             }
-            ToSession::Attached { attachment, inbound } => self.attached(attachment, inbound, stage),
-            ToSession::Reattach => self.attach(stage),
+            ToSession::Attached { attachment, inbound } => self.attached(attachment, inbound, sim),
+            ToSession::Reattach => self.attach(sim),
             ToSession::End(_) => {
-                stage.coverage.replaced += 1;
-                self.detach(EndReason::Told, stage);
-                self.end(stage);
+                sim.coverage.replaced += 1;
+                self.detach(SessionEndReason::ByServer, sim);
+                self.end(sim);
             }
         }
-        self.go_on(stage);
+        self.process_input(sim);
     }
 
-    fn ask(&mut self, asking: Asking, stage: &mut Stage) {
+    fn request_resource(&mut self, attach_request: AttachRequest, sim: &mut SimContext) {
         self.is_waiting = true;
-        self.asked = stage.queue.now();
-        self.tell_user(asking.event(None), stage);
-        self.asking = Some(asking);
+        self.requested_at = sim.queue.now();
+        self.send_to_user(attach_request.to_event(None), sim);
+        self.bind_request = Some(attach_request);
     }
 
-    fn answer(&mut self, attachment: u64, inbound: u64, stage: &mut Stage) {
+    fn send_ack(&mut self, attachment: u64, inbound: u64, sim: &mut SimContext) {
         let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) else { return };
-        if std::mem::take(&mut self.is_owed) {
-            stage.holds(self.client, self.asked);
+        if std::mem::take(&mut self.is_ack_pending) {
+            sim.check_still_bound(self.client, self.requested_at);
         }
         attached.confirmed(inbound);
         if attached.is_managed() {
             let handled = attached.handled();
-            self.write(FromServer::Acknowledge(handled), stage);
+            self.write(FromServer::Acknowledge(handled), sim);
         }
         if self.is_closing {
-            self.detach(EndReason::Closed, stage);
-            self.end(stage);
+            self.detach(SessionEndReason::Closed, sim);
+            self.end(sim);
         }
     }
 
     /// The output was sent up to this stanza.
-    pub(crate) fn flushed(&mut self, outbound: u64, stage: &mut Stage) {
+    pub(crate) fn on_flushed(&mut self, outbound: u64, sim: &mut SimContext) {
         if self.is_over || outbound < self.reported + UNREPORTED_MAX {
             return;
         }
         self.reported = outbound;
         if let Some(attachment) = self.attachment.as_ref().map(Attachment::number) {
             let outbound = outbound.saturating_sub(self.before);
-            self.tell_user(FromSession::Flushed { attachment, outbound }, stage);
+            self.send_to_user(FromSession::Flushed { attachment, outbound }, sim);
         }
     }
 
     /// The connection is lost, or counts as lost.
-    pub(crate) fn lose(&mut self, stage: &mut Stage) {
+    pub(crate) fn on_connection_lost(&mut self, sim: &mut SimContext) {
         if !self.is_over {
-            self.detach(EndReason::Lost, stage);
-            self.end(stage);
+            self.detach(SessionEndReason::Lost, sim);
+            self.end(sim);
         }
     }
 
-    fn detach(&mut self, why: EndReason, stage: &mut Stage) {
+    fn detach(&mut self, why: SessionEndReason, sim: &mut SimContext) {
         if let Some(attachment) = self.attachment.take() {
             self.was_managed = attachment.is_managed();
-            stage.ended = Some((self.user.clone(), attachment, why));
-        } else if self.asking.take().is_some() {
-            self.tell_user(FromSession::Gone, stage);
+            sim.ended = Some((self.user.clone(), attachment, why));
+        } else if self.bind_request.take().is_some() {
+            self.send_to_user(FromSession::Aborted, sim);
         }
     }
 
-    fn end(&mut self, stage: &mut Stage) {
+    fn end(&mut self, sim: &mut SimContext) {
         self.is_over = true;
         self.input.clear();
-        self.write(FromServer::Closed, stage);
+        self.write(FromServer::Closed, sim);
     }
 }
 
 /// The message in a short form for traces.
-fn shown(message: &ToSession) -> String {
+fn describe(message: &ToSession) -> String {
     match message {
         ToSession::Outbound { attachment, stanza, .. } => {
             format!("Outbound {attachment} {}", String::from_utf8_lossy(stanza))

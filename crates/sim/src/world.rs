@@ -1,31 +1,31 @@
 //! One run: the members, their clients, and all events, one after the other.
 
-mod fate;
+mod fault_events;
 mod federation;
 mod operator;
-mod questions;
+mod operator_requests;
 
-use crate::abroad::Abroad;
-use crate::client::{Client, account, check_room};
+use crate::client::{SimClient, account, check_room};
+use crate::context::{MemberEvent, ProcessId, SimContext, SimEvent, ToProcess};
 use crate::coverage::Coverage;
-use crate::devices::Devices;
-use crate::faults::Fate;
-use crate::member::Died;
-use crate::process::Process;
-use crate::random::Random;
-use crate::stage::{Happening, InMember, Place, Stage, ToProcess};
+use crate::devices::DeviceChecker;
+use crate::faults::FaultEvent;
+use crate::member::ProcessExit;
+use crate::process::SimProcess;
+use crate::random::SimRng;
+use crate::remote_cluster::RemoteCluster;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::fmt;
-use stentor_engine::{Ask, Command, Event, Key, Planted};
+use stentor_engine::{EntityCommand, EntityEvent, EntityKey, InjectedBugs, RequestId};
 
 /// The options of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Options {
+pub struct SimOptions {
     /// The number of members. A single one has its own disk, and several share a store.
     pub members: usize,
     /// True if members, the network and the store have no faults. Members then leave by plan, and return.
-    pub is_calm: bool,
+    pub is_fault_free: bool,
     /// True if there are two such clusters, which speak with each other.
     pub is_federated: bool,
     /// True if clients use carbons, and publish and subscribe at a durable node.
@@ -37,22 +37,22 @@ pub struct Options {
     /// True if scripts refuse, change, count and ask.
     pub has_scripts: bool,
     /// Bugs that a test switches on.
-    pub planted: Planted,
+    pub injected_bugs: InjectedBugs,
     /// True to print each event to standard error.
     pub traces: bool,
 }
 
-impl Default for Options {
+impl Default for SimOptions {
     fn default() -> Self {
         Self {
             members: 1,
-            is_calm: false,
+            is_fault_free: false,
             is_federated: false,
             has_devices: false,
             has_listeners: false,
             has_upgrade: false,
             has_scripts: false,
-            planted: Planted::default(),
+            injected_bugs: InjectedBugs::default(),
             traces: false,
         }
     }
@@ -60,22 +60,22 @@ impl Default for Options {
 
 /// A violated guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct SimFailure {
     /// The seed of the run.
     pub seed: u64,
     /// The options of the run.
-    pub options: Options,
+    pub options: SimOptions,
     /// The time in milliseconds since the run began.
     pub at: u64,
     /// The violation.
     pub what: String,
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for SimFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, options: options @ Options { members, .. }, at, what } = self;
+        let Self { seed, options: options @ SimOptions { members, .. }, at, what } = self;
         let flags = [
-            (options.is_calm, " --calm"),
+            (options.is_fault_free, " --calm"),
             (options.is_federated, " --federated"),
             (options.has_devices, " --devices"),
             (options.has_listeners, " --listeners"),
@@ -89,19 +89,19 @@ impl fmt::Display for Failure {
 }
 
 /// The time for creating accounts, before the faults begin.
-const SET_UP: u64 = 2_000;
+const SETUP_TIME: u64 = 2_000;
 /// The time until everything is at rest after faults and load have ended. By then, lost connections that nobody
 /// noticed are given up, and their streams as well.
-const QUIET_AFTER: u64 = 420_000;
+const IDLE_AFTER: u64 = 420_000;
 /// More events than any run needs. Beyond that, there is an endless loop.
 const STEPS_MAX: u64 = 3_000_000;
 
-struct World {
-    stage: Stage,
-    processes: Vec<Option<Process>>,
+struct Simulation {
+    sim: SimContext,
+    processes: Vec<Option<SimProcess>>,
     incarnations: Vec<u32>,
-    clients: Vec<Client>,
-    planted: Planted,
+    clients: Vec<SimClient>,
+    injected_bugs: InjectedBugs,
     crashes: u64,
 }
 
@@ -109,108 +109,110 @@ struct World {
 ///
 /// # Errors
 /// The first violated guarantee.
-pub fn run(seed: u64, options: Options) -> Result<Coverage, Failure> {
+pub fn run(seed: u64, options: SimOptions) -> Result<Coverage, SimFailure> {
     if options.is_federated {
         return federation::run(seed, options);
     }
-    let mut world = World::new(seed, options);
-    let end = world.stage.plan.length + QUIET_AFTER;
-    while world.stage.queue.next_at().is_some_and(|at| at <= end) && world.go_on_once() {}
-    if world.stage.history.violation().is_none() {
-        world.conclude();
+    let mut simulation = Simulation::new(seed, options);
+    let end = simulation.sim.plan.length + IDLE_AFTER;
+    while simulation.sim.queue.next_at().is_some_and(|at| at <= end) && simulation.run_next_event() {}
+    if simulation.sim.history.violation().is_none() {
+        simulation.check_final();
     }
-    world.result(seed, options)
+    simulation.result(seed, options)
 }
 
-impl World {
-    fn new(seed: u64, options: Options) -> Self {
-        let mut stage = Stage::new(Random::new(seed), options.members, options.traces);
-        stage.trace(|| format!("{:?}", stage.plan));
-        stage.abroad = options.is_federated.then(Abroad::default);
-        stage.devices = options.has_devices.then(Devices::default);
+impl Simulation {
+    fn new(seed: u64, options: SimOptions) -> Self {
+        let mut sim = SimContext::new(SimRng::new(seed), options.members, options.traces);
+        sim.trace(|| format!("{:?}", sim.plan));
+        sim.remote = options.is_federated.then(RemoteCluster::default);
+        sim.devices = options.has_devices.then(DeviceChecker::default);
         // A server that stores no messages promises nothing to listeners.
-        let has_listeners = (options.has_listeners || options.has_upgrade) && stage.plan.keeps;
-        stage.listeners = has_listeners.then(Default::default);
-        stage.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
-        stage.has_scripts = options.has_scripts;
-        stage.disk.plant(options.planted);
-        stage.plan.link_limits.planted = options.planted;
-        let (length, set_up) = (stage.plan.length, stage.plan.set_up());
-        let mut quiet = stage.plan.clone();
+        let has_listeners = (options.has_listeners || options.has_upgrade) && sim.plan.stores_messages;
+        sim.listeners = has_listeners.then(Default::default);
+        sim.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
+        sim.has_scripts = options.has_scripts;
+        sim.disk.inject_bugs(options.injected_bugs);
+        sim.plan.link_limits.injected_bugs = options.injected_bugs;
+        let (length, set_up) = (sim.plan.length, sim.plan.setup_time());
+        let mut quiet = sim.plan.clone();
         quiet.heal();
-        let plan = std::mem::replace(&mut stage.plan, quiet);
-        stage.queue.after(set_up, Happening::Trouble(Box::new(plan.clone())));
-        stage.queue.after(set_up.saturating_sub(SET_UP), Happening::SetUp);
-        stage.queue.after(length, Happening::Heal);
+        let plan = std::mem::replace(&mut sim.plan, quiet);
+        sim.queue.after(set_up, SimEvent::StartFaults(Box::new(plan.clone())));
+        sim.queue.after(set_up.saturating_sub(SETUP_TIME), SimEvent::SetUp);
+        sim.queue.after(length, SimEvent::Heal);
         match options.members {
             1 => {}
-            _ if options.is_calm => stage.plan_drains(set_up, length),
-            _ => stage.plan_faults(set_up, length),
+            _ if options.is_fault_free => sim.plan_drains(set_up, length),
+            _ => sim.plan_faults(set_up, length),
         }
-        stage.queue.after(set_up, Happening::Question);
+        sim.queue.after(set_up, SimEvent::OperatorRequest);
         let mut clients = Vec::new();
-        for index in 0..stage.plan.clients {
+        for index in 0..sim.plan.clients {
             // Every account has at least one client.
-            let account =
-                if index < stage.plan.accounts { index } else { stage.random.below(stage.plan.accounts) };
-            clients.push(Client::new(index as usize, account, &mut stage));
-            let delay = set_up + stage.random.below(5_000);
-            stage.queue.after(delay, Happening::Wake(index as usize));
+            let account = if index < sim.plan.accounts { index } else { sim.random.below(sim.plan.accounts) };
+            clients.push(SimClient::new(index as usize, account, &mut sim));
+            let delay = set_up + sim.random.below(5_000);
+            sim.queue.after(delay, SimEvent::Wake(index as usize));
         }
         let (processes, incarnations) =
             ((0..options.members).map(|_| None).collect(), vec![0; options.members]);
         let mut world =
-            Self { stage, processes, incarnations, clients, planted: options.planted, crashes: 0 };
-        world.stage.plan.crash_every = plan.crash_every;
+            Self { sim, processes, incarnations, clients, injected_bugs: options.injected_bugs, crashes: 0 };
+        world.sim.plan.crash_interval = plan.crash_interval;
         (0..options.members).for_each(|at| world.start(at));
         world
     }
 
     /// Handles the next event, and checks the guarantees. Returns false if one is violated.
-    fn go_on_once(&mut self) -> bool {
-        let Some(what) = self.stage.queue.next() else { return false };
+    fn run_next_event(&mut self) -> bool {
+        let Some(what) = self.sim.queue.pop() else { return false };
         self.step(what);
-        self.stage.history.check();
-        if self.stage.coverage.steps > STEPS_MAX {
-            self.stage.history.violate("it does not come to rest".to_owned());
+        self.sim.history.check();
+        if self.sim.coverage.steps > STEPS_MAX {
+            self.sim.history.violate("it does not come to rest".to_owned());
         }
-        self.stage.history.violation().is_none()
+        self.sim.history.violation().is_none()
     }
 
     /// The events that occurred, or the first violated guarantee.
-    fn result(self, seed: u64, options: Options) -> Result<Coverage, Failure> {
-        let stage = self.stage;
-        if let Some(what) = stage.history.violation() {
-            let (at, what) = (stage.queue.now(), what.to_owned());
-            return Err(Failure { seed, options, at, what });
+    fn result(self, seed: u64, options: SimOptions) -> Result<Coverage, SimFailure> {
+        let sim = self.sim;
+        if let Some(what) = sim.history.violation() {
+            let (at, what) = (sim.queue.now(), what.to_owned());
+            return Err(SimFailure { seed, options, at, what });
         }
-        let mut coverage = stage.coverage;
-        stage.history.count(&mut coverage);
+        let mut coverage = sim.coverage;
+        sim.history.count(&mut coverage);
         Ok(coverage)
     }
 
     /// Creates the accounts. Some have each other on their rosters.
-    fn make_accounts(&mut self) {
-        let Some(place) = self.stage.serving.first().copied() else { return };
-        if self.stage.serving.len() < self.processes.len() {
-            self.stage.history.violate("not all processes serve after so long".to_owned());
+    fn create_accounts(&mut self) {
+        let Some(process_id) = self.sim.serving.first().copied() else { return };
+        if self.sim.serving.len() < self.processes.len() {
+            self.sim.history.violate("not all processes serve after so long".to_owned());
         }
-        let command = |key: &Key, command| InMember::Event(key.clone(), Event::Command(Ask(0), command));
-        let accounts = self.stage.plan.accounts;
+        let command = |key: &EntityKey, command| {
+            MemberEvent::Event(key.clone(), EntityEvent::Command(RequestId(0), command))
+        };
+        let accounts = self.sim.plan.accounts;
         for number in 0..accounts {
-            let key = Key::User(account(number));
-            let create = Command::CreateAccount(Bytes::from_static(b"{}"));
-            self.stage.about(place, 0, command(&key, create));
+            let key = EntityKey::User(account(number));
+            let create = EntityCommand::CreateAccount(Bytes::from_static(b"{}"));
+            self.sim.send_connection_event(process_id, 0, command(&key, create));
             for other in (0..accounts).filter(|other| (other + number) % 2 == 1) {
-                let contact = Command::AddContact { jid: account(other), name: "a contact".to_owned() };
-                self.stage.about(place, 1, command(&key, contact));
+                let contact = EntityCommand::AddContact { jid: account(other), name: "a contact".to_owned() };
+                self.sim.send_connection_event(process_id, 1, command(&key, contact));
             }
         }
     }
 
     /// Starts a process.
-    fn start(&mut self, at: usize) {
-        let (Some(incarnation), Some(process)) = (self.incarnations.get_mut(at), self.processes.get_mut(at))
+    fn start(&mut self, index: usize) {
+        let (Some(incarnation), Some(process)) =
+            (self.incarnations.get_mut(index), self.processes.get_mut(index))
         else {
             return;
         };
@@ -218,133 +220,136 @@ impl World {
             return;
         }
         *incarnation += 1;
-        self.stage.here = Place { at, incarnation: *incarnation };
-        *process = Some(Process::start(&mut self.stage, self.planted));
-        if let Some(every) = self.stage.plan.crash_every {
-            let delay = 3_000 + self.stage.random.below(every * 2);
-            self.stage.queue.after(delay, Happening::Fate(Fate::Crash(self.stage.here)));
+        self.sim.current_process = ProcessId { index, incarnation: *incarnation };
+        *process = Some(SimProcess::start(&mut self.sim, self.injected_bugs));
+        if let Some(every) = self.sim.plan.crash_interval {
+            let delay = 3_000 + self.sim.random.below(every * 2);
+            self.sim.queue.after(delay, SimEvent::Fault(FaultEvent::Crash(self.sim.current_process)));
         }
     }
 
-    fn process(&mut self, place: Place) -> Option<&mut Process> {
-        let process = self.processes.get_mut(place.at)?.as_mut()?;
-        (process.place == place).then_some(process)
+    fn process(&mut self, process_id: ProcessId) -> Option<&mut SimProcess> {
+        let process = self.processes.get_mut(process_id.index)?.as_mut()?;
+        (process.process_id == process_id).then_some(process)
     }
 
-    fn step(&mut self, what: Happening) {
-        let stage = &mut self.stage;
-        stage.coverage.steps += 1;
+    fn step(&mut self, what: SimEvent) {
+        let sim = &mut self.sim;
+        sim.coverage.steps += 1;
         match what {
-            Happening::Process(place, what) => self.happen(place, what),
-            Happening::Store(place, what) => {
-                stage.here = place;
-                stage.store(place, what);
+            SimEvent::Process(process_id, what) => self.handle_process_event(process_id, what),
+            SimEvent::Store(process_id, what) => {
+                sim.current_process = process_id;
+                sim.handle_store_request(process_id, what);
             }
-            Happening::Client(index, connection, what) => {
+            SimEvent::Client(index, connection, what) => {
                 if let Some(client) = self.clients.get_mut(index) {
-                    client.read(connection, what, stage);
+                    client.read(connection, what, sim);
                 }
             }
-            Happening::Lost(index, connection) => {
+            SimEvent::Lost(index, connection) => {
                 if let Some(client) = self.clients.get_mut(index) {
-                    client.gone(connection, stage);
+                    client.on_connection_lost(connection, sim);
                 }
             }
-            Happening::Wake(index) => {
+            SimEvent::Wake(index) => {
                 let clients = self.clients.iter().enumerate();
-                let clients = clients.filter(|(at, _)| !stage.presence.is_doubtful(*at));
+                let clients = clients.filter(|(at, _)| !sim.presence.is_unconfirmed(*at));
                 let ready: Vec<_> =
                     clients.filter_map(|(at, c)| Some((at, c.ready()?, c.account()))).collect();
                 if let Some(client) = self.clients.get_mut(index) {
-                    client.wake(&ready, stage);
+                    client.wake(&ready, sim);
                 }
             }
-            Happening::Fate(fate) => self.befall(fate),
-            Happening::Question => self.ask(self.stage.plan.length + QUIET_AFTER),
-            Happening::SetUp => self.make_accounts(),
-            Happening::Trouble(plan) => stage.plan = *plan,
-            Happening::Heal => {
-                stage.is_ending = true;
-                stage.plan.heal();
-                stage.faults.clear();
-                let arrives = stage.mend();
-                arrives.into_iter().for_each(|(place, what)| self.happen(place, what));
-                let places: Vec<_> = self.processes.iter().flatten().map(|process| process.place).collect();
-                places.into_iter().for_each(|place| self.go_on(place));
+            SimEvent::Fault(event) => self.handle_fault_event(event),
+            SimEvent::OperatorRequest => self.send_operator_request(self.sim.plan.length + IDLE_AFTER),
+            SimEvent::SetUp => self.create_accounts(),
+            SimEvent::StartFaults(plan) => sim.plan = *plan,
+            SimEvent::Heal => {
+                sim.is_ending = true;
+                sim.plan.heal();
+                sim.faults.clear();
+                let arrives = sim.repair_all();
+                arrives
+                    .into_iter()
+                    .for_each(|(process_id, what)| self.handle_process_event(process_id, what));
+                let places: Vec<_> =
+                    self.processes.iter().flatten().map(|process| process.process_id).collect();
+                places.into_iter().for_each(|process_id| self.resume(process_id));
             }
         }
     }
 
-    fn happen(&mut self, place: Place, what: ToProcess) {
-        if self.stage.arrives(place, &what) {
-            self.take(place, what);
+    fn handle_process_event(&mut self, process_id: ProcessId, what: ToProcess) {
+        if self.sim.arrives(process_id, &what) {
+            self.deliver(process_id, what);
         }
     }
 
     /// Passes an event to a process. If the process stands still, the event waits.
-    fn take(&mut self, place: Place, what: ToProcess) {
-        let Some(process) = self.processes.get_mut(place.at).and_then(Option::as_mut) else { return };
-        if process.place != place {
+    fn deliver(&mut self, process_id: ProcessId, what: ToProcess) {
+        let Some(process) = self.processes.get_mut(process_id.index).and_then(Option::as_mut) else { return };
+        if process.process_id != process_id {
             return;
         }
         if let Some(waiting) = &mut process.paused {
             return waiting.push_back(what);
         }
-        (self.stage.here, self.stage.clock) = (place, process.clock);
-        if process.handle(what, &mut self.stage) == Err(Died) {
-            self.die(place.at);
+        (self.sim.current_process, self.sim.clock) = (process_id, process.clock);
+        if process.handle(what, &mut self.sim) == Err(ProcessExit) {
+            self.kill(process_id.index);
         }
     }
 
     /// Checks at the end of a run that nothing is missing and nothing is left over.
-    fn conclude(&mut self) {
+    fn check_final(&mut self) {
         let clients = &self.clients;
-        let stage = &mut self.stage;
+        let sim = &mut self.sim;
         for (index, client) in clients.iter().enumerate() {
-            if let Some(why) = client.unrest() {
-                stage.history.violate(format!("client {index} {why}"));
+            if let Some(why) = client.busy_reason() {
+                sim.history.violate(format!("client {index} {why}"));
             }
         }
         // Data that was only in memory is lost with it.
-        let may_lose = !stage.plan.keeps && self.crashes > 0;
-        if stage.serving.len() < self.processes.len() {
-            stage.history.violate(format!("only {:?} serve in the end", stage.serving));
+        let may_lose = !sim.plan.stores_messages && self.crashes > 0;
+        if sim.serving.len() < self.processes.len() {
+            sim.history.violate(format!("only {:?} serve in the end", sim.serving));
         }
-        if stage.plan.has_archives() {
-            stage.history.check_archives(stage.disk.durable());
+        if sim.plan.has_archives() {
+            sim.history.check_archives(sim.disk.durable());
         }
-        if let Some(missing) = stage.devices.as_ref().and_then(Devices::missing) {
-            stage.history.violate(missing);
+        if let Some(missing) = sim.devices.as_ref().and_then(DeviceChecker::missing) {
+            sim.history.violate(missing);
         }
-        stage.check_listeners();
-        stage.check_scripts();
-        if stage.upgrade.as_ref().is_some_and(|upgrade| upgrade.is_raised && !upgrade.is_finished) {
-            stage.history.violate("a member does not follow the store's level".to_owned());
+        sim.check_listeners();
+        sim.check_scripts();
+        if sim.upgrade.as_ref().is_some_and(|upgrade| upgrade.is_raised && !upgrade.is_finished) {
+            sim.history.violate("a member does not follow the store's level".to_owned());
         }
-        let may_lose_unmanaged = stage.coverage.taken_over > 0;
-        stage.history.conclude(may_lose, |client, period| {
+        let may_lose_unmanaged = sim.coverage.taken_over > 0;
+        sim.history.check_final(may_lose, |client, period| {
             let client = clients.get(client).filter(|client| client.is_managed() || !may_lose_unmanaged);
-            client.and_then(Client::ready) == Some(period)
+            client.and_then(SimClient::ready) == Some(period)
         });
-        if let Some(wrong) = self.stage.presence.conclude() {
-            self.stage.history.violate(wrong);
+        if let Some(wrong) = self.sim.presence.check_final() {
+            self.sim.history.violate(wrong);
         }
-        self.check_questions();
-        check_room(&self.clients, &mut self.stage);
+        self.check_operator_requests();
+        check_room(&self.clients, &mut self.sim);
         self.check_presence();
-        self.stage.coverage.members += self.stage.serving.len() as u64;
+        self.sim.coverage.members += self.sim.serving.len() as u64;
         let users: BTreeSet<_> =
-            self.clients.iter().filter(|c| c.available().is_some()).map(Client::account).collect();
-        self.stage.coverage.users += users.len() as u64;
-        for member in self.processes.iter().flatten().filter_map(Process::member) {
-            self.stage.trace(|| format!("in the end: {member:?}"));
+            self.clients.iter().filter(|c| c.available().is_some()).map(SimClient::account).collect();
+        self.sim.coverage.users += users.len() as u64;
+        for member in self.processes.iter().flatten().filter_map(SimProcess::member) {
+            self.sim.trace(|| format!("in the end: {member:?}"));
         }
     }
 
     /// Checks that each client sees exactly the available contacts.
     fn check_presence(&mut self) {
         // Former contacts do not get presence again that they had missed before.
-        let coverage = &self.stage.coverage;
+        let coverage = &self.sim.coverage;
         let may_be_lost = coverage.taken_over + coverage.full > 0;
         let may_see_gone = coverage.lost_errors > 0;
         for (index, watcher) in self.clients.iter().enumerate() {
@@ -370,7 +375,7 @@ impl World {
             if !is_right {
                 let more: Vec<_> = seen.difference(&expected).collect();
                 let less: Vec<_> = expected.difference(&seen).collect();
-                self.stage
+                self.sim
                     .history
                     .violate(format!("client {index} sees {more:?} that are gone, and not {less:?}"));
             }
@@ -380,8 +385,8 @@ impl World {
 
 /// True if both rosters agree on a subscription. They may differ: if a request crosses a cancellation, one side
 /// grants it and the other forgets it, by the tables of RFC 6121, appendix A.
-fn agree(one: &Client, other: &Client) -> bool {
-    let has = |client: &Client, contact: &Client, way: &str| {
+fn agree(one: &SimClient, other: &SimClient) -> bool {
+    let has = |client: &SimClient, contact: &SimClient, way: &str| {
         let state = client.roster().get(account(contact.account()).as_str());
         state.is_some_and(|state| &**state == "both" || &**state == way)
     };
@@ -389,7 +394,7 @@ fn agree(one: &Client, other: &Client) -> bool {
 }
 
 /// True if `watcher` should get the presence of `client`.
-fn sees(watcher: &Client, client: &Client) -> bool {
+fn sees(watcher: &SimClient, client: &SimClient) -> bool {
     let contact = account(client.account());
     watcher.account() == client.account()
         || watcher.roster().get(contact.as_str()).is_some_and(|state| matches!(&**state, "both" | "to"))

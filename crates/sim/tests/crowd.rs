@@ -7,7 +7,7 @@
 mod counting;
 
 use counting::freed;
-use stentor_sim::{Holds, crowd};
+use stentor_sim::{MemberMemory, run_load};
 
 const FEW: usize = 1_000;
 /// Limit on the memory that a member holds apart from its users and sessions. The first member of a cluster once had
@@ -18,33 +18,33 @@ const ROUTING_BYTES_MAX: usize = 512 * 1024;
 const GROWTH_BYTES_MAX: usize = 64 * 1024;
 
 /// The memory of one member, in bytes.
-struct Member {
+struct MemoryUsage {
     users: usize,
     sessions: usize,
-    sessions_of_others: usize,
+    remote_sessions: usize,
     user_bytes: usize,
     session_bytes: usize,
     routing_bytes: usize,
 }
 
-impl Member {
-    fn weigh(holds: Holds) -> Self {
-        let Holds { users, sessions, sessions_of_others, for_users, for_sessions, beside } = holds;
+impl MemoryUsage {
+    fn measure(memory: MemberMemory) -> Self {
+        let MemberMemory { users, sessions, remote_sessions, for_users, for_sessions, other } = memory;
         let (user_bytes, session_bytes) = (freed(|| drop(for_users)), freed(|| drop(for_sessions)));
-        let routing_bytes = freed(|| drop(beside));
-        Self { users, sessions, sessions_of_others, user_bytes, session_bytes, routing_bytes }
+        let routing_bytes = freed(|| drop(other));
+        Self { users, sessions, remote_sessions, user_bytes, session_bytes, routing_bytes }
     }
 }
 
 /// Measures the members of a cluster in which all users are online.
-fn weigh(members: usize, users: usize) -> Vec<Member> {
-    let holds =
-        crowd(members, users).unwrap_or_else(|what| panic!("{members} members, {users} users: {what}"));
-    let weighed: Vec<_> = holds.into_iter().map(Member::weigh).collect();
-    let all = |count: fn(&Member) -> usize| weighed.iter().map(count).sum::<usize>();
+fn measure(members: usize, users: usize) -> Vec<MemoryUsage> {
+    let memory =
+        run_load(members, users).unwrap_or_else(|what| panic!("{members} members, {users} users: {what}"));
+    let weighed: Vec<_> = memory.into_iter().map(MemoryUsage::measure).collect();
+    let all = |count: fn(&MemoryUsage) -> usize| weighed.iter().map(count).sum::<usize>();
     assert_eq!(weighed.len(), members);
     assert_eq!((all(|m| m.users), all(|m| m.sessions)), (users, users), "{members} members");
-    assert!(weighed.iter().all(|member| (member.sessions_of_others > 0) == (members > 1)));
+    assert!(weighed.iter().all(|memory_usage| (memory_usage.remote_sessions > 0) == (members > 1)));
     weighed
 }
 
@@ -52,9 +52,9 @@ fn weigh(members: usize, users: usize) -> Vec<Member> {
 fn memory_does_not_grow_with_remote_users() {
     let users = if std::env::var_os("STENTOR_FULL").is_some() { 100_000 } else { 10_000 };
     for members in [1, 3, 10] {
-        let (few, many) = (weigh(members, FEW), weigh(members, users));
-        let all = |count: fn(&Member) -> usize| many.iter().map(count).sum::<usize>();
-        let routing = || many.iter().map(|member| member.routing_bytes);
+        let (few, many) = (measure(members, FEW), measure(members, users));
+        let all = |count: fn(&MemoryUsage) -> usize| many.iter().map(count).sum::<usize>();
+        let routing = || many.iter().map(|memory_usage| memory_usage.routing_bytes);
         let (least, most) = (routing().min().unwrap_or_default(), routing().max().unwrap_or_default());
         let growth =
             many.iter().zip(&few).map(|(m, f)| m.routing_bytes.saturating_sub(f.routing_bytes)).max();
@@ -63,7 +63,7 @@ fn memory_does_not_grow_with_remote_users() {
             "members: {members}, users online: {users}, with their sessions at another member: {}; routing state: {least} to \
              {most} bytes a member, at most {growth} more than with {FEW} users; beside it: {} bytes a user where he lives, {} \
              a session where it ends",
-            all(|m| m.sessions_of_others),
+            all(|m| m.remote_sessions),
             all(|m| m.user_bytes) / users,
             all(|m| m.session_bytes) / users,
         );

@@ -14,12 +14,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use stentor_engine::{
-    Append, Batch, Collection, Epoch, Expect, Key, LogId, MemberId, MemberInfo, RegisterReply,
-    RegisterRequest, Slot, TableChange, Write, WriteSet,
+    Collection, EntityKey, Epoch, LogAppend, LogId, MemberId, MemberInfo, Precondition, RegistryRequest,
+    RegistryResponse, RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_mongodb::{Mongo, MongoConfig};
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Backend, LaneId, Shared};
+use stentor_mongodb::{MongoConfig, MongoStore};
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
+use stentor_store::{LaneId, SharedStore, StoreBackend};
 use stentor_xmpp::BareJid;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib");
@@ -33,19 +33,19 @@ const RATIO_MAX: f64 = 11.0;
 /// The unit of the times in `/proc/PID/stat`.
 const TICK: Duration = Duration::from_millis(10);
 
-type Outcome<T> = Result<T, Box<dyn Error>>;
+type BenchResult<T> = Result<T, Box<dyn Error>>;
 
 /// The nodes of both databases. They end when this is dropped.
-struct Nodes {
+struct DatabaseNodes {
     folder: tempfile::TempDir,
     postgres: Vec<Child>,
 }
 
 /// A member that writes to one database.
-struct Writer {
-    register: Box<dyn Shared>,
+struct BenchWriter {
+    register: Box<dyn SharedStore>,
     member: MemberId,
-    backend: Box<dyn Backend>,
+    backend: Box<dyn StoreBackend>,
     /// All processes of the database have their working directory or their files in it.
     folder: PathBuf,
     /// Seconds of CPU time in an idle second.
@@ -55,17 +55,17 @@ struct Writer {
     entries: usize,
 }
 
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     let folder = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o755)).tempdir()?;
-    let mut nodes = Nodes { folder, postgres: Vec::new() };
+    let mut nodes = DatabaseNodes { folder, postgres: Vec::new() };
     let (postgres, mongodb) = (nodes.start_postgres()?, nodes.start_mongodb()?);
-    let mongo = Mongo::open(&MongoConfig { is_tls: false, ..MongoConfig::new(&mongodb) })?;
+    let mongo = MongoStore::open(&MongoConfig { is_tls: false, ..MongoConfig::new(&mongodb) })?;
     let mut writers = [
-        Writer::new(
-            Box::new(Postgres::open(&PostgresConfig::new(postgres))?),
+        BenchWriter::new(
+            Box::new(PostgresStore::open(&PostgresConfig::new(postgres))?),
             nodes.folder.path().join("postgres"),
         )?,
-        Writer::new(Box::new(mongo), nodes.folder.path().join("mongodb"))?,
+        BenchWriter::new(Box::new(mongo), nodes.folder.path().join("mongodb"))?,
     ];
     println!("| entries in a batch | PostgreSQL, µs | MongoDB, µs | ratio |\n|---|---:|---:|---:|");
     let mut ratios = Vec::new();
@@ -89,10 +89,10 @@ fn main() -> Outcome<()> {
 
 /// Prints a row with the median of each database, and returns their ratio.
 fn compare(
-    writers: &mut [Writer; 2],
+    writers: &mut [BenchWriter; 2],
     what: &str,
-    measure: impl Fn(&mut Writer) -> Outcome<f64>,
-) -> Outcome<f64> {
+    measure: impl Fn(&mut BenchWriter) -> BenchResult<f64>,
+) -> BenchResult<f64> {
     let mut rounds = [Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
         for (writer, rounds) in writers.iter_mut().zip(&mut rounds) {
@@ -108,7 +108,7 @@ fn compare(
 }
 
 /// The percentage of the documents on each shard.
-fn shares(url: &str) -> Outcome<Vec<f64>> {
+fn shares(url: &str) -> BenchResult<Vec<f64>> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let database = mongodb::Client::with_uri_str(url).await?.database("stentor");
         let count =
@@ -121,9 +121,9 @@ fn shares(url: &str) -> Outcome<Vec<f64>> {
     })
 }
 
-impl Nodes {
+impl DatabaseNodes {
     /// A primary and two standbys. Returns the URL of the primary.
-    fn start_postgres(&mut self) -> Outcome<String> {
+    fn start_postgres(&mut self) -> BenchResult<String> {
         let [primary, second, third] =
             ["1", "2", "3"].map(|node| self.folder.path().join("postgres").join(node));
         let url = self.run_postgres("start", &[&primary])?;
@@ -138,7 +138,7 @@ impl Nodes {
         if psql.status.success() { Ok(url) } else { Err(String::from_utf8_lossy(&psql.stderr).into()) }
     }
 
-    fn run_postgres(&mut self, how: &str, folders: &[&Path]) -> Outcome<String> {
+    fn run_postgres(&mut self, how: &str, folders: &[&Path]) -> BenchResult<String> {
         let mut command = Command::new(format!("{SCRIPTS}/postgres.sh"));
         let mut child =
             command.arg(how).args(folders).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -147,7 +147,7 @@ impl Nodes {
         Ok(url.ok_or("PostgreSQL does not start")??)
     }
 
-    fn start_mongodb(&self) -> Outcome<String> {
+    fn start_mongodb(&self) -> BenchResult<String> {
         let started = self.mongodb("start").stderr(Stdio::inherit()).output()?;
         let url = String::from_utf8(started.stdout)?.trim_end().to_owned();
         if started.status.success() && self.mongodb("ready").status()?.success() {
@@ -164,7 +164,7 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for DatabaseNodes {
     fn drop(&mut self) {
         let _ = self.mongodb("stop").status();
         // Waiting closes the script's input, which ends its server.
@@ -172,20 +172,20 @@ impl Drop for Nodes {
     }
 }
 
-impl Writer {
+impl BenchWriter {
     #[expect(clippy::disallowed_methods, reason = "it measures an idle time")]
-    fn new(mut register: Box<dyn Shared>, folder: PathBuf) -> Outcome<Self> {
+    fn new(mut register: Box<dyn SharedStore>, folder: PathBuf) -> BenchResult<Self> {
         let address = "127.0.0.1:1".parse()?;
         let info = MemberInfo {
             name: "a".into(),
             link: address,
             gossip: address,
             weight: 1,
-            wire: (1, 1),
-            settings: 0,
+            wire_versions: (1, 1),
+            settings_digest: 0,
             levels: Default::default(),
         };
-        let RegisterReply::Joined { member, .. } = register.ask(&RegisterRequest::Join(info)) else {
+        let RegistryResponse::Joined { member, .. } = register.request(&RegistryRequest::Join(info)) else {
             return Err("the member cannot join".into());
         };
         let backend = register.backend(LaneId { member, lane: 0 })?;
@@ -201,27 +201,27 @@ impl Writer {
     }
 
     /// Gives all slots to the member in their next epoch.
-    fn move_slots(&mut self) -> Outcome<()> {
+    fn move_slots(&mut self) -> BenchResult<()> {
         self.epoch += 1;
         let moves = Slot::all().map(|slot| (slot, self.member)).collect();
-        match self.register.ask(&RegisterRequest::Change(TableChange {
-            base: self.epoch,
+        match self.register.request(&RegistryRequest::Change(RoutingTableChange {
+            base_version: self.epoch,
             moves,
-            ..TableChange::default()
+            ..RoutingTableChange::default()
         })) {
-            RegisterReply::Changed { .. } => Ok(()),
+            RegistryResponse::Changed { .. } => Ok(()),
             reply => Err(format!("the slots do not move: {reply:?}").into()),
         }
     }
 
     /// The seconds of CPU time for an entry.
-    fn measure(&mut self, size: usize, batches: usize) -> Outcome<f64> {
+    fn measure(&mut self, size: usize, batches: usize) -> BenchResult<f64> {
         let (before, began) = (self.cpu_time()?, Instant::now());
         for _ in 0..batches {
             self.batches += 1;
-            let batch = Batch {
+            let batch = WriteBatch {
                 number: self.batches,
-                sets: (0..size).map(|_| self.next_set()).collect::<Outcome<_>>()?,
+                sets: (0..size).map(|_| self.next_set()).collect::<BenchResult<_>>()?,
             };
             if let Some((_, error)) = self.backend.commit(&batch).pop() {
                 return Err(error.into());
@@ -230,28 +230,29 @@ impl Writer {
         Ok((self.cpu_time()? - before - self.idle * began.elapsed().as_secs_f64()) / (size * batches) as f64)
     }
 
-    fn next_set(&mut self) -> Outcome<WriteSet> {
+    fn next_set(&mut self) -> BenchResult<WriteSet> {
         self.entries += 1;
         let (number, turn) = (self.entries % OWNERS, self.entries / OWNERS);
-        let owner = Key::User(BareJid::parse(&format!("user{number}@example.org"))?);
+        let owner = EntityKey::User(BareJid::parse(&format!("user{number}@example.org"))?);
         let contact = Some(format!("user{}@example.org", (number + turn) % OWNERS).into());
         let value =
             format!("{:x<305}", format!("{:x}", self.entries.wrapping_mul(0x9e37_79b9)).repeat(9)).into();
-        let mut writes = vec![Write::Append(Append { id: LogId(self.entries as u64), contact, value })];
+        let mut writes =
+            vec![StoreWrite::Append(LogAppend { id: LogId(self.entries as u64), contact, value })];
         if (number + turn).is_multiple_of(2) {
             let value = format!("{{\"v\":1,\"id\":{}}}", self.entries).into();
-            writes.push(Write::Put {
+            writes.push(StoreWrite::Put {
                 collection: Collection("seen"),
                 key: "a".into(),
                 value,
-                expect: Expect::Any,
+                expect: Precondition::Any,
             });
         }
-        Ok(WriteSet { owner, epoch: Epoch(self.epoch), ticket: 1, writes, tie: None })
+        Ok(WriteSet { owner, epoch: Epoch(self.epoch), ticket: 1, writes, offer_role: None })
     }
 
     /// The seconds that all processes of the database have used, with their ended children.
-    fn cpu_time(&self) -> Outcome<f64> {
+    fn cpu_time(&self) -> BenchResult<f64> {
         let mut ticks = 0;
         for process in fs::read_dir("/proc")?.flatten().map(|process| process.path()) {
             let is_in = |path: &Path| path.starts_with(&self.folder);

@@ -11,8 +11,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use stentor_engine::{Append, Batch, Epoch, Key, LogId, Query, Rows, Write, WriteSet};
-use stentor_store::{Backend, Config, Engine, open_backend};
+use stentor_engine::{
+    EntityKey, Epoch, LogAppend, LogId, QueryResult, StoreQuery, StoreWrite, WriteBatch, WriteSet,
+};
+use stentor_store::{StorageEngine, StoreBackend, StoreConfig, open_backend};
 use stentor_xmpp::BareJid;
 
 const USERS: usize = 1_000;
@@ -25,7 +27,7 @@ const CHILD: &str = "STENTOR_STORE_BENCH";
 fn main() -> Result<(), Box<dyn Error>> {
     if let Ok(child) = std::env::var(CHILD) {
         let (engine, batch) = child.split_once(' ').ok_or("engine and batch size")?;
-        let engine = if engine == "sled" { Engine::Sled } else { Engine::Fjall };
+        let engine = if engine == "sled" { StorageEngine::Sled } else { StorageEngine::Fjall };
         return run(engine, batch.parse()?);
     }
     println!(
@@ -41,25 +43,26 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn run(engine: Engine, batch: usize) -> Result<(), Box<dyn Error>> {
+fn run(engine: StorageEngine, batch: usize) -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
-    let mut backend = open_backend(&Config::new(engine, directory.path()))?;
-    let owners: Vec<Key> = (0..USERS)
-        .map(|n| BareJid::parse(&format!("user{n}@example.org")).map(Key::User))
+    let mut backend = open_backend(&StoreConfig::new(engine, directory.path()))?;
+    let owners: Vec<EntityKey> = (0..USERS)
+        .map(|n| BareJid::parse(&format!("user{n}@example.org")).map(EntityKey::User))
         .collect::<Result<_, _>>()?;
-    let mut load = Load { owners, tails: vec![0; USERS], random: 0x9e37_79b9_7f4a_7c15, batches: 0 };
+    let mut workload =
+        EngineWorkload { owners, tails: vec![0; USERS], random: 0x9e37_79b9_7f4a_7c15, batches: 0 };
     // Writes a little first, because an engine creates files then.
     for _ in 0..20 {
-        load.commit(&mut *backend, batch)?;
+        workload.commit(&mut *backend, batch)?;
     }
-    let (cpu, written, begun, before) = (cpu()?, written()?, Instant::now(), load.records());
-    while load.records() < RECORDS_MAX && begun.elapsed() < TIME_MAX {
-        load.commit(&mut *backend, batch)?;
+    let (cpu, written, begun, before) = (cpu()?, written()?, Instant::now(), workload.records());
+    while workload.records() < RECORDS_MAX && begun.elapsed() < TIME_MAX {
+        workload.commit(&mut *backend, batch)?;
     }
-    let (elapsed, records) = (begun.elapsed().as_secs_f64(), (load.records() - before) as f64);
+    let (elapsed, records) = (begun.elapsed().as_secs_f64(), (workload.records() - before) as f64);
     let (cpu, written) = (self::cpu()? - cpu, self::written()? - written);
-    let read = load.read(&*backend)?;
-    let live = load.records() as f64 * VALUE_BYTES as f64;
+    let read = workload.read(&*backend)?;
+    let live = workload.records() as f64 * VALUE_BYTES as f64;
     println!(
         "| {} | {batch} | {:.0} | {:.1} | {:.0} | {:.2} | {:.0} | {:.0} |",
         engine.name(),
@@ -73,16 +76,16 @@ fn run(engine: Engine, batch: usize) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-struct Load {
-    owners: Vec<Key>,
+struct EngineWorkload {
+    owners: Vec<EntityKey>,
     tails: Vec<u64>,
     random: u64,
     batches: u64,
 }
 
-impl Load {
+impl EngineWorkload {
     /// A random user, from xorshift: the same users in every run.
-    fn any(&mut self) -> usize {
+    fn random_user(&mut self) -> usize {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
@@ -93,32 +96,38 @@ impl Load {
         self.tails.iter().sum()
     }
 
-    fn commit(&mut self, backend: &mut dyn Backend, sets: usize) -> Result<(), Box<dyn Error>> {
+    fn commit(&mut self, backend: &mut dyn StoreBackend, sets: usize) -> Result<(), Box<dyn Error>> {
         self.batches += 1;
         let sets = (0..sets).filter_map(|_| self.message()).collect();
-        let refused = backend.commit(&Batch { number: self.batches, sets });
+        let refused = backend.commit(&WriteBatch { number: self.batches, sets });
         if refused.is_empty() { Ok(()) } else { Err(format!("{refused:?}").into()) }
     }
 
     fn message(&mut self) -> Option<WriteSet> {
-        let at = self.any();
+        let at = self.random_user();
         let (owner, tail) = (self.owners.get(at)?.clone(), self.tails.get_mut(at)?);
         *tail += 1;
         let id = *tail;
         let value = format!("{id:0VALUE_BYTES$}").into();
-        let append = Append { id: LogId(id), contact: None, value };
-        Some(WriteSet { owner, epoch: Epoch(1), ticket: id, writes: vec![Write::Append(append)], tie: None })
+        let append = LogAppend { id: LogId(id), contact: None, value };
+        Some(WriteSet {
+            owner,
+            epoch: Epoch(1),
+            ticket: id,
+            writes: vec![StoreWrite::Append(append)],
+            offer_role: None,
+        })
     }
 
-    fn read(&mut self, backend: &dyn Backend) -> Result<Duration, Box<dyn Error>> {
+    fn read(&mut self, backend: &dyn StoreBackend) -> Result<Duration, Box<dyn Error>> {
         let reader = backend.reader();
         let begun = Instant::now();
         for _ in 0..READS {
-            let at = self.any();
+            let at = self.random_user();
             let owner = self.owners.get(at).ok_or("an owner")?;
-            match reader.query(owner, &[Query::LogBefore { before: None, limit: 50 }]).as_slice() {
-                [Rows::Log(_)] => {}
-                rows => return Err(format!("{rows:?}").into()),
+            match reader.query(owner, &[StoreQuery::LogBefore { before: None, limit: 50 }]).as_slice() {
+                [QueryResult::Log(_)] => {}
+                query_result => return Err(format!("{query_result:?}").into()),
             }
         }
         Ok(begun.elapsed())

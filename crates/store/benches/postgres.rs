@@ -12,11 +12,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use stentor_engine::{
-    Append, Batch, Epoch, Key, LogId, MemberId, MemberInfo, RegisterReply, RegisterRequest, Slot,
-    TableChange, Write, WriteSet,
+    EntityKey, Epoch, LogAppend, LogId, MemberId, MemberInfo, RegistryRequest, RegistryResponse,
+    RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Backend, LaneId, Register, Shared};
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
+use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend};
 use stentor_xmpp::BareJid;
 use tokio::runtime::Runtime;
 use tokio_postgres::{Client, NoTls};
@@ -26,9 +26,9 @@ const VALUE_BYTES: usize = 1_000;
 const TIME: Duration = Duration::from_secs(5);
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/postgres.sh");
 
-type Outcome<T> = Result<T, Box<dyn Error>>;
+type BenchResult<T> = Result<T, Box<dyn Error>>;
 
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     let directory = tempfile::tempdir()?.keep();
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o755))?;
     let (url, mut child) = start(&directory)?;
@@ -38,7 +38,7 @@ fn main() -> Outcome<()> {
     measured
 }
 
-fn start(directory: &std::path::Path) -> Outcome<(String, Child)> {
+fn start(directory: &std::path::Path) -> BenchResult<(String, Child)> {
     let mut child = Command::new(SCRIPT)
         .arg("start")
         .arg(directory)
@@ -50,45 +50,50 @@ fn start(directory: &std::path::Path) -> Outcome<(String, Child)> {
     Ok((url.trim_end().to_owned(), child))
 }
 
-fn measure(url: &str) -> Outcome<()> {
-    let mut raw = Raw::open(url)?;
-    let mut load = Load::open(url)?;
+fn measure(url: &str) -> BenchResult<()> {
+    let mut client = BaselineClient::open(url)?;
+    let mut workload = PostgresWorkload::open(url)?;
     println!(
         "| what | rows/s | to raw | batches/s | CPU us/batch here | CPU us/batch database | CPU us/row both |"
     );
     println!("| --- | --- | --- | --- | --- | --- | --- |");
-    let unit = raw.run("one row, one insert")?;
+    let unit = client.run("one row, one insert")?;
     for sets in [1, 16, 64] {
         // The first statements create files and query plans.
         for _ in 0..20 {
-            load.commit(sets)?;
+            workload.commit(sets)?;
         }
-        let figures = Figures::of(&raw, sets, || load.commit(sets))?;
-        figures.print(&format!("batch of {sets}"), unit);
+        let stats = BenchStats::measure(&client, sets, || workload.commit(sets))?;
+        stats.print(&format!("batch of {sets}"), unit);
     }
-    raw.run("one row, one insert, again")?;
+    client.run("one row, one insert, again")?;
     Ok(())
 }
 
-struct Figures {
+struct BenchStats {
     rows: f64,
     batches: f64,
     seconds: f64,
-    here: f64,
-    there: f64,
+    client_cpu: f64,
+    database_cpu: f64,
 }
 
-impl Figures {
-    fn of(raw: &Raw, rows: usize, mut batch: impl FnMut() -> Outcome<()>) -> Outcome<Self> {
-        let (here, there, begun) = (seconds_of("self")?, raw.database()?, Instant::now());
+impl BenchStats {
+    fn measure(
+        client: &BaselineClient,
+        rows: usize,
+        mut batch: impl FnMut() -> BenchResult<()>,
+    ) -> BenchResult<Self> {
+        let (client_cpu, database_cpu, begun) = (cpu_seconds("self")?, client.database()?, Instant::now());
         let mut batches = 0.0;
         while begun.elapsed() < TIME {
             batch()?;
             batches += 1.0;
         }
         let seconds = begun.elapsed().as_secs_f64();
-        let (here, there) = (seconds_of("self")? - here, raw.database()? - there);
-        Ok(Self { rows: batches * rows as f64, batches, seconds, here, there })
+        let (client_cpu, database_cpu) =
+            (cpu_seconds("self")? - client_cpu, client.database()? - database_cpu);
+        Ok(Self { rows: batches * rows as f64, batches, seconds, client_cpu, database_cpu })
     }
 
     fn rate(&self) -> f64 {
@@ -101,22 +106,22 @@ impl Figures {
             self.rate(),
             self.rate() / unit,
             self.batches / self.seconds,
-            self.here * 1e6 / self.batches,
-            self.there * 1e6 / self.batches,
-            (self.here + self.there) * 1e6 / self.rows,
+            self.client_cpu * 1e6 / self.batches,
+            self.database_cpu * 1e6 / self.batches,
+            (self.client_cpu + self.database_cpu) * 1e6 / self.rows,
         );
     }
 }
 
 /// A separate connection, which inserts the rows for comparison.
-struct Raw {
+struct BaselineClient {
     runtime: Runtime,
     client: Client,
     id: i64,
 }
 
-impl Raw {
-    fn open(url: &str) -> Outcome<Self> {
+impl BaselineClient {
+    fn open(url: &str) -> BenchResult<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let client = runtime.block_on(async {
             let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
@@ -128,71 +133,71 @@ impl Raw {
     }
 
     /// The number of rows in a second.
-    fn run(&mut self, name: &str) -> Outcome<f64> {
+    fn run(&mut self, name: &str) -> BenchResult<f64> {
         let sql = "INSERT INTO raw (id, value) VALUES ($1, $2)";
         let insert = self.runtime.block_on(self.client.prepare(sql))?;
         let value = vec![b'x'; VALUE_BYTES];
         let mut id = self.id;
-        let figures = Figures::of(self, 1, || {
+        let stats = BenchStats::measure(self, 1, || {
             id += 1;
             self.runtime.block_on(self.client.execute(&insert, &[&id, &value]))?;
             Ok(())
         })?;
         self.id = id;
-        figures.print(name, figures.rate());
-        Ok(figures.rate())
+        stats.print(name, stats.rate());
+        Ok(stats.rate())
     }
 
     /// The CPU time of the database's processes in seconds.
-    fn database(&self) -> Outcome<f64> {
+    fn database(&self) -> BenchResult<f64> {
         let sql = "SELECT pid FROM pg_stat_activity";
         let mut seconds = 0.0;
         for row in self.runtime.block_on(self.client.query(sql, &[]))? {
             // A process that has just ended is not counted.
-            seconds += seconds_of(&row.get::<_, i32>(0).to_string()).unwrap_or_default();
+            seconds += cpu_seconds(&row.get::<_, i32>(0).to_string()).unwrap_or_default();
         }
         Ok(seconds)
     }
 }
 
-struct Load {
-    lane: Box<dyn Backend>,
-    owners: Vec<Key>,
+struct PostgresWorkload {
+    lane: Box<dyn StoreBackend>,
+    owners: Vec<EntityKey>,
     tails: Vec<u64>,
     random: u64,
     batches: u64,
 }
 
-impl Load {
-    fn open(url: &str) -> Outcome<Self> {
-        let mut postgres = Postgres::open(&PostgresConfig::new(url))?;
+impl PostgresWorkload {
+    fn open(url: &str) -> BenchResult<Self> {
+        let mut postgres = PostgresStore::open(&PostgresConfig::new(url))?;
         let info = MemberInfo {
             name: "one".into(),
             link: "127.0.0.1:1".parse()?,
             gossip: "127.0.0.1:1".parse()?,
             weight: 1,
-            wire: (1, 1),
-            settings: 0,
+            wire_versions: (1, 1),
+            settings_digest: 0,
             levels: Default::default(),
         };
-        let member = match postgres.ask(&RegisterRequest::Join(info)) {
-            RegisterReply::Joined { member, .. } => member,
+        let member = match postgres.request(&RegistryRequest::Join(info)) {
+            RegistryResponse::Joined { member, .. } => member,
             reply => return Err(format!("{reply:?}").into()),
         };
         let moves = Slot::all().map(|slot| (slot, member)).collect();
-        let change = TableChange { base: 1, moves, ..TableChange::default() };
-        postgres.ask(&RegisterRequest::Change(change));
+        let change = RoutingTableChange { base_version: 1, moves, ..RoutingTableChange::default() };
+        postgres.request(&RegistryRequest::Change(change));
         let lane = postgres.backend(LaneId { member: MemberId(member.0), lane: 0 })?;
         let owners = (0..USERS)
-            .map(|n| BareJid::parse(&format!("user{n}@example.org")).map(Key::User))
+            .map(|n| BareJid::parse(&format!("user{n}@example.org")).map(EntityKey::User))
             .collect::<Result<_, _>>()?;
         Ok(Self { lane, owners, tails: vec![0; USERS], random: 0x9e37_79b9_7f4a_7c15, batches: 0 })
     }
 
-    fn commit(&mut self, sets: usize) -> Outcome<()> {
+    fn commit(&mut self, sets: usize) -> BenchResult<()> {
         self.batches += 1;
         let sets = (0..sets).filter_map(|_| self.message()).collect();
-        let refused = self.lane.commit(&Batch { number: self.batches, sets });
+        let refused = self.lane.commit(&WriteBatch { number: self.batches, sets });
         if refused.is_empty() { Ok(()) } else { Err(format!("{refused:?}").into()) }
     }
 
@@ -206,13 +211,19 @@ impl Load {
         *tail += 1;
         let id = *tail;
         let value = format!("{id:0VALUE_BYTES$}").into();
-        let append = Append { id: LogId(id), contact: None, value };
-        Some(WriteSet { owner, epoch: Epoch(1), ticket: id, writes: vec![Write::Append(append)], tie: None })
+        let append = LogAppend { id: LogId(id), contact: None, value };
+        Some(WriteSet {
+            owner,
+            epoch: Epoch(1),
+            ticket: id,
+            writes: vec![StoreWrite::Append(append)],
+            offer_role: None,
+        })
     }
 }
 
 /// The CPU time of a process and its threads in seconds. The kernel counts it in hundredths.
-fn seconds_of(process: &str) -> Outcome<f64> {
+fn cpu_seconds(process: &str) -> BenchResult<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // The second field can contain spaces. It ends at the last parenthesis.
     let fields = stat.rsplit_once(')').ok_or("stat")?.1;

@@ -1,23 +1,25 @@
 //! The interface of a storage engine: commit a batch, answer questions, export all rows, and restore them.
 
-use crate::format::Format;
+use crate::format::StoreFormat;
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX, VALUE_BYTES_MAX};
-use crate::marks::{List, Mark};
-use crate::readers::Reading;
+use crate::owner_index::{IndexEntry, OwnerList};
+use crate::readers::ReadStrategy;
 use crate::row::OwnedRow;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use stentor_engine::limits::{BATCH_SETS_MAX, CONTACT_BYTES_MAX};
-use stentor_engine::{Batch, CommitError, Key, LogId, OpenRuns, Query, Rows, Write};
+use stentor_engine::{
+    CommitError, EntityKey, LogId, QueryResult, StoreQuery, StoreWrite, UnsettledRanges, WriteBatch,
+};
 
 /// An owner whose write sets in a batch were not committed, and the reason.
-pub type Refusal = (Key, CommitError);
+pub type RejectedOwner = (EntityKey, CommitError);
 
 /// The engine failed, or a stored row is damaged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum StoreError {
     /// A call to the engine failed. Its work was not done, or this is unknown.
     #[error("{0}")]
     Engine(String),
@@ -26,7 +28,7 @@ pub enum Fault {
     Corrupt(&'static str),
 }
 
-impl From<std::io::Error> for Fault {
+impl From<std::io::Error> for StoreError {
     fn from(error: std::io::Error) -> Self {
         Self::Engine(error.to_string())
     }
@@ -34,7 +36,7 @@ impl From<std::io::Error> for Fault {
 
 /// Why an open store accepts no more writes. It must be closed and opened again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub enum StoreFailure {
     /// A commit failed, or did not finish.
     #[error("{0}")]
     Broken(String),
@@ -48,7 +50,7 @@ pub enum Failure {
 }
 
 /// The writing side of an engine. It blocks, so it needs a thread of its own.
-pub trait Backend: Send {
+pub trait StoreBackend: Send {
     /// Commits a batch. When this returns, everything that was not refused is on disk.
     ///
     /// If a write of an owner conflicts, all sets of that owner in the batch are refused, and those of others are
@@ -57,30 +59,30 @@ pub trait Backend: Send {
     /// failed fsync. It is unknown whether the store has such a batch after it is opened again, but it has all sets
     /// of an owner or none. An engine with shards commits the owners of each shard separately. If it fails in between,
     /// it refuses only those that may be missing.
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal>;
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner>;
 
-    /// True if [`Backend::commit`] also refuses the [orphans](Batch::orphans), and a crash leaves all other owners of a
+    /// True if [`StoreBackend::commit`] also refuses the [orphans](WriteBatch::orphans), and a crash leaves all other owners of a
     /// batch or none. Other engines get no set that follows an offer.
-    fn refuses_orphans(&self) -> bool {
+    fn rejects_orphans(&self) -> bool {
         false
     }
 
     /// A reader, for a thread of its own.
-    fn reader(&self) -> Box<dyn Reader>;
+    fn reader(&self) -> Box<dyn StoreReader>;
 
     /// Why the store accepts no more writes, if it has failed.
-    fn failure(&self) -> Option<Failure>;
+    fn failure(&self) -> Option<StoreFailure>;
 
     /// Writes rows of an export into an empty store, in any order. They are on disk when this returns.
     ///
     /// # Errors
     /// The engine failed. Some of the rows may have been written.
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault>;
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError>;
 
     /// The further lanes of the same server. They commit at the same time, but never the
     /// same slot. If the store has lost a batch of one lane, every lane fails. They may also restore at the same time,
     /// for different owners.
-    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+    fn extra_lanes(&self) -> Vec<Box<dyn StoreBackend>> {
         Vec::new()
     }
 
@@ -89,11 +91,11 @@ pub trait Backend: Send {
     ///
     /// # Errors
     /// The lane cannot be used now.
-    fn connect(&mut self) -> Result<(), Fault> {
+    fn connect(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Closes the connection of a further lane that is not needed. [`Backend::connect`] comes before its next batch.
+    /// Closes the connection of a further lane that is not needed. [`StoreBackend::connect`] comes before its next batch.
     fn disconnect(&mut self) {}
 
     /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
@@ -103,57 +105,61 @@ pub trait Backend: Send {
     }
 
     /// How large its batches should be.
-    fn batching(&self) -> Batching {
-        Batching::default()
+    fn batch_limits(&self) -> BatchLimits {
+        BatchLimits::default()
     }
 
-    /// The sweeper, for a thread of its own. `None` if [`Write::Erase`] deletes everything at once.
-    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+    /// The sweeper, for a thread of its own. `None` if [`StoreWrite::Erase`] deletes everything at once.
+    fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {
         None
     }
 }
 
 /// The sizes of an engine's batches.
 #[derive(Clone, Copy, Debug)]
-pub struct Batching {
+pub struct BatchLimits {
     /// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
-    pub enough: usize,
+    pub sets_target: usize,
     /// The most sets in a batch.
     pub sets_max: usize,
     /// The longest interval between batches while commits queue up.
     pub interval_max: Duration,
 }
 
-impl Default for Batching {
+impl Default for BatchLimits {
     fn default() -> Self {
-        Self { enough: 32, sets_max: BATCH_SETS_MAX, interval_max: Duration::from_millis(15) }
+        Self { sets_target: 32, sets_max: BATCH_SETS_MAX, interval_max: Duration::from_millis(15) }
     }
 }
 
 /// Deletes the entries of erased logs.
 ///
-/// [`Write::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
+/// [`StoreWrite::Erase`] deletes the owner's records and its newest entries. If there are more, it stores a *floor*: the id
 /// below which all entries are erased. No reader and no export sees those. An entry that is appended below the floor
 /// lowers it, and its commit deletes the erased entries in between. An engine may hide the entries in another way.
-pub trait Sweeper: Send {
+pub trait LogSweeper: Send {
     /// Deletes one portion of one log, whichever member has erased it. Returns the number of entries, or `None` if
     /// there is no floor.
     ///
     /// # Errors
     /// The engine failed. The call may be repeated.
-    fn sweep(&mut self) -> Result<Option<usize>, Fault>;
+    fn sweep(&mut self) -> Result<Option<usize>, StoreError>;
 }
 
 /// The reading side of an engine. It sees all committed batches, and nothing of a failed one.
-pub trait Reader: Send {
+pub trait StoreReader: Send {
     /// The answers, in order. All of them are from one state of the store.
-    fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows>;
+    fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult>;
 
-    /// Answers the queries of several owners, as [`Reader::query`] does for each. `answer` gets the number of each
-    /// owner in `asked` once, with its answers. The failure of one owner's queries must not affect the others.
-    fn query_all(&self, asked: &[(Key, Vec<Query>)], answer: &mut (dyn FnMut(usize, Vec<Rows>) + Send)) {
-        for (at, (owner, queries)) in asked.iter().enumerate() {
-            answer(at, self.query(owner, queries));
+    /// Answers the queries of several owners, as [`StoreReader::query`] does for each. `on_result` gets the number of each
+    /// owner in `requests` once, with its answers. The failure of one owner's queries must not affect the others.
+    fn query_all(
+        &self,
+        requests: &[(EntityKey, Vec<StoreQuery>)],
+        on_result: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
+    ) {
+        for (at, (owner, queries)) in requests.iter().enumerate() {
+            on_result(at, self.query(owner, queries));
         }
     }
 
@@ -161,8 +167,8 @@ pub trait Reader: Send {
     fn disconnect(&self) {}
 
     /// How this engine is read best.
-    fn reading(&self) -> Reading {
-        Reading::default()
+    fn read_strategy(&self) -> ReadStrategy {
+        ReadStrategy::default()
     }
 
     /// The counter of the statements that the engine sends to its database, for reads and commits. It stays zero for an
@@ -172,20 +178,20 @@ pub trait Reader: Send {
     }
 
     /// The format level of the store.
-    fn format(&self) -> Arc<dyn Format>;
+    fn format(&self) -> Arc<dyn StoreFormat>;
 
     /// Passes every row of one state of the store to `each`, owner after owner, until `each` returns false.
     ///
     /// # Errors
     /// The engine failed, or a row is damaged. The rows are then incomplete.
-    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault>;
+    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), StoreError>;
 
     /// Reads all files of an embedded engine, and removes their damaged blocks. Returns a sentence for each loss, also
     /// for earlier ones that the operator has not dismissed.
     ///
     /// # Errors
     /// A file cannot be read or replaced.
-    fn repair(&self) -> Result<Vec<String>, Fault> {
+    fn repair(&self) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
     }
 
@@ -194,30 +200,35 @@ pub trait Reader: Send {
     ///
     /// # Errors
     /// The engine failed, or a mark is damaged.
-    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault>;
+    fn index_entries(
+        &self,
+        list: &OwnerList,
+        after: Option<&IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError>;
 }
 
 /// Checks a write for what no engine accepts. The fault is in the entity that wrote it, so only that entity is
 /// refused.
-pub(crate) fn check(owner: &Key, write: &Write) -> Result<(), CommitError> {
+pub(crate) fn check(owner: &EntityKey, write: &StoreWrite) -> Result<(), CommitError> {
     let owner_bytes = owner.parts().1.len();
     let name_bytes = match write {
-        Write::Put { collection, key, .. } | Write::Delete { collection, key } => {
+        StoreWrite::Put { collection, key, .. } | StoreWrite::Delete { collection, key } => {
             if collection.0.contains('\0') {
                 return Err(CommitError::Store("the name of a collection has a NUL".to_owned()));
             }
             collection.0.len() + key.len()
         }
-        Write::Append(append) if append.id.0 > LOG_ID_MAX => {
+        StoreWrite::Append(append) if append.id.0 > LOG_ID_MAX => {
             return Err(CommitError::Store("the id of an entry is too great".to_owned()));
         }
-        Write::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
+        StoreWrite::Append(append) if !append.contact.as_deref().is_none_or(is_contact) => {
             return Err(CommitError::Store("the contact of an entry has a NUL, or is too long".to_owned()));
         }
-        Write::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
+        StoreWrite::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
             return Err(CommitError::Store("a range of entries is invalid".to_owned()));
         }
-        Write::Append(_) | Write::Amend { .. } | Write::Trim { .. } | Write::Erase => 0,
+        StoreWrite::Append(_) | StoreWrite::Amend { .. } | StoreWrite::Trim { .. } | StoreWrite::Erase => 0,
     };
     // Eight bytes for the separators in the key.
     if owner_bytes + name_bytes + 8 > KEY_BYTES_MAX {
@@ -238,26 +249,26 @@ pub(crate) fn is_contact(contact: &str) -> bool {
 ///
 /// # Errors
 /// The record is damaged.
-pub fn open_runs(record: Option<&[u8]>) -> Result<Vec<(u64, u64)>, Fault> {
+pub fn open_runs(record: Option<&[u8]>) -> Result<Vec<(u64, u64)>, StoreError> {
     let Some(value) = record else { return Ok(vec![(0, LogId::END.0)]) };
-    let known = serde_json::from_slice::<OpenRuns>(value).ok().filter(|open| open.v == 1);
-    Ok(known.ok_or(Fault::Corrupt("which entries of a log are open"))?.runs)
+    let known = serde_json::from_slice::<UnsettledRanges>(value).ok().filter(|open| open.v == 1);
+    Ok(known.ok_or(StoreError::Corrupt("which entries of a log are open"))?.runs)
 }
 
-/// Adds the [orphans](Batch::orphans) to the refusals of a batch.
-pub fn refuse_orphans(batch: &Batch, refused: &mut Vec<Refusal>) {
-    let orphans = batch.orphans(|owner| is_refused(refused, owner));
-    refused.extend(orphans.into_iter().map(|owner| (owner.clone(), CommitError::Orphaned)));
+/// Adds the [orphans](WriteBatch::orphans) to the refusals of a batch.
+pub fn reject_orphans(batch: &WriteBatch, rejected: &mut Vec<RejectedOwner>) {
+    let orphans = batch.orphans(|owner| is_rejected(rejected, owner));
+    rejected.extend(orphans.into_iter().map(|owner| (owner.clone(), CommitError::Orphaned)));
 }
 
-pub(crate) fn is_refused(refused: &[Refusal], owner: &Key) -> bool {
-    refused.iter().any(|(other, _)| other == owner)
+pub(crate) fn is_rejected(rejected: &[RejectedOwner], owner: &EntityKey) -> bool {
+    rejected.iter().any(|(other, _)| other == owner)
 }
 
 /// The write sets of each owner, in order. Owners are ordered by their first set.
-pub fn by_owner(batch: &Batch) -> Vec<(&Key, Vec<&[Write]>)> {
+pub fn group_by_owner(batch: &WriteBatch) -> Vec<(&EntityKey, Vec<&[StoreWrite]>)> {
     let mut index = HashMap::with_capacity(batch.sets.len());
-    let mut owners: Vec<(&Key, Vec<&[Write]>)> = Vec::with_capacity(batch.sets.len());
+    let mut owners: Vec<(&EntityKey, Vec<&[StoreWrite]>)> = Vec::with_capacity(batch.sets.len());
     for set in &batch.sets {
         let at = *index.entry(&set.owner).or_insert_with(|| {
             owners.push((&set.owner, Vec::new()));

@@ -1,14 +1,14 @@
 //! Looks for damage in an open store.
 
-use crate::backend::Fault;
-use crate::store::{Store, shielded};
+use crate::backend::StoreError;
+use crate::store::{Store, catch_panic};
 
 impl Store {
-    /// See [`Reader::repair`](crate::Reader::repair). This blocks.
+    /// See [`StoreReader::repair`](crate::StoreReader::repair). This blocks.
     ///
     /// # Errors
     /// A file cannot be read or replaced.
-    pub fn repair(&self) -> Result<Vec<String>, Fault> {
+    pub fn repair(&self) -> Result<Vec<String>, StoreError> {
         self.with_reader(|reader| reader.repair())
     }
 
@@ -20,9 +20,9 @@ impl Store {
             true
         };
         // sled panics on some kinds of damage.
-        let read = self.with_reader(|reader| shielded(|| reader.rows(&mut count)));
-        let fault = read.unwrap_or_else(|| Err(Fault::Engine("the engine panicked".to_owned()))).err();
+        let read = self.with_reader(|reader| catch_panic(|| reader.rows(&mut count)));
+        let error = read.unwrap_or_else(|| Err(StoreError::Engine("the engine panicked".to_owned()))).err();
         let place = last.map(|owner| format!(" after those of {}", owner.address)).unwrap_or_default();
-        (rows, fault.map(|fault| format!("the rows{place} cannot be read: {fault}")))
+        (rows, error.map(|error| format!("the rows{place} cannot be read: {error}")))
     }
 }

@@ -1,7 +1,7 @@
 //! The directory of a store. It is private and locked, and a file in it names the engine and the format.
 
-use crate::backend::Fault;
-use crate::format::{Format, LevelError, Numbering};
+use crate::backend::StoreError;
+use crate::format::{FormatLevelError, LevelNumbering, StoreFormat};
 use parking_lot::Mutex;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
 const FILES: &str = "rows";
 /// The formats of the levels. A format is the layout of rows, and the kinds of values in them.
-const FORMATS: Numbering = Numbering(4);
+const FORMATS: LevelNumbering = LevelNumbering(4);
 const FORMAT_MAX: u32 = FORMATS.number(FormatLevel::NEWEST);
 /// The oldest format that is migrated. Format 3 adds records and fields, which older programs would overlook or drop.
 /// Format 4 adds marks, which they would not keep up to date. So the number changes first, and `ordered/migrate.rs`
@@ -26,19 +26,19 @@ const FORMAT_MIN: u32 = 2;
 
 /// Why a directory cannot be used. Nothing in it was changed except its mode.
 #[derive(Debug, thiserror::Error)]
-pub enum DirectoryError {
+pub enum StoreDirectoryError {
     /// Another process has opened it.
     #[error("{} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// It was made by another engine.
-    #[error("{} was made by the engine {found}, not {asked}", path.display())]
+    #[error("{} was made by the engine {found}, not {requested}", path.display())]
     OtherEngine {
         /// The directory.
         path: PathBuf,
         /// The engine that created it.
         found: String,
         /// The requested engine.
-        asked: &'static str,
+        requested: &'static str,
     },
     /// A newer version of this program or another program has created it.
     #[error("{} is not a store that this version can read: {reason}", path.display())]
@@ -60,7 +60,7 @@ pub enum DirectoryError {
 
 /// The directory of an open store. It is unlocked when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub(crate) struct StoreDirectory {
     marker: Arc<MarkerFile>,
     lock: File,
 }
@@ -74,21 +74,21 @@ struct MarkerFile {
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Marker {
+struct MarkerContent {
     format: u32,
     engine: String,
 }
 
-impl Directory {
+impl StoreDirectory {
     /// Creates the directory if it does not exist, and locks it.
-    pub(crate) fn open(path: &Path, engine: &'static str) -> Result<Self, DirectoryError> {
-        let failed = |error| DirectoryError::Io { path: path.to_owned(), error };
+    pub(crate) fn open(path: &Path, engine: &'static str) -> Result<Self, StoreDirectoryError> {
+        let failed = |error| StoreDirectoryError::Io { path: path.to_owned(), error };
         create_folder(path, MODE).map_err(failed)?;
         fs::set_permissions(path, Permissions::from_mode(MODE)).map_err(failed)?;
         let lock = File::create(path.join(LOCK)).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(DirectoryError::InUse(path.to_owned())),
+            Err(TryLockError::WouldBlock) => return Err(StoreDirectoryError::InUse(path.to_owned())),
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
         let marker =
@@ -112,16 +112,16 @@ impl Directory {
         create_folder(&files, MODE)
     }
 
-    pub(crate) fn format(&self) -> Arc<dyn Format> {
+    pub(crate) fn format(&self) -> Arc<dyn StoreFormat> {
         self.marker.clone()
     }
 }
 
 impl MarkerFile {
     /// Reads the level from the file. A new directory gets the newest one.
-    fn check(&self) -> Result<(), DirectoryError> {
+    fn check(&self) -> Result<(), StoreDirectoryError> {
         let (path, engine) = (self.directory.join(MARKER), self.engine);
-        let failed = |error| DirectoryError::Io { path: path.clone(), error };
+        let failed = |error| StoreDirectoryError::Io { path: path.clone(), error };
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -129,8 +129,9 @@ impl MarkerFile {
             }
             Err(error) => return Err(failed(error)),
         };
-        let unreadable = |reason| DirectoryError::Unreadable { path: path.clone(), reason };
-        let marker: Marker = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()))?;
+        let unreadable = |reason| StoreDirectoryError::Unreadable { path: path.clone(), reason };
+        let marker: MarkerContent =
+            serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()))?;
         if !(FORMAT_MIN..=FORMAT_MAX).contains(&marker.format) {
             let advice =
                 if marker.format > FORMAT_MAX { "; use a later version of this program" } else { "" };
@@ -140,7 +141,7 @@ impl MarkerFile {
         }
         if marker.engine != engine {
             let (path, found) = (self.directory.clone(), marker.engine);
-            return Err(DirectoryError::OtherEngine { path, found, asked: engine });
+            return Err(StoreDirectoryError::OtherEngine { path, found, requested: engine });
         }
         let level = FORMATS.level(marker.format);
         if marker.format < FORMATS.number(level) {
@@ -153,8 +154,10 @@ impl MarkerFile {
 
     /// Writes the file under another name first, so that a crash leaves no incomplete one.
     fn write(&self, level: FormatLevel) -> io::Result<()> {
-        let text =
-            serde_json::to_vec(&Marker { format: FORMATS.number(level), engine: self.engine.to_owned() })?;
+        let text = serde_json::to_vec(&MarkerContent {
+            format: FORMATS.number(level),
+            engine: self.engine.to_owned(),
+        })?;
         let draft = self.directory.join("store.json.new");
         let mut file = File::create(&draft)?;
         file.write_all(&text)?;
@@ -165,14 +168,14 @@ impl MarkerFile {
     }
 }
 
-impl Format for MarkerFile {
-    fn level(&self) -> Result<FormatLevel, Fault> {
+impl StoreFormat for MarkerFile {
+    fn level(&self) -> Result<FormatLevel, StoreError> {
         Ok(*self.level.lock())
     }
 
-    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
+    fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError> {
         let mut known = self.level.lock();
-        self.write(level).map_err(Fault::from)?;
+        self.write(level).map_err(StoreError::from)?;
         *known = level;
         Ok(())
     }
@@ -180,7 +183,7 @@ impl Format for MarkerFile {
 
 /// Unlocks the directory explicitly. Closing the file may not be enough, because a child process can have it open for
 /// a moment.
-impl Drop for Directory {
+impl Drop for StoreDirectory {
     fn drop(&mut self) {
         if let Err(error) = self.lock.unlock() {
             tracing::warn!(%error, "could not unlock the store's directory");

@@ -1,29 +1,29 @@
 //! Backup: writes one consistent state of the whole store in the format of [`crate::export_format`]. It includes
 //! password hashes and the secret, so the file must be private.
 
-use crate::backend::{Fault, Reader};
-use crate::export_format::{End, Line, Secret, VERSIONS};
-use crate::export_pace::Paced;
+use crate::backend::{StoreError, StoreReader};
+use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSIONS};
+use crate::export_throttle::ThrottledWriter;
 use crate::store::Store;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufWriter, Write};
 
 /// The result of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct ExportSummary {
     /// Records, log entries, removed entries and tails.
     pub rows: u64,
 }
 
 /// Why an export is incomplete. It has no last line then, and no import accepts it.
 #[derive(Debug, thiserror::Error)]
-pub enum ExportError {
+pub enum StoreExportError {
     /// The output could not be written.
     #[error("the export could not be written: {0}")]
     Write(#[from] io::Error),
     /// The store could not be read.
     #[error(transparent)]
-    Store(#[from] Fault),
+    Store(#[from] StoreError),
     /// The format level rose between the first line and the first row.
     #[error("the store's format level rose while the export began; make it again")]
     LevelRose,
@@ -34,25 +34,27 @@ impl Store {
     /// sled has no snapshots, so commits wait until the export is complete.
     ///
     /// # Errors
-    /// See [`ExportError`].
-    pub fn export(&self, to: &mut dyn Write) -> Result<Summary, ExportError> {
-        self.with_reader(|reader| export(reader, self.secret(), &mut Paced::new(to, self.batches())))
+    /// See [`StoreExportError`].
+    pub fn export(&self, to: &mut dyn Write) -> Result<ExportSummary, StoreExportError> {
+        self.with_reader(|reader| {
+            export(reader, self.secret(), &mut ThrottledWriter::new(to, self.batches()))
+        })
     }
 }
 
 /// The same as [`Store::export`] with another reader.
 ///
 /// # Errors
-/// See [`ExportError`].
+/// See [`StoreExportError`].
 pub fn export(
-    reader: &dyn Reader,
-    secret: Option<Secret>,
+    reader: &dyn StoreReader,
+    secret: Option<StoreSecret>,
     to: &mut dyn Write,
-) -> Result<Summary, ExportError> {
-    let mut out = Hashing { to: BufWriter::with_capacity(64 * 1024, to), hash: Sha256::new() };
+) -> Result<ExportSummary, StoreExportError> {
+    let mut out = HashingWriter { to: BufWriter::with_capacity(64 * 1024, to), hash: Sha256::new() };
     let format = reader.format();
     let level = format.level()?;
-    write_line(&mut out, &Line::StentorExport(VERSIONS.number(level)))?;
+    write_line(&mut out, &ExportLine::StentorExport(VERSIONS.number(level)))?;
     if let Some(secret) = secret {
         write_line(&mut out, &secret.line())?;
     }
@@ -60,10 +62,10 @@ pub fn export(
     let mut write = |row| {
         // The first row shows that the state is fixed. If the level is still the same, the state has nothing of a later one.
         if rows == 0 && format.level()? != level {
-            return Err(ExportError::LevelRose);
+            return Err(StoreExportError::LevelRose);
         }
         rows += 1;
-        Ok(write_line(&mut out, &Line::from(row))?)
+        Ok(write_line(&mut out, &ExportLine::from(row))?)
     };
     reader.rows(&mut |row| {
         failed = write(row).err();
@@ -73,17 +75,17 @@ pub fn export(
         return Err(error);
     }
     let sha256 = data_encoding::HEXLOWER.encode(&out.hash.clone().finalize());
-    write_line(&mut out, &Line::End(End { rows, sha256 }))?;
+    write_line(&mut out, &ExportLine::EndLine(EndLine { rows, sha256 }))?;
     out.to.flush()?;
-    Ok(Summary { rows })
+    Ok(ExportSummary { rows })
 }
 
-struct Hashing<W> {
+struct HashingWriter<W> {
     to: W,
     hash: Sha256,
 }
 
-impl<W: Write> Write for Hashing<W> {
+impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.to.write(bytes)?;
         self.hash.update(bytes.get(..written).unwrap_or(bytes));
@@ -95,7 +97,7 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
-fn write_line(to: &mut impl Write, line: &Line) -> io::Result<()> {
+fn write_line(to: &mut impl Write, line: &ExportLine) -> io::Result<()> {
     let mut text = serde_json::to_vec(line)?;
     text.push(b'\n');
     to.write_all(&text)

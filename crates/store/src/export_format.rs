@@ -11,9 +11,9 @@
 //! only the values of the store's format 2.
 
 use crate::backend::is_contact;
-use crate::format::Numbering;
+use crate::format::LevelNumbering;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::row::{OwnedRow, Owner, Row};
+use crate::row::{OwnedRow, RowOwner, StoredRow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -21,16 +21,16 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{FormatLevel, LogId};
 
 /// The versions of the format levels.
-pub(crate) const VERSIONS: Numbering = Numbering(2);
+pub(crate) const VERSIONS: LevelNumbering = LevelNumbering(2);
 pub(crate) const VERSION_MAX: u32 = VERSIONS.number(FormatLevel::NEWEST);
 
 /// The server's secret. Login tokens are only valid with it, so it belongs to the rows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Secret(pub [u8; 32]);
+pub struct StoreSecret(pub [u8; 32]);
 
-impl Secret {
-    pub(crate) fn line(&self) -> Line {
-        Line::Secret(SecretLine { owner: Box::default(), base64: STANDARD.encode(self.0) })
+impl StoreSecret {
+    pub(crate) fn line(&self) -> ExportLine {
+        ExportLine::StoreSecret(SecretLine { owner: Box::default(), base64: STANDARD.encode(self.0) })
     }
 
     pub(crate) fn decode(text: &str) -> Option<Self> {
@@ -38,7 +38,7 @@ impl Secret {
     }
 }
 
-impl std::fmt::Debug for Secret {
+impl std::fmt::Debug for StoreSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Secret(..)")
     }
@@ -46,13 +46,15 @@ impl std::fmt::Debug for Secret {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum Line {
+pub(crate) enum ExportLine {
     StentorExport(u32),
-    Secret(SecretLine),
-    Record(Owned<RecordLine>),
-    Entry(Owned<EntryLine>),
-    Tail(Owned<TailLine>),
-    End(End),
+    #[serde(rename = "secret")]
+    StoreSecret(SecretLine),
+    Record(OwnedLine<RecordLine>),
+    Entry(OwnedLine<EntryLine>),
+    Tail(OwnedLine<TailLine>),
+    #[serde(rename = "end")]
+    EndLine(EndLine),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -63,7 +65,7 @@ pub(crate) struct SecretLine {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Owned<T> {
+pub(crate) struct OwnedLine<T> {
     pub(crate) kind: char,
     pub(crate) owner: Box<str>,
     #[serde(flatten)]
@@ -76,7 +78,7 @@ pub(crate) struct RecordLine {
     pub(crate) key: Box<str>,
     pub(crate) version: u64,
     #[serde(flatten)]
-    pub(crate) value: Value,
+    pub(crate) value: ExportValue,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -85,7 +87,7 @@ pub(crate) struct EntryLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) contact: Option<Box<str>>,
     #[serde(flatten)]
-    pub(crate) value: Value,
+    pub(crate) value: ExportValue,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,47 +97,56 @@ pub(crate) struct TailLine {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Value {
-    Value(String),
+pub(crate) enum ExportValue {
+    #[serde(rename = "value")]
+    ExportValue(String),
     Base64(String),
 }
 
 #[derive(Serialize, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct End {
+pub(crate) struct EndLine {
     pub(crate) rows: u64,
     pub(crate) sha256: String,
 }
 
-impl From<OwnedRow> for Line {
-    fn from(OwnedRow { owner: Owner { kind, address: owner }, row }: OwnedRow) -> Self {
+impl From<OwnedRow> for ExportLine {
+    fn from(OwnedRow { owner: RowOwner { kind, address: owner }, row }: OwnedRow) -> Self {
         let kind = char::from(kind);
         match row {
-            Row::Record { collection, key, version, value } => {
+            StoredRow::Record { collection, key, version, value } => {
                 let row = RecordLine { collection, key, version, value: value.into() };
-                Self::Record(Owned { kind, owner, row })
+                Self::Record(OwnedLine { kind, owner, row })
             }
-            Row::Entry { id, contact, value } => {
-                Self::Entry(Owned { kind, owner, row: EntryLine { id: id.0, contact, value: value.into() } })
-            }
-            Row::Tail(id) => Self::Tail(Owned { kind, owner, row: TailLine { id: id.0 } }),
+            StoredRow::Entry { id, contact, value } => Self::Entry(OwnedLine {
+                kind,
+                owner,
+                row: EntryLine { id: id.0, contact, value: value.into() },
+            }),
+            StoredRow::Tail(id) => Self::Tail(OwnedLine { kind, owner, row: TailLine { id: id.0 } }),
         }
     }
 }
 
-impl TryFrom<Line> for OwnedRow {
+impl TryFrom<ExportLine> for OwnedRow {
     type Error = &'static str;
 
-    fn try_from(line: Line) -> Result<Self, Self::Error> {
+    fn try_from(line: ExportLine) -> Result<Self, Self::Error> {
         let (kind, address, row) = match line {
-            Line::Record(Owned { kind, owner, row: RecordLine { collection, key, version, value } }) => {
-                (kind, owner, Row::Record { collection, key, version, value: value.try_into()? })
+            ExportLine::Record(OwnedLine {
+                kind,
+                owner,
+                row: RecordLine { collection, key, version, value },
+            }) => (kind, owner, StoredRow::Record { collection, key, version, value: value.try_into()? }),
+            ExportLine::Entry(OwnedLine { kind, owner, row: EntryLine { id, contact, value } }) => {
+                (kind, owner, StoredRow::Entry { id: LogId(id), contact, value: value.try_into()? })
             }
-            Line::Entry(Owned { kind, owner, row: EntryLine { id, contact, value } }) => {
-                (kind, owner, Row::Entry { id: LogId(id), contact, value: value.try_into()? })
+            ExportLine::Tail(OwnedLine { kind, owner, row: TailLine { id } }) => {
+                (kind, owner, StoredRow::Tail(LogId(id)))
             }
-            Line::Tail(Owned { kind, owner, row: TailLine { id } }) => (kind, owner, Row::Tail(LogId(id))),
-            Line::StentorExport(_) | Line::Secret(_) | Line::End(_) => return Err("it is no row"),
+            ExportLine::StentorExport(_) | ExportLine::StoreSecret(_) | ExportLine::EndLine(_) => {
+                return Err("it is no row");
+            }
         };
         if !kind.is_ascii_alphabetic() {
             return Err("the kind of the owner is no letter");
@@ -144,22 +155,22 @@ impl TryFrom<Line> for OwnedRow {
             return Err("the owner has a NUL");
         }
         check(&address, &row)?;
-        Ok(Self { owner: Owner { kind: kind as u8, address }, row })
+        Ok(Self { owner: RowOwner { kind: kind as u8, address }, row })
     }
 }
 
 /// Checks the same limits as for a write.
-fn check(address: &str, row: &Row) -> Result<(), &'static str> {
+fn check(address: &str, row: &StoredRow) -> Result<(), &'static str> {
     let (name_bytes, value_bytes) = match row {
-        Row::Record { collection, .. } if collection.contains('\0') => {
+        StoredRow::Record { collection, .. } if collection.contains('\0') => {
             return Err("the collection has a NUL");
         }
-        Row::Record { collection, key, value, .. } => (collection.len() + key.len(), value.len()),
-        Row::Entry { contact: Some(contact), .. } if !is_contact(contact) => {
+        StoredRow::Record { collection, key, value, .. } => (collection.len() + key.len(), value.len()),
+        StoredRow::Entry { contact: Some(contact), .. } if !is_contact(contact) => {
             return Err("the contact of an entry has a NUL, or is too long");
         }
-        Row::Entry { value, .. } => (0, value.len()),
-        Row::Tail(_) => (0, 0),
+        StoredRow::Entry { value, .. } => (0, value.len()),
+        StoredRow::Tail(_) => (0, 0),
     };
     if address.len() + name_bytes + 8 > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
         return Err("a name or value is too long");
@@ -167,22 +178,24 @@ fn check(address: &str, row: &Row) -> Result<(), &'static str> {
     Ok(())
 }
 
-impl From<Bytes> for Value {
+impl From<Bytes> for ExportValue {
     fn from(value: Bytes) -> Self {
         match std::str::from_utf8(&value) {
-            Ok(text) => Self::Value(text.to_owned()),
+            Ok(text) => Self::ExportValue(text.to_owned()),
             Err(_) => Self::Base64(STANDARD.encode(&value)),
         }
     }
 }
 
-impl TryFrom<Value> for Bytes {
+impl TryFrom<ExportValue> for Bytes {
     type Error = &'static str;
 
-    fn try_from(value: Value) -> Result<Self, Self::Error> {
+    fn try_from(value: ExportValue) -> Result<Self, Self::Error> {
         match value {
-            Value::Value(text) => Ok(text.into()),
-            Value::Base64(text) => Ok(STANDARD.decode(text).map_err(|_| "its value is no base64")?.into()),
+            ExportValue::ExportValue(text) => Ok(text.into()),
+            ExportValue::Base64(text) => {
+                Ok(STANDARD.decode(text).map_err(|_| "its value is no base64")?.into())
+            }
         }
     }
 }

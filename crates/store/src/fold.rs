@@ -5,13 +5,13 @@
 use crate::backend;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use stentor_engine::{Append, Collection, CommitError, Expect, Key, LogId, Write};
+use stentor_engine::{Collection, CommitError, EntityKey, LogAppend, LogId, Precondition, StoreWrite};
 
 /// The combined writes of an owner.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Folded<'a> {
+pub struct FoldedWrites<'a> {
     /// The records by collection and name.
-    pub records: BTreeMap<(&'a str, &'a str), Cell<'a>>,
+    pub records: BTreeMap<(&'a str, &'a str), FoldedRecord<'a>>,
     /// True if all stored rows are removed first.
     pub is_erased: bool,
     /// The first appended id. The last id of the stored log must be lower.
@@ -29,18 +29,18 @@ pub struct Folded<'a> {
 
 /// A record.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Cell<'a> {
+pub struct FoldedRecord<'a> {
     /// The version that must be stored, or zero for no record. `None` if any is allowed.
     pub expected: Option<u64>,
     /// Its version afterwards.
-    pub version: Version,
+    pub version: FoldedVersion,
     /// What becomes of it.
-    pub change: Change<'a>,
+    pub change: RecordChange<'a>,
 }
 
 /// The version of a record after a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Version {
+pub enum FoldedVersion {
     /// The stored version plus this number. A missing record counts as zero.
     Added(u64),
     /// This version, whatever is stored. Zero if the record does not exist.
@@ -49,7 +49,7 @@ pub enum Version {
 
 /// The change of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change<'a> {
+pub enum RecordChange<'a> {
     /// The record was written before an erasure. Only its expected version counts.
     None,
     /// The record gets this value.
@@ -58,12 +58,15 @@ pub enum Change<'a> {
     Delete,
 }
 
-impl<'a> Folded<'a> {
+impl<'a> FoldedWrites<'a> {
     /// Combines all writes of an owner.
     ///
     /// # Errors
     /// The writes conflict with each other, or no engine accepts one of them.
-    pub fn of(owner: &Key, writes: impl Iterator<Item = &'a Write>) -> Result<Self, CommitError> {
+    pub fn from_writes(
+        owner: &EntityKey,
+        writes: impl Iterator<Item = &'a StoreWrite>,
+    ) -> Result<Self, CommitError> {
         let mut folded = Self::default();
         for write in writes {
             backend::check(owner, write)?;
@@ -73,41 +76,41 @@ impl<'a> Folded<'a> {
     }
 
     /// True if the owner has any rows afterwards, as far as the batch shows.
-    pub fn is_kept(&self) -> bool {
-        self.tail > LogId(0) || self.records.values().any(|cell| matches!(cell.change, Change::Put(_)))
+    pub fn has_rows(&self) -> bool {
+        self.tail > LogId(0) || self.records.values().any(|cell| matches!(cell.change, RecordChange::Put(_)))
     }
 
-    fn add(&mut self, write: &'a Write) -> Result<(), CommitError> {
+    fn add(&mut self, write: &'a StoreWrite) -> Result<(), CommitError> {
         match write {
-            Write::Put { collection, key, value, expect } => {
-                let cell = self.cell(*collection, key);
+            StoreWrite::Put { collection, key, value, expect } => {
+                let cell = self.record_mut(*collection, key);
                 cell.expect(*expect)?;
                 cell.version = match cell.version {
-                    Version::Added(n) => Version::Added(n + 1),
-                    Version::Known(n) => Version::Known(n + 1),
+                    FoldedVersion::Added(n) => FoldedVersion::Added(n + 1),
+                    FoldedVersion::Known(n) => FoldedVersion::Known(n + 1),
                 };
-                cell.change = Change::Put(value);
+                cell.change = RecordChange::Put(value);
             }
-            Write::Delete { collection, key } => {
-                let cell = self.cell(*collection, key);
-                cell.version = Version::Known(0);
-                cell.change = Change::Delete;
+            StoreWrite::Delete { collection, key } => {
+                let cell = self.record_mut(*collection, key);
+                cell.version = FoldedVersion::Known(0);
+                cell.change = RecordChange::Delete;
             }
-            Write::Append(append) => self.append(append)?,
-            Write::Amend { id, value } => self.amend(*id, value.as_ref()),
-            Write::Trim { first, last } => self.trim(*first, *last),
-            Write::Erase => self.erase(),
+            StoreWrite::Append(append) => self.append(append)?,
+            StoreWrite::Amend { id, value } => self.amend(*id, value.as_ref()),
+            StoreWrite::Trim { first, last } => self.trim(*first, *last),
+            StoreWrite::Erase => self.erase(),
         }
         Ok(())
     }
 
-    fn cell(&mut self, collection: Collection, key: &'a str) -> &mut Cell<'a> {
-        let version = if self.is_erased { Version::Known(0) } else { Version::Added(0) };
-        let cell = Cell { expected: None, version, change: Change::None };
-        self.records.entry((collection.0, key)).or_insert(cell)
+    fn record_mut(&mut self, collection: Collection, key: &'a str) -> &mut FoldedRecord<'a> {
+        let version = if self.is_erased { FoldedVersion::Known(0) } else { FoldedVersion::Added(0) };
+        let folded_record = FoldedRecord { expected: None, version, change: RecordChange::None };
+        self.records.entry((collection.0, key)).or_insert(folded_record)
     }
 
-    fn append(&mut self, append: &'a Append) -> Result<(), CommitError> {
+    fn append(&mut self, append: &'a LogAppend) -> Result<(), CommitError> {
         if append.id <= self.tail {
             return Err(CommitError::Conflict);
         }
@@ -142,8 +145,8 @@ impl<'a> Folded<'a> {
 
     fn erase(&mut self) {
         for cell in self.records.values_mut() {
-            cell.version = Version::Known(0);
-            cell.change = Change::None;
+            cell.version = FoldedVersion::Known(0);
+            cell.change = RecordChange::None;
         }
         // Earlier expectations are still checked.
         let (records, first) = (std::mem::take(&mut self.records), self.first);
@@ -151,17 +154,17 @@ impl<'a> Folded<'a> {
     }
 }
 
-impl Cell<'_> {
-    fn expect(&mut self, expect: Expect) -> Result<(), CommitError> {
-        let wanted = match expect {
-            Expect::Any => return Ok(()),
-            Expect::Absent => 0,
-            Expect::Version(0) => return Err(CommitError::Conflict),
-            Expect::Version(version) => version,
+impl FoldedRecord<'_> {
+    fn expect(&mut self, precondition: Precondition) -> Result<(), CommitError> {
+        let wanted = match precondition {
+            Precondition::Any => return Ok(()),
+            Precondition::Absent => 0,
+            Precondition::Version(0) => return Err(CommitError::Conflict),
+            Precondition::Version(version) => version,
         };
         let is_so = match self.version {
-            Version::Known(version) => version == wanted,
-            Version::Added(added) => match wanted.checked_sub(added) {
+            FoldedVersion::Known(version) => version == wanted,
+            FoldedVersion::Added(added) => match wanted.checked_sub(added) {
                 // A record that this batch has written exists.
                 Some(stored) => *self.expected.get_or_insert(stored) == stored,
                 None => false,
@@ -177,24 +180,29 @@ mod tests {
 
     const C: Collection = Collection("c");
 
-    fn put(expect: Expect) -> Write {
-        Write::Put { collection: C, key: "k".into(), value: Bytes::from_static(b"v"), expect }
+    fn put(precondition: Precondition) -> StoreWrite {
+        StoreWrite::Put {
+            collection: C,
+            key: "k".into(),
+            value: Bytes::from_static(b"v"),
+            expect: precondition,
+        }
     }
 
-    fn delete() -> Write {
-        Write::Delete { collection: C, key: "k".into() }
+    fn delete() -> StoreWrite {
+        StoreWrite::Delete { collection: C, key: "k".into() }
     }
 
-    fn fold(writes: &[Write]) -> Result<Folded<'_>, CommitError> {
-        let mut folded = Folded::default();
+    fn fold(writes: &[StoreWrite]) -> Result<FoldedWrites<'_>, CommitError> {
+        let mut folded = FoldedWrites::default();
         writes.iter().try_for_each(|write| folded.add(write))?;
         Ok(folded)
     }
 
     #[test]
     fn expectations_refer_to_the_stored_version() {
-        use Version::{Added, Known};
-        let (any, absent, version) = (Expect::Any, Expect::Absent, Expect::Version);
+        use FoldedVersion::{Added, Known};
+        let (any, absent, version) = (Precondition::Any, Precondition::Absent, Precondition::Version);
         for (writes, expected) in [
             (vec![put(any)], Some((None, Added(1)))),
             (vec![put(any), put(version(3))], Some((Some(2), Added(2)))),
@@ -206,9 +214,9 @@ mod tests {
             (vec![put(version(0))], None),
             (vec![delete(), put(absent), put(version(1))], Some((None, Known(2)))),
             (vec![put(version(7)), delete(), put(any)], Some((Some(7), Known(1)))),
-            (vec![put(version(7)), Write::Erase, put(absent)], Some((Some(7), Known(1)))),
-            (vec![put(version(7)), Write::Erase, put(version(8))], None),
-            (vec![Write::Erase, put(version(1))], None),
+            (vec![put(version(7)), StoreWrite::Erase, put(absent)], Some((Some(7), Known(1)))),
+            (vec![put(version(7)), StoreWrite::Erase, put(version(8))], None),
+            (vec![StoreWrite::Erase, put(version(1))], None),
         ] {
             let folded = fold(&writes).ok().map(|folded| {
                 let cell = &folded.records[&("c", "k")];

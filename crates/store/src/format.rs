@@ -1,34 +1,34 @@
 //! The format level of a store. It is the number of the engine's own format, which every program checks when it opens
 //! the store. So a program that knows nothing of levels refuses a later one too.
 
-use crate::backend::Fault;
+use crate::backend::StoreError;
 use parking_lot::Mutex;
 use stentor_engine::{FormatLevel, MemberInfo};
 
 /// Reads and changes the level of a store. All calls block.
-pub trait Format: Send + Sync {
+pub trait StoreFormat: Send + Sync {
     /// The present level. Another member may have raised it, also to one that this program does not read.
     ///
     /// # Errors
     /// The engine failed.
-    fn level(&self) -> Result<FormatLevel, Fault>;
+    fn level(&self) -> Result<FormatLevel, StoreError>;
 
-    /// Stores one of [`FormatLevel::READ`], if all members in the routing table read it. No member joins between that
+    /// Stores one of [`FormatLevel::READABLE`], if all members in the routing table read it. No member joins between that
     /// check and the change. If there are members, the table gets its next version, so that they notice.
     ///
     /// Only a store without rows may get a lower level.
     ///
     /// # Errors
-    /// See [`LevelError`].
-    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError>;
+    /// See [`FormatLevelError`].
+    fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError>;
 }
 
 /// Why a level was not stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LevelError {
+pub enum FormatLevelError {
     /// Members run a program that would misread the data. Nothing was changed.
     #[error("members whose program cannot read format level {level}: {}", members.join(", "))]
-    Unread {
+    Unsupported {
         /// The level.
         level: FormatLevel,
         /// Their names.
@@ -36,29 +36,29 @@ pub enum LevelError {
     },
     /// The engine failed. The level may have been stored.
     #[error(transparent)]
-    Store(#[from] Fault),
+    Store(#[from] StoreError),
 }
 
 /// Checks that all these members read a level.
 ///
 /// # Errors
-/// [`LevelError::Unread`].
+/// [`FormatLevelError::Unsupported`].
 pub fn check_members<'a>(
     members: impl IntoIterator<Item = &'a MemberInfo>,
     level: FormatLevel,
-) -> Result<(), LevelError> {
+) -> Result<(), FormatLevelError> {
     let unable = members.into_iter().filter(|member| !member.levels.contains(level));
     let mut members: Vec<_> = unable.map(|member| member.name.clone()).collect();
     members.sort();
-    if members.is_empty() { Ok(()) } else { Err(LevelError::Unread { level, members }) }
+    if members.is_empty() { Ok(()) } else { Err(FormatLevelError::Unsupported { level, members }) }
 }
 
 /// The numbers that one format has for the levels. The value is the number of level 1. Lower numbers are older than
 /// levels, and their data is migrated to level 1.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Numbering(pub(crate) u32);
+pub(crate) struct LevelNumbering(pub(crate) u32);
 
-impl Numbering {
+impl LevelNumbering {
     pub(crate) const fn number(self, level: FormatLevel) -> u32 {
         self.0 + level.number() as u32 - 1
     }
@@ -70,20 +70,20 @@ impl Numbering {
 
 /// The level of a store that is not saved.
 #[derive(Debug)]
-pub(crate) struct Volatile(Mutex<FormatLevel>);
+pub(crate) struct VolatileFormat(Mutex<FormatLevel>);
 
-impl Default for Volatile {
+impl Default for VolatileFormat {
     fn default() -> Self {
         Self(Mutex::new(FormatLevel::NEWEST))
     }
 }
 
-impl Format for Volatile {
-    fn level(&self) -> Result<FormatLevel, Fault> {
+impl StoreFormat for VolatileFormat {
+    fn level(&self) -> Result<FormatLevel, StoreError> {
         Ok(*self.0.lock())
     }
 
-    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
+    fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError> {
         *self.0.lock() = level;
         Ok(())
     }

@@ -25,9 +25,9 @@
 //! ```
 //!
 //! - The writer forms the batches. A batch has all sets that arrived during the last commit, or during
-//!   [`Backend::gather_time`]. [Further lanes](Backend::further_lanes) are used when the first one is not enough.
-//!   [`Completion::committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
-//!   accepted gets exactly one [`Committed`], in the order of its owner's tickets.
+//!   [`StoreBackend::gather_time`]. [Further lanes](StoreBackend::extra_lanes) are used when the first one is not enough.
+//!   [`CommitListener::on_committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
+//!   accepted gets exactly one [`CommitResult`], in the order of its owner's tickets.
 //! - A refused owner stays refused until it writes its ticket 1 again. Its entity may have sent further sets before
 //!   it learned of the refusal. They get the same error, because they must not be committed without the refused one.
 //! - After a failure, nothing is committed or answered until the store is closed and opened again
@@ -35,7 +35,7 @@
 //!   if there is one.
 //! - Only [`Store::open`], [`Store::close`], [`Store::export`], the checks and [`import`] block the calling thread.
 //!   Do not call them on an arbiter.
-//! - A [`Question`] sees everything that was reported as committed before. Answers are only shortened by the query's
+//! - A [`QueryRequest`] sees everything that was reported as committed before. Answers are only shortened by the query's
 //!   own `limit`. If there are fewer rows, there are no more.
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
@@ -45,15 +45,15 @@ mod check;
 mod directory;
 mod export;
 mod export_format;
-mod export_pace;
+mod export_throttle;
 mod fold;
 mod format;
 pub mod limits;
-mod marks;
 mod memory;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
 mod outage;
+mod owner_index;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 #[cfg(any(feature = "fjall", feature = "sled", feature = "postgres"))]
@@ -65,22 +65,28 @@ mod restore;
 mod restore_lanes;
 mod row;
 pub mod rules;
+mod simulated_disk;
 mod store;
 mod sweeper;
-mod unsynced;
 mod writer;
 
-pub use backend::{Backend, Batching, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
-pub use directory::DirectoryError;
-pub use export::{ExportError, Summary, export};
-pub use export_format::Secret;
-pub use format::{Format, LevelError, check_members};
-pub use marks::{Having, List, Mark};
-pub use memory::{Memory, MemoryBackend};
-pub use outage::Outage;
-pub use readers::Reading;
-pub use register::{LaneId, Register, Shared};
-pub use restore::{ImportError, Imported, import, restore};
-pub use row::{OwnedRow, Owner, Row};
-pub use store::{Committed, Completion, Config, Cork, Engine, OpenError, Question, Store, open_backend};
-pub use unsynced::Unsynced;
+pub use backend::{
+    BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader,
+    reject_orphans,
+};
+pub use directory::StoreDirectoryError;
+pub use export::{ExportSummary, StoreExportError, export};
+pub use export_format::StoreSecret;
+pub use format::{FormatLevelError, StoreFormat, check_members};
+pub use memory::{MemoryBackend, MemoryStore};
+pub use outage::OutageLogger;
+pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
+pub use readers::ReadStrategy;
+pub use register::{ClusterRegister, LaneId, SharedStore};
+pub use restore::{RestoreError, RestoreSummary, import, restore};
+pub use row::{OwnedRow, RowOwner, StoredRow};
+pub use simulated_disk::SimulatedDisk;
+pub use store::{
+    CommitListener, CommitResult, QueryRequest, StorageEngine, Store, StoreConfig, StoreOpenError, WriteCork,
+    open_backend,
+};

@@ -13,35 +13,35 @@ pub const SETS_WAITING_MAX: usize = 16_384;
 /// The bytes of their values.
 pub const SETS_WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Questions that wait for the readers. As many searches may wait.
-pub const QUESTIONS_WAITING_MAX: usize = 16_384;
+pub const QUERIES_WAITING_MAX: usize = 16_384;
 /// The fewest and the most readers that follow from the number of cores. Even a small machine needs several, because
 /// they mostly wait for a disk or a database.
 pub const READERS_BY_CORES: (usize, usize) = (4, 16);
 /// The time without work after which a further reader or lane closes its connection. Each costs PostgreSQL about 3 MB.
-pub const SPARE_CONNECTION_TIME: std::time::Duration = std::time::Duration::from_secs(10);
+pub const IDLE_CONNECTION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 /// Lookups in one statement. Each waits for all the others.
-pub const LOOKUPS_TOGETHER_MAX: usize = 128;
+pub const LOOKUP_BATCH_MAX: usize = 128;
 /// Searches in one statement.
-pub const SEARCHES_TOGETHER_MAX: usize = 8;
+pub const SEARCH_BATCH_MAX: usize = 8;
 /// The time from one paced page to the next, on one core. Reading and searching a page takes about a tenth of it.
-pub const PACE_OF_A_CORE: std::time::Duration = std::time::Duration::from_millis(12);
+pub const PACED_INTERVAL_PER_CORE: std::time::Duration = std::time::Duration::from_millis(12);
 /// Log entries between two ids that a lookup reads. With more, it is a search. A login reads this many at each end of
 /// an archive.
 pub const LOOKUP_ENTRIES_MAX: u32 = 20;
 /// The time from one statement for lookups to the next, while the readers are busy. A statement costs the database
 /// several times as much as one more question in it.
-pub const GATHER_TIME: std::time::Duration = std::time::Duration::from_millis(3);
+pub const LOOKUP_BATCH_INTERVAL: std::time::Duration = std::time::Duration::from_millis(3);
 /// The readers count as busy after a statement with this many questions, and while a statement is under way.
-pub const GATHER_FROM: usize = 3;
+pub const LOOKUP_BATCH_THRESHOLD: usize = 3;
 /// The most lanes of a server. The store has a row for each.
 pub const LANES_MAX: u16 = 8;
 /// Owners that get their marks in one commit of a migration. A slow database does this well within the time limit of a
 /// statement.
 pub const MIGRATED_OWNERS_MAX: u32 = 1_000;
 /// The time between two log messages about the progress of a migration.
-pub const PROGRESS_PAUSE: std::time::Duration = std::time::Duration::from_secs(5);
+pub const PROGRESS_LOG_INTERVAL: std::time::Duration = std::time::Duration::from_secs(5);
 /// The newest entries of a log that the commit of an erasure deletes itself. Most guests and rooms need no sweeper.
-pub const ERASED_AT_ONCE: usize = 64;
+pub const INLINE_ERASE_MAX: usize = 64;
 /// Entries of an erased log that the sweeper deletes in one go. This takes about as long as a small batch.
 pub const SWEPT_ENTRIES_MAX: usize = 256;
 /// Rows in one commit of a restore.

@@ -5,25 +5,25 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 /// The time between two warnings about one outage.
-const REMINDER: Duration = Duration::from_secs(60);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest time between any two warnings. The database may answer one connection while it fails another.
 const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// The outage that the connections of one store share.
 #[derive(Default)]
-pub struct Outage(Mutex<State>);
+pub struct OutageLogger(Mutex<OutageState>);
 
-impl Outage {
+impl OutageLogger {
     /// A connection has failed several times in a row. The first of these calls began at `since`.
-    pub fn failed(&self, trouble: &dyn Display, since: Instant) {
+    pub fn record_failure(&self, error: &dyn Display, since: Instant) {
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
-            tracing::warn!(reason = %trouble, seconds, "the database failed to answer; trying again");
+            tracing::warn!(reason = %error, seconds, "the database failed to answer; trying again");
         }
     }
 
     /// Such a connection has got an answer.
-    pub fn ended(&self) {
+    pub fn record_success(&self) {
         let lasted = self.0.lock().end(Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::info!(seconds, "the database answers again");
@@ -32,7 +32,7 @@ impl Outage {
 }
 
 #[derive(Default)]
-struct State {
+struct OutageState {
     /// The start of the current outage.
     began: Option<Instant>,
     /// The last warning, which may be of an earlier outage.
@@ -41,11 +41,11 @@ struct State {
     is_logged: bool,
 }
 
-impl State {
+impl OutageState {
     /// Returns the duration of the outage so far, if a warning is due.
     fn fail(&mut self, since: Instant, now: Instant) -> Option<Duration> {
         let began = *self.began.get_or_insert(since);
-        let interval = if self.is_logged { REMINDER } else { WARNING_INTERVAL_MIN };
+        let interval = if self.is_logged { REMINDER_INTERVAL } else { WARNING_INTERVAL_MIN };
         if self.warned.is_some_and(|warned| now.duration_since(warned) < interval) {
             return None;
         }
@@ -66,7 +66,7 @@ mod tests {
 
     /// `fails` says for each of 150 seconds whether the database fails. The lines have their second, and the duration.
     fn check(fails: fn(u64) -> bool, expected: &[(u64, &str, u64)]) {
-        let (start, mut state) = (Instant::now(), State::default());
+        let (start, mut state) = (Instant::now(), OutageState::default());
         let lines = (0..150).filter_map(|second| {
             let now = start + Duration::from_secs(second);
             let (line, lasted) =
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn outage_begins_with_the_first_unanswered_call() {
-        let (start, mut state) = (Instant::now(), State::default());
+        let (start, mut state) = (Instant::now(), OutageState::default());
         let [five, nine] = [5, 9].map(Duration::from_secs);
         assert_eq!((state.fail(start, start + five), state.end(start + nine)), (Some(five), Some(nine)));
     }

@@ -7,89 +7,89 @@ use std::time::{Duration, Instant};
 
 /// A queue with a limit for the number of items, and one for their weight in bytes. Producers never wait.
 #[derive(Debug)]
-pub(crate) struct Queue<T> {
-    state: Mutex<State<T>>,
+pub(crate) struct BoundedQueue<T> {
+    state: Mutex<BoundedQueueState<T>>,
     filled: Condvar,
     items_max: usize,
     weight_max: usize,
 }
 
 #[derive(Debug)]
-struct State<T> {
+struct BoundedQueueState<T> {
     items: VecDeque<(usize, T)>,
     weight: usize,
     is_closed: bool,
     /// The numbers of producers that were refused because the queue was full.
-    refused: Vec<u16>,
+    rejected_producers: Vec<u16>,
     /// The number of items for which a consumer waits. Only the item that completes it wakes one.
     wanted: usize,
-    joined: Option<Instant>,
+    last_push: Option<Instant>,
     /// True if a quiet item has completed that number, and no consumer was woken since.
-    owes_wake: bool,
+    is_wake_pending: bool,
 }
 
 /// Why an item was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NotTaken {
+pub(crate) enum EnqueueError {
     Full,
     Closed,
 }
 
-/// Why a [`Queue::wait`] has ended.
+/// Why a [`BoundedQueue::wait`] has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Woken {
+pub(crate) enum WakeReason {
     Filled,
-    Late,
+    Timeout,
     /// Items may be left.
     Closed,
 }
 
-impl<T> Queue<T> {
+impl<T> BoundedQueue<T> {
     pub(crate) fn new(items_max: usize, weight_max: usize) -> Self {
-        let (items, refused) = (VecDeque::new(), Vec::new());
-        let state = Mutex::new(State {
+        let (items, rejected_producers) = (VecDeque::new(), Vec::new());
+        let state = Mutex::new(BoundedQueueState {
             items,
             weight: 0,
             is_closed: false,
-            refused,
+            rejected_producers,
             wanted: 1,
-            joined: None,
-            owes_wake: false,
+            last_push: None,
+            is_wake_pending: false,
         });
         Self { state, filled: Condvar::new(), items_max, weight_max }
     }
 
-    /// Adds an item, or returns it. If the queue is full, the next result of [`Queue::take`] names the producer. An
+    /// Adds an item, or returns it. If the queue is full, the next result of [`BoundedQueue::take`] names the producer. An
     /// empty queue accepts an item of any weight.
-    pub(crate) fn push(&self, producer: u16, weight: usize, item: T) -> Result<(), (NotTaken, T)> {
+    pub(crate) fn push(&self, producer: u16, weight: usize, item: T) -> Result<(), (EnqueueError, T)> {
         self.push_as(false, producer, weight, item)
     }
 
-    /// The same. A quiet item wakes no consumer before the next item, or before [`Queue::flush`].
+    /// The same. A quiet item wakes no consumer before the next item, or before [`BoundedQueue::flush`].
     pub(crate) fn push_as(
         &self,
-        is_quiet: bool,
+        is_corked: bool,
         producer: u16,
         weight: usize,
         item: T,
-    ) -> Result<(), (NotTaken, T)> {
+    ) -> Result<(), (EnqueueError, T)> {
         let mut state = self.state.lock();
         if state.is_closed {
-            return Err((NotTaken::Closed, item));
+            return Err((EnqueueError::Closed, item));
         }
         let is_full = state.items.len() >= self.items_max || state.weight + weight > self.weight_max;
         if is_full && !state.items.is_empty() {
-            if !state.refused.contains(&producer) {
-                state.refused.push(producer);
+            if !state.rejected_producers.contains(&producer) {
+                state.rejected_producers.push(producer);
             }
-            return Err((NotTaken::Full, item));
+            return Err((EnqueueError::Full, item));
         }
         state.weight += weight;
         state.items.push_back((weight, item));
         match state.items.len().cmp(&state.wanted) {
-            Ordering::Less => state.joined = Some(Instant::now()),
-            Ordering::Equal if is_quiet => state.owes_wake = true,
-            Ordering::Greater if !state.owes_wake => {}
+            Ordering::Less => state.last_push = Some(Instant::now()),
+            Ordering::Equal if is_corked => state.is_wake_pending = true,
+            Ordering::Greater if !state.is_wake_pending => {}
             Ordering::Equal | Ordering::Greater => self.wake_one(state),
         }
         Ok(())
@@ -98,13 +98,13 @@ impl<T> Queue<T> {
     /// Wakes the consumer that a quiet item has left asleep.
     pub(crate) fn flush(&self) {
         let state = self.state.lock();
-        if state.owes_wake {
+        if state.is_wake_pending {
             self.wake_one(state);
         }
     }
 
     /// Sets the number of items at which one consumer is woken. It is one at first.
-    pub(crate) fn want(&self, count: usize) {
+    pub(crate) fn set_wake_threshold(&self, count: usize) {
         let mut state = self.state.lock();
         state.wanted = count;
         if state.items.len() >= count {
@@ -112,29 +112,29 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Waits for the items that are [wanted](Queue::want), at most `until` then.
-    pub(crate) fn wait(&self, until: Option<Instant>) -> Woken {
+    /// Waits for the items that are [wanted](BoundedQueue::set_wake_threshold), at most `until` then.
+    pub(crate) fn wait(&self, until: Option<Instant>) -> WakeReason {
         let mut state = self.state.lock();
         loop {
             let left = until.map(|until| until.saturating_duration_since(Instant::now()));
             match left {
-                _ if state.is_closed => return Woken::Closed,
-                _ if state.items.len() >= state.wanted => return Woken::Filled,
-                Some(Duration::ZERO) => return Woken::Late,
+                _ if state.is_closed => return WakeReason::Closed,
+                _ if state.items.len() >= state.wanted => return WakeReason::Filled,
+                Some(Duration::ZERO) => return WakeReason::Timeout,
                 Some(left) => _ = self.filled.wait_for(&mut state, left),
                 None => self.filled.wait(&mut state),
             }
         }
     }
 
-    /// When the last item was added that did not end a [`Queue::wait`].
-    pub(crate) fn last_joined(&self) -> Option<Instant> {
-        self.state.lock().joined
+    /// When the last item was added that did not end a [`BoundedQueue::wait`].
+    pub(crate) fn last_push(&self) -> Option<Instant> {
+        self.state.lock().last_push
     }
 
-    /// Moves up to `most` items to the end of `into`. If `waits` is set, waits for the first item. Returns the
+    /// Moves up to `limit` items to the end of `into`. If `waits` is set, waits for the first item. Returns the
     /// producers that were refused and may try again. `None` once the queue is closed and empty.
-    pub(crate) fn take(&self, most: usize, waits: bool, into: &mut Vec<T>) -> Option<Vec<u16>> {
+    pub(crate) fn take(&self, limit: usize, waits: bool, into: &mut Vec<T>) -> Option<Vec<u16>> {
         let mut state = self.state.lock();
         while waits && state.items.is_empty() && !state.is_closed {
             self.filled.wait(&mut state);
@@ -142,17 +142,17 @@ impl<T> Queue<T> {
         if state.items.is_empty() && state.is_closed {
             return None;
         }
-        for _ in 0..most {
+        for _ in 0..limit {
             let Some((weight, item)) = state.items.pop_front() else { break };
             state.weight -= weight;
             into.push(item);
         }
-        let refused = std::mem::take(&mut state.refused);
+        let rejected_producers = std::mem::take(&mut state.rejected_producers);
         // The items that are left have woken nobody.
         if waits && !state.items.is_empty() {
             self.wake_one(state);
         }
-        Some(refused)
+        Some(rejected_producers)
     }
 
     /// Closes the queue for producers. Waiting items can still be taken.
@@ -166,8 +166,8 @@ impl<T> Queue<T> {
     }
 
     /// Releases the lock first, so that the consumer need not wait for it.
-    fn wake_one(&self, mut state: MutexGuard<'_, State<T>>) {
-        state.owes_wake = false;
+    fn wake_one(&self, mut state: MutexGuard<'_, BoundedQueueState<T>>) {
+        state.is_wake_pending = false;
         drop(state);
         self.filled.notify_one();
     }
@@ -179,20 +179,20 @@ mod tests {
 
     #[test]
     fn queue_is_limited_in_items_and_weight() {
-        let queue = Queue::new(2, 10);
+        let queue = BoundedQueue::new(2, 10);
         assert_eq!(queue.push(1, 50, 'a'), Ok(()), "a heavy one alone");
-        assert_eq!(queue.push(1, 0, 'b'), Err((NotTaken::Full, 'b')));
+        assert_eq!(queue.push(1, 0, 'b'), Err((EnqueueError::Full, 'b')));
         let mut taken = Vec::new();
         assert_eq!(queue.take(9, true, &mut taken), Some(vec![1]));
         assert_eq!(queue.push(1, 5, 'c'), Ok(()));
-        assert_eq!(queue.push(7, 6, 'd'), Err((NotTaken::Full, 'd')));
+        assert_eq!(queue.push(7, 6, 'd'), Err((EnqueueError::Full, 'd')));
         assert_eq!(queue.push(1, 5, 'e'), Ok(()));
-        assert_eq!(queue.push(8, 0, 'f'), Err((NotTaken::Full, 'f')));
-        assert_eq!(queue.push(7, 0, 'f'), Err((NotTaken::Full, 'f')));
+        assert_eq!(queue.push(8, 0, 'f'), Err((EnqueueError::Full, 'f')));
+        assert_eq!(queue.push(7, 0, 'f'), Err((EnqueueError::Full, 'f')));
         assert_eq!(queue.take(1, false, &mut taken), Some(vec![7, 8]));
         assert_eq!(queue.len(), 1);
         queue.close();
-        assert_eq!(queue.push(1, 1, 'g'), Err((NotTaken::Closed, 'g')));
+        assert_eq!(queue.push(1, 1, 'g'), Err((EnqueueError::Closed, 'g')));
         assert_eq!(queue.take(9, true, &mut taken), Some(vec![]));
         assert_eq!(queue.take(9, true, &mut taken), None);
         assert_eq!(taken, ['a', 'c', 'e']);
@@ -200,22 +200,22 @@ mod tests {
 
     #[test]
     fn wait_ends_with_the_wanted_items() {
-        let (queue, now) = (Queue::new(9, 9), Some(Instant::now()));
-        queue.want(2);
+        let (queue, now) = (BoundedQueue::new(9, 9), Some(Instant::now()));
+        queue.set_wake_threshold(2);
         queue.push(0, 0, 'a').unwrap();
-        assert_eq!(queue.wait(now), Woken::Late);
+        assert_eq!(queue.wait(now), WakeReason::Timeout);
         std::thread::scope(|scope| {
             let waits = scope.spawn(|| queue.wait(None));
-            queue.want(1);
-            assert_eq!(waits.join().unwrap(), Woken::Filled);
+            queue.set_wake_threshold(1);
+            assert_eq!(waits.join().unwrap(), WakeReason::Filled);
         });
         queue.close();
-        assert_eq!(queue.wait(None), Woken::Closed);
+        assert_eq!(queue.wait(None), WakeReason::Closed);
     }
 
     #[test]
     fn each_item_finds_a_waiting_consumer() {
-        let queue = Queue::new(9, 9);
+        let queue = BoundedQueue::new(9, 9);
         std::thread::scope(|scope| {
             let takes = [(); 4].map(|()| scope.spawn(|| queue.take(1, true, &mut Vec::new())));
             (0..4).for_each(|item| queue.push(0, 0, item).unwrap());

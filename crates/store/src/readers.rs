@@ -4,28 +4,28 @@
 //! reader takes those that arrive. So neither the number of statements nor the distance of the database limits how
 //! many questions are answered. After a storm, all readers but one of each kind close their connections.
 
-use crate::backend::Reader;
+use crate::backend::StoreReader;
 use crate::limits::{
-    GATHER_FROM, GATHER_TIME, LOOKUP_ENTRIES_MAX, LOOKUPS_TOGETHER_MAX, PACE_OF_A_CORE,
-    QUESTIONS_WAITING_MAX, READERS_BY_CORES, SEARCHES_TOGETHER_MAX, SPARE_CONNECTION_TIME,
+    IDLE_CONNECTION_TIMEOUT, LOOKUP_BATCH_INTERVAL, LOOKUP_BATCH_MAX, LOOKUP_BATCH_THRESHOLD,
+    LOOKUP_ENTRIES_MAX, PACED_INTERVAL_PER_CORE, QUERIES_WAITING_MAX, READERS_BY_CORES, SEARCH_BATCH_MAX,
 };
-use crate::queue::{Queue, Woken};
-use crate::store::{Arbiters, Question, shielded};
+use crate::queue::{BoundedQueue, WakeReason};
+use crate::store::{CommitNotifier, QueryRequest, catch_panic};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use stentor_engine::{Key, Query, Rows};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 
 /// How an engine is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct ReadStrategy {
     /// The readers for logins, loads and other lookups. Searches and listings have half as many of their own.
     pub readers: usize,
     /// True if questions cost less together than one after the other.
     pub is_batched: bool,
 }
 
-impl Default for Reading {
+impl Default for ReadStrategy {
     /// One reader for each core, within [`READERS_BY_CORES`]. Each takes one question at a time.
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -33,7 +33,7 @@ impl Default for Reading {
     }
 }
 
-impl Reading {
+impl ReadStrategy {
     /// The readers for searches and listings.
     pub fn searchers(self) -> usize {
         self.readers.div_ceil(2)
@@ -41,114 +41,114 @@ impl Reading {
 }
 
 /// All readers, with the questions that wait for them.
-pub(crate) struct Readers {
-    lookups: Arc<Pool>,
-    searches: Arc<Pool>,
-    /// Questions with [`Query::Paced`], before they join the searches.
-    paced: Arc<Queue<Question>>,
+pub(crate) struct ReaderPools {
+    lookups: Arc<ReaderPool>,
+    searches: Arc<ReaderPool>,
+    /// Questions with [`StoreQuery::Throttled`], before they join the searches.
+    paced: Arc<BoundedQueue<QueryRequest>>,
 }
 
-impl Readers {
+impl ReaderPools {
     /// Creates the readers, but no threads.
-    pub(crate) fn new(reader: impl Fn() -> Box<dyn Reader>) -> Self {
-        let reading = reader().reading();
-        let pool = |count: usize, together_max, gather_time| {
-            Arc::new(Pool {
-                questions: Queue::new(QUESTIONS_WAITING_MAX, usize::MAX),
+    pub(crate) fn new(reader: impl Fn() -> Box<dyn StoreReader>) -> Self {
+        let reading = reader().read_strategy();
+        let pool = |count: usize, batch_max, gather_time| {
+            Arc::new(ReaderPool {
+                requests: BoundedQueue::new(QUERIES_WAITING_MAX, usize::MAX),
                 idle: Mutex::new((0..count.max(1)).map(|_| (reader(), None)).collect()),
                 count: count.max(1),
-                together_max: if reading.is_batched { together_max } else { 1 },
+                batch_max: if reading.is_batched { batch_max } else { 1 },
                 gather_time,
                 last: Mutex::new((Instant::now(), 0)),
             })
         };
         Self {
-            lookups: pool(reading.readers, LOOKUPS_TOGETHER_MAX, GATHER_TIME),
-            searches: pool(reading.searchers(), SEARCHES_TOGETHER_MAX, Duration::ZERO),
-            paced: Arc::new(Queue::new(QUESTIONS_WAITING_MAX, usize::MAX)),
+            lookups: pool(reading.readers, LOOKUP_BATCH_MAX, LOOKUP_BATCH_INTERVAL),
+            searches: pool(reading.searchers(), SEARCH_BATCH_MAX, Duration::ZERO),
+            paced: Arc::new(BoundedQueue::new(QUERIES_WAITING_MAX, usize::MAX)),
         }
     }
 
-    /// The pool of each thread that must [run](Pool::run).
-    pub(crate) fn threads(&self) -> impl Iterator<Item = Arc<Pool>> {
+    /// The pool of each thread that must [run](ReaderPool::run).
+    pub(crate) fn threads(&self) -> impl Iterator<Item = Arc<ReaderPool>> {
         let pools = [&self.lookups, &self.searches].into_iter();
         pools.flat_map(|pool| std::iter::repeat_n(pool, pool.count)).cloned()
     }
 
     /// The work of the thread that passes paced questions on, one at a time.
     #[expect(clippy::disallowed_methods, reason = "the thread is there to pause; no arbiter's is")]
-    pub(crate) fn pacer(&self, arbiters: Arc<Arbiters>) -> impl FnOnce() + use<> {
+    pub(crate) fn pacer(&self, notifier: Arc<CommitNotifier>) -> impl FnOnce() + use<> {
         let (paced, searches, mut taken) = (Arc::clone(&self.paced), Arc::clone(&self.searches), Vec::new());
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         move || {
             while let Some(refused) = paced.take(1, true, &mut taken) {
-                arbiters.room(refused);
-                let Some(mut question) = taken.pop() else { continue };
-                let plain = |query| if let Query::Paced(page) = query { *page } else { query };
-                question.queries = question.queries.into_iter().map(plain).collect();
-                if let Err((_, question)) = searches.questions.push(question.arbiter, 0, question) {
-                    let failed = Rows::Failed("the store is busy, or closes".to_owned());
-                    shielded(|| (question.reply)(vec![failed; question.queries.len()]));
+                notifier.notify_capacity(refused);
+                let Some(mut request) = taken.pop() else { continue };
+                let plain = |query| if let StoreQuery::Throttled(page) = query { *page } else { query };
+                request.queries = request.queries.into_iter().map(plain).collect();
+                if let Err((_, request)) = searches.requests.push(request.arbiter, 0, request) {
+                    let failed = QueryResult::Failed("the store is busy, or closes".to_owned());
+                    catch_panic(|| (request.reply)(vec![failed; request.queries.len()]));
                 } else {
-                    std::thread::sleep(PACE_OF_A_CORE.div_f64(cores as f64));
+                    std::thread::sleep(PACED_INTERVAL_PER_CORE.div_f64(cores as f64));
                 }
             }
         }
     }
 
     /// The queue in which this question waits.
-    pub(crate) fn queue_for(&self, question: &Question) -> &Queue<Question> {
-        if question.queries.iter().any(|query| matches!(query, Query::Paced(_))) {
+    pub(crate) fn queue_for(&self, request: &QueryRequest) -> &BoundedQueue<QueryRequest> {
+        if request.queries.iter().any(|query| matches!(query, StoreQuery::Throttled(_))) {
             return &self.paced;
         }
-        let pool = if is_search(&question.owner, &question.queries) { &self.searches } else { &self.lookups };
-        &pool.questions
+        let pool = if is_search(&request.owner, &request.queries) { &self.searches } else { &self.lookups };
+        &pool.requests
     }
 
     /// The number of waiting questions.
     pub(crate) fn len(&self) -> usize {
-        self.lookups.questions.len() + self.searches.questions.len() + self.paced.len()
+        self.lookups.requests.len() + self.searches.requests.len() + self.paced.len()
     }
 
     /// Accepts no more questions. The threads end when all are answered.
     pub(crate) fn close(&self) {
-        self.lookups.questions.close();
-        self.searches.questions.close();
+        self.lookups.requests.close();
+        self.searches.requests.close();
         self.paced.close();
     }
 }
 
 /// True for a search in an archive, and for the lists of a service. Both may read much that is not in a cache.
-fn is_search(owner: &Key, queries: &[Query]) -> bool {
-    let searches = |query: &Query| match query {
-        Query::LogBetween { contact, limit, .. } => contact.is_some() || *limit > LOOKUP_ENTRIES_MAX,
+fn is_search(owner: &EntityKey, queries: &[StoreQuery]) -> bool {
+    let searches = |query: &StoreQuery| match query {
+        StoreQuery::LogBetween { contact, limit, .. } => contact.is_some() || *limit > LOOKUP_ENTRIES_MAX,
         _ => false,
     };
-    matches!(owner, Key::Service(_)) || queries.iter().any(searches)
+    matches!(owner, EntityKey::Service(_)) || queries.iter().any(searches)
 }
 
 /// A reader without work, and the time of its last answer. That is `None` if it has no connection.
-type Idle = (Box<dyn Reader>, Option<Instant>);
+type IdleReader = (Box<dyn StoreReader>, Option<Instant>);
 
 /// The readers for one kind of question. It has a thread for each.
-pub(crate) struct Pool {
-    questions: Queue<Question>,
+pub(crate) struct ReaderPool {
+    requests: BoundedQueue<QueryRequest>,
     /// The one that was used last is used next. So a server only opens the connections that it needs at the same time.
-    idle: Mutex<Vec<Idle>>,
+    idle: Mutex<Vec<IdleReader>>,
     count: usize,
-    together_max: usize,
+    batch_max: usize,
     gather_time: Duration,
     /// When the last batch was taken, and its number of questions. Locked by the thread that takes the next.
     last: Mutex<(Instant, usize)>,
 }
 
-impl Pool {
+impl ReaderPool {
     /// Answers questions until the queue is closed and empty.
-    pub(crate) fn run(&self, arbiters: &Arbiters) {
-        while let Some(questions) = self.next_batch(arbiters) {
+    pub(crate) fn run(&self, notifier: &CommitNotifier) {
+        while let Some(requests) = self.next_batch(notifier) {
             // No thread uses more than one reader, so there is one.
             let Some((reader, _)) = self.idle.lock().pop() else { return };
-            answer(&*reader, questions);
+            run_queries(&*reader, requests);
             self.idle.lock().push((reader, Some(Instant::now())));
         }
         // An engine is only closed when its readers are dropped.
@@ -160,77 +160,81 @@ impl Pool {
         clippy::disallowed_methods,
         reason = "the thread is there to wait for questions; no arbiter's is"
     )]
-    fn next_batch(&self, arbiters: &Arbiters) -> Option<Vec<Question>> {
+    fn next_batch(&self, notifier: &CommitNotifier) -> Option<Vec<QueryRequest>> {
         let mut taken = Vec::new();
-        let last = (self.together_max > 1).then(|| self.last.lock());
+        let last = (self.batch_max > 1).then(|| self.last.lock());
         while last.is_some() {
-            self.disconnect_spare();
-            if self.questions.wait(Some(Instant::now() + SPARE_CONNECTION_TIME / 4)) != Woken::Late {
+            self.disconnect_idle();
+            if self.requests.wait(Some(Instant::now() + IDLE_CONNECTION_TIMEOUT / 4)) != WakeReason::Timeout {
                 break;
             }
         }
-        arbiters.room(self.questions.take(self.together_max, true, &mut taken)?);
+        notifier.notify_capacity(self.requests.take(self.batch_max, true, &mut taken)?);
         let Some(mut last) = last else { return Some(taken) };
-        let is_busy = last.1 >= GATHER_FROM || self.idle.lock().len() < self.count;
+        let is_busy = last.1 >= LOOKUP_BATCH_THRESHOLD || self.idle.lock().len() < self.count;
         let rest = self.gather_time.saturating_sub(last.0.elapsed());
-        let room = self.together_max - taken.len();
+        let room = self.batch_max - taken.len();
         if is_busy && room > 0 && !rest.is_zero() {
             std::thread::sleep(rest);
-            arbiters.room(self.questions.take(room, false, &mut taken).unwrap_or_default());
+            notifier.notify_capacity(self.requests.take(room, false, &mut taken).unwrap_or_default());
         }
         *last = (Instant::now(), taken.len());
         Some(taken)
     }
 
     /// Closes the connections that were not needed for a while, except for the one that is used next.
-    fn disconnect_spare(&self) {
+    fn disconnect_idle(&self) {
         for (reader, used) in self.idle.lock().iter_mut().rev().skip(1) {
-            if used.take_if(|used| used.elapsed() >= SPARE_CONNECTION_TIME).is_some() {
-                shielded(|| reader.disconnect());
+            if used.take_if(|used| used.elapsed() >= IDLE_CONNECTION_TIMEOUT).is_some() {
+                catch_panic(|| reader.disconnect());
             }
         }
     }
 }
 
 /// Gives each question exactly one reply, even if the engine panics.
-fn answer(reader: &dyn Reader, questions: Vec<Question>) {
-    let parts = |Question { owner, queries, reply, .. }| ((owner, queries), Some(reply));
-    let (asked, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
-    let mut done = |at: usize, rows| {
+fn run_queries(reader: &dyn StoreReader, questions: Vec<QueryRequest>) {
+    let parts = |QueryRequest { owner, queries, reply, .. }| ((owner, queries), Some(reply));
+    let (requests, mut replies): (Vec<_>, Vec<_>) = questions.into_iter().map(parts).unzip();
+    let mut done = |at: usize, query_result| {
         if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
-            shielded(|| reply(rows));
+            catch_panic(|| reply(query_result));
         }
     };
-    shielded(|| match asked.iter().flat_map(|(_, queries)| queries).any(is_of_other) {
-        true => query_by_owner(reader, &asked, &mut done),
-        false => reader.query_all(&asked, &mut done),
+    catch_panic(|| match requests.iter().flat_map(|(_, queries)| queries).any(targets_other_owner) {
+        true => query_by_owner(reader, &requests, &mut done),
+        false => reader.query_all(&requests, &mut done),
     });
-    for ((_, queries), reply) in asked.iter().zip(replies) {
+    for ((_, queries), reply) in requests.iter().zip(replies) {
         if let Some(reply) = reply {
-            shielded(|| reply(vec![Rows::Failed("the engine panicked".to_owned()); queries.len()]));
+            catch_panic(|| reply(vec![QueryResult::Failed("the engine panicked".to_owned()); queries.len()]));
         }
     }
 }
 
-fn is_of_other(query: &Query) -> bool {
-    matches!(query, Query::Of(..))
+fn targets_other_owner(query: &StoreQuery) -> bool {
+    matches!(query, StoreQuery::ForOwner(..))
 }
 
 /// Splits the questions so that each part is about one owner, as engines expect, and joins the answers.
-fn query_by_owner(reader: &dyn Reader, asked: &[(Key, Vec<Query>)], done: &mut dyn FnMut(usize, Vec<Rows>)) {
+fn query_by_owner(
+    reader: &dyn StoreReader,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+    done: &mut dyn FnMut(usize, Vec<QueryResult>),
+) {
     let (mut parts, mut counts) = (Vec::new(), Vec::new());
-    for (owner, queries) in asked {
+    for (owner, queries) in requests {
         let before = parts.len();
-        let runs = queries.chunk_by(|one, next| !is_of_other(one) && !is_of_other(next));
+        let runs = queries.chunk_by(|one, next| !targets_other_owner(one) && !targets_other_owner(next));
         parts.extend(runs.map(|run| match run {
-            [Query::Of(other, query)] => (other.clone(), vec![(**query).clone()]),
+            [StoreQuery::ForOwner(other, query)] => (other.clone(), vec![(**query).clone()]),
             own => (owner.clone(), own.to_vec()),
         }));
         counts.push(parts.len() - before);
     }
     let mut answers = vec![Vec::new(); parts.len()];
-    reader.query_all(&parts, &mut |at, rows| {
-        answers.get_mut(at).into_iter().zip([rows]).for_each(|(to, rows)| *to = rows)
+    reader.query_all(&parts, &mut |at, query_result| {
+        answers.get_mut(at).into_iter().zip([query_result]).for_each(|(to, query_result)| *to = query_result)
     });
     let mut answers = answers.into_iter();
     for (at, count) in counts.into_iter().enumerate() {

@@ -1,8 +1,8 @@
 //! A store that several members share. It keeps their leases and the routing table, and accepts writes only from the
 //! owners of slots.
 
-use crate::backend::{Backend, Fault};
-use stentor_engine::{MemberId, RegisterReply, RegisterRequest};
+use crate::backend::{StoreBackend, StoreError};
+use stentor_engine::{MemberId, RegistryRequest, RegistryResponse};
 
 /// A writing connection of a member. A member has [`LANES_MAX`](crate::limits::LANES_MAX) lanes since it joined,
 /// numbered from zero. Each counts its own batches.
@@ -15,21 +15,21 @@ pub struct LaneId {
 }
 
 /// Answers questions about leases and the routing table. It blocks, so it needs a thread of its own.
-pub trait Register: Send {
-    /// Answers a request. Changes are on disk when this returns. [`RegisterReply::Failed`] if there is no answer
+pub trait ClusterRegister: Send {
+    /// Answers a request. Changes are on disk when this returns. [`RegistryResponse::Failed`] if there is no answer
     /// within some seconds.
-    fn ask(&mut self, request: &RegisterRequest) -> RegisterReply;
+    fn request(&mut self, request: &RegistryRequest) -> RegistryResponse;
 
     /// A second register for another thread. Its questions do not wait for those that are asked here. `None` if they
     /// would have to wait anyway.
-    fn beside(&self) -> Option<Box<dyn Register>> {
+    fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         None
     }
 }
 
 /// A store of several members.
-pub trait Shared: Register {
-    /// The writing side of one lane. In addition to the rules of [`Backend::commit`], a batch is accepted
+pub trait SharedStore: ClusterRegister {
+    /// The writing side of one lane. In addition to the rules of [`StoreBackend::commit`], a batch is accepted
     ///
     /// - only once. Its number must be one more than that of the lane's last batch. If the last batch is repeated, it
     ///   gets the same answer, and nothing changes.
@@ -40,5 +40,5 @@ pub trait Shared: Register {
     ///
     /// # Errors
     /// The store cannot be opened.
-    fn backend(&self, lane: LaneId) -> Result<Box<dyn Backend>, Fault>;
+    fn backend(&self, lane: LaneId) -> Result<Box<dyn StoreBackend>, StoreError>;
 }

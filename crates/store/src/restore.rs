@@ -1,13 +1,13 @@
 //! Restore: creates a store from an export. The two can have different engines.
 
-use crate::backend::{Backend, Fault};
-use crate::directory::{Directory, DirectoryError};
-use crate::export_format::{End, Line, Secret, VERSION_MAX, VERSIONS};
-use crate::format::LevelError;
+use crate::backend::{StoreBackend, StoreError};
+use crate::directory::{StoreDirectory, StoreDirectoryError};
+use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSION_MAX, VERSIONS};
+use crate::format::FormatLevelError;
 use crate::limits::EXPORT_LINE_BYTES_MAX;
-use crate::restore_lanes::{self, Portions};
+use crate::restore_lanes::{self, RestoreBatcher};
 use crate::row::OwnedRow;
-use crate::store::{Config, Engine, OpenError, open_backend};
+use crate::store::{StorageEngine, StoreConfig, StoreOpenError, open_backend};
 use sha2::{Digest, Sha256};
 use std::fs;
 use std::io::{self, BufRead, Read};
@@ -15,22 +15,22 @@ use std::path::{Path, PathBuf};
 
 /// The result of an import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Imported {
+pub struct RestoreSummary {
     /// Records, log entries and tails.
     pub rows: u64,
     /// The secret of the server that wrote the export, if the export has it. The caller stores it.
-    pub secret: Option<Secret>,
+    pub secret: Option<StoreSecret>,
 }
 
 /// Why an import failed. [`import`] leaves no store behind. [`restore`] leaves one that must be deleted.
 #[derive(Debug, thiserror::Error)]
-pub enum ImportError {
+pub enum RestoreError {
     /// The directory contains a store or other files.
     #[error("{} is not empty", .0.display())]
     NotEmpty(PathBuf),
     /// The new store could not replace the existing folder.
     #[error("{} cannot be replaced by a new store: {reason}", directory.display())]
-    Place {
+    Rename {
         /// The folder for the store.
         directory: PathBuf,
         /// The system's error.
@@ -44,16 +44,16 @@ pub enum ImportError {
     Memory,
     /// The store could not be opened.
     #[error(transparent)]
-    Open(#[from] OpenError),
+    Open(#[from] StoreOpenError),
     /// The input or the directory failed.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The engine failed.
     #[error(transparent)]
-    Store(#[from] Fault),
+    Store(#[from] StoreError),
     /// The store did not take the format level of the export. No row was imported.
     #[error(transparent)]
-    Level(#[from] LevelError),
+    Level(#[from] FormatLevelError),
     /// A later version of this program wrote the export. No row was imported.
     #[error(
         "the export has version {0}, where 1 to {VERSION_MAX} are known; use a later version of this program"
@@ -82,14 +82,14 @@ pub enum ImportError {
 /// store appears only when it is complete.
 ///
 /// # Errors
-/// See [`ImportError`]. No store exists then.
-pub fn import(config: &Config, from: impl BufRead) -> Result<Imported, ImportError> {
-    if config.engine == Engine::Memory {
-        return Err(ImportError::Memory);
+/// See [`RestoreError`]. No store exists then.
+pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
+    if config.engine == StorageEngine::Memory {
+        return Err(RestoreError::Memory);
     }
     let is_taken = fs::read_dir(&config.directory).is_ok_and(|mut files| files.next().is_some());
     if is_taken || config.directory.is_file() {
-        return Err(ImportError::NotEmpty(config.directory.clone()));
+        return Err(RestoreError::NotEmpty(config.directory.clone()));
     }
     let mut name = config.directory.clone().into_os_string();
     name.push(".importing");
@@ -99,23 +99,23 @@ pub fn import(config: &Config, from: impl BufRead) -> Result<Imported, ImportErr
     if let Err(reason) = fs::remove_dir(&config.directory)
         && reason.kind() != io::ErrorKind::NotFound
     {
-        return Err(ImportError::Place { directory: config.directory.clone(), reason });
+        return Err(RestoreError::Rename { directory: config.directory.clone(), reason });
     }
-    let imported = import_draft(&draft, config, from);
-    if imported.is_err() {
+    let summary = import_draft(&draft, config, from);
+    if summary.is_err() {
         // The first error matters more than one of this call.
         let _ = fs::remove_dir_all(&draft);
     }
-    imported
+    summary
 }
 
 /// Removes the files of an interrupted import, unless another process is using them.
-fn discard(draft: &Path, config: &Config) -> Result<(), ImportError> {
+fn discard(draft: &Path, config: &StoreConfig) -> Result<(), RestoreError> {
     if draft.exists() {
-        let lock = Directory::open(draft, config.engine.name());
+        let lock = StoreDirectory::open(draft, config.engine.name());
         match lock {
-            Err(error @ DirectoryError::InUse(_)) => {
-                return Err(OpenError::from(error).into());
+            Err(error @ StoreDirectoryError::InUse(_)) => {
+                return Err(StoreOpenError::from(error).into());
             }
             Ok(_) | Err(_) => fs::remove_dir_all(draft)?,
         }
@@ -123,13 +123,20 @@ fn discard(draft: &Path, config: &Config) -> Result<(), ImportError> {
     Ok(())
 }
 
-fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imported, ImportError> {
-    let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
+fn import_draft(
+    draft: &Path,
+    config: &StoreConfig,
+    from: impl BufRead,
+) -> Result<RestoreSummary, RestoreError> {
+    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
     // The engine creates its files for the level that it finds.
-    let level = lines.level()?;
-    Directory::open(draft, config.engine.name()).map_err(OpenError::from)?.format().set_level(level)?;
-    let mut backend = open_backend(&Config { directory: draft.to_owned(), ..config.clone() })?;
-    let summary = restore_lanes::write(&mut *backend, |portions| read_rows(&mut lines, portions))?;
+    let level = reader.level()?;
+    StoreDirectory::open(draft, config.engine.name())
+        .map_err(StoreOpenError::from)?
+        .format()
+        .set_level(level)?;
+    let mut backend = open_backend(&StoreConfig { directory: draft.to_owned(), ..config.clone() })?;
+    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, batches))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
@@ -139,68 +146,75 @@ fn import_draft(draft: &Path, config: &Config, from: impl BufRead) -> Result<Imp
 /// Writes an export into an open, empty store. The store gets the format level of the export.
 ///
 /// # Errors
-/// See [`ImportError`]. Except after [`ImportError::HasRows`], the store has some of the rows.
-pub fn restore(backend: &mut dyn Backend, from: impl BufRead) -> Result<Imported, ImportError> {
+/// See [`RestoreError`]. Except after [`RestoreError::HasRows`], the store has some of the rows.
+pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
     let mut is_empty = true;
     backend.reader().rows(&mut |_| {
         is_empty = false;
         false
     })?;
     if !is_empty {
-        return Err(ImportError::HasRows);
+        return Err(RestoreError::HasRows);
     }
-    let mut lines = Lines { from, hash: Sha256::new(), line: 0 };
-    backend.reader().format().set_level(lines.level()?)?;
-    restore_lanes::write(backend, |portions| read_rows(&mut lines, portions))
+    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
+    backend.reader().format().set_level(reader.level()?)?;
+    restore_lanes::write(backend, |batches| read_rows(&mut reader, batches))
 }
 
 /// Reads the lines behind the first one.
-fn read_rows(lines: &mut Lines<impl BufRead>, portions: &mut Portions) -> Result<Imported, ImportError> {
+fn read_rows(
+    reader: &mut ExportLineReader<impl BufRead>,
+    batches: &mut RestoreBatcher,
+) -> Result<RestoreSummary, RestoreError> {
     let (mut secret, mut rows) = (None, 0);
     loop {
-        let Some((line, hash_before)) = lines.next()? else { return Err(ImportError::Truncated(lines.line)) };
-        if let Line::End(end) = line {
-            if end != (End { rows, sha256: data_encoding::HEXLOWER.encode(&hash_before.finalize()) }) {
-                return Err(ImportError::Damaged);
+        let Some((line, hash_before)) = reader.next_line()? else {
+            return Err(RestoreError::Truncated(reader.line));
+        };
+        if let ExportLine::EndLine(end) = line {
+            if end != (EndLine { rows, sha256: data_encoding::HEXLOWER.encode(&hash_before.finalize()) }) {
+                return Err(RestoreError::Damaged);
             }
             break;
         }
-        if let (Line::Secret(given), None, 0) = (&line, secret, rows) {
-            let invalid = || lines.fault("the secret is not 32 bytes in base64".to_owned());
-            secret = Some(Secret::decode(&given.base64).ok_or_else(invalid)?);
+        if let (ExportLine::StoreSecret(given), None, 0) = (&line, secret, rows) {
+            let invalid = || reader.line_error("the secret is not 32 bytes in base64".to_owned());
+            secret = Some(StoreSecret::decode(&given.base64).ok_or_else(invalid)?);
             continue;
         }
-        let row = OwnedRow::try_from(line).map_err(|reason| lines.fault(reason.to_owned()))?;
-        portions.add(row)?;
+        let row = OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?;
+        batches.push(row)?;
         rows += 1;
     }
-    if lines.next()?.is_some() {
-        return Err(lines.fault("something stands after the end".to_owned()));
+    if reader.next_line()?.is_some() {
+        return Err(reader.line_error("something stands after the end".to_owned()));
     }
-    Ok(Imported { rows, secret })
+    Ok(RestoreSummary { rows, secret })
 }
 
-struct Lines<R> {
+struct ExportLineReader<R> {
     from: R,
     hash: Sha256,
     line: u64,
 }
 
-impl<R: BufRead> Lines<R> {
+impl<R: BufRead> ExportLineReader<R> {
     /// Reads the first line, which names the format level.
-    fn level(&mut self) -> Result<stentor_engine::FormatLevel, ImportError> {
-        match self.next() {
-            Ok(Some((Line::StentorExport(version @ 1..=VERSION_MAX), _))) => Ok(VERSIONS.level(version)),
-            Ok(Some((Line::StentorExport(version), _))) if version > VERSION_MAX => {
-                Err(ImportError::Newer(version))
+    fn level(&mut self) -> Result<stentor_engine::FormatLevel, RestoreError> {
+        match self.next_line() {
+            Ok(Some((ExportLine::StentorExport(version @ 1..=VERSION_MAX), _))) => {
+                Ok(VERSIONS.level(version))
             }
-            Ok(_) | Err(ImportError::Line { .. }) => Err(ImportError::NoExport),
+            Ok(Some((ExportLine::StentorExport(version), _))) if version > VERSION_MAX => {
+                Err(RestoreError::Newer(version))
+            }
+            Ok(_) | Err(RestoreError::Line { .. }) => Err(RestoreError::NoExport),
             Err(error) => Err(error),
         }
     }
 
     /// The next line, and the hash of all lines before it.
-    fn next(&mut self) -> Result<Option<(Line, Sha256)>, ImportError> {
+    fn next_line(&mut self) -> Result<Option<(ExportLine, Sha256)>, RestoreError> {
         let mut read = Vec::new();
         let (text, is_whole) = loop {
             read.clear();
@@ -211,7 +225,7 @@ impl<R: BufRead> Lines<R> {
             self.line += 1;
             let is_whole = read.last() == Some(&b'\n');
             if !is_whole && length == EXPORT_LINE_BYTES_MAX {
-                return Err(self.fault("it is too long".to_owned()));
+                return Err(self.line_error("it is too long".to_owned()));
             }
             let text = read.trim_ascii();
             if !text.is_empty() && !text.starts_with(b"#") && !text.starts_with(b"//") {
@@ -223,13 +237,13 @@ impl<R: BufRead> Lines<R> {
         self.hash.update(b"\n");
         match serde_json::from_slice(text) {
             Ok(line) => Ok(Some((line, before))),
-            Err(error) if !is_whole && error.is_eof() => Err(ImportError::Truncated(self.line)),
+            Err(error) if !is_whole && error.is_eof() => Err(RestoreError::Truncated(self.line)),
             // The parser's own message quotes the line, which may contain secrets.
-            Err(error) => Err(self.fault(format!("column {} is not as in an export", error.column()))),
+            Err(error) => Err(self.line_error(format!("column {} is not as in an export", error.column()))),
         }
     }
 
-    fn fault(&self, reason: String) -> ImportError {
-        ImportError::Line { line: self.line, reason }
+    fn line_error(&self, reason: String) -> RestoreError {
+        RestoreError::Line { line: self.line, reason }
     }
 }

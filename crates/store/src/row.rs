@@ -1,26 +1,26 @@
 //! Stored rows, independent of an engine's layout. This is the content of an export.
 
 use bytes::Bytes;
-use stentor_engine::{Key, LogId, Slot};
+use stentor_engine::{EntityKey, LogId, Slot};
 
 /// The name of an owner as text: the letter of its kind, and its address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Owner {
-    /// The letter of [`Key::parts`].
+pub struct RowOwner {
+    /// The letter of [`EntityKey::parts`].
     pub kind: u8,
     /// The address.
     pub address: Box<str>,
 }
 
-impl Owner {
+impl RowOwner {
     /// Its slot.
     pub fn slot(&self) -> Slot {
-        Slot::of(self.kind, &self.address)
+        Slot::from_key_parts(self.kind, &self.address)
     }
 }
 
-impl From<&Key> for Owner {
-    fn from(key: &Key) -> Self {
+impl From<&EntityKey> for RowOwner {
+    fn from(key: &EntityKey) -> Self {
         let (kind, address) = key.parts();
         Self { kind, address: address.into() }
     }
@@ -30,14 +30,14 @@ impl From<&Key> for Owner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnedRow {
     /// The owner.
-    pub owner: Owner,
+    pub owner: RowOwner,
     /// The row.
-    pub row: Row,
+    pub row: StoredRow,
 }
 
 /// A stored row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Row {
+pub enum StoredRow {
     /// A record.
     Record {
         /// Its collection.
@@ -62,7 +62,7 @@ pub enum Row {
     Tail(LogId),
 }
 
-impl Row {
+impl StoredRow {
     /// The length of its value in bytes.
     pub(crate) fn value_bytes(&self) -> usize {
         match self {

@@ -1,14 +1,14 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
-use crate::backend::{Backend, Failure, Fault, Reader};
-use crate::directory::{Directory, DirectoryError};
-use crate::export_format::Secret;
-use crate::format::Format;
+use crate::backend::{StoreBackend, StoreError, StoreFailure, StoreReader};
+use crate::directory::{StoreDirectory, StoreDirectoryError};
+use crate::export_format::StoreSecret;
+use crate::format::StoreFormat;
 use crate::limits::{SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
-use crate::marks::{List, Mark};
 use crate::memory::MemoryBackend;
-use crate::queue::{NotTaken, Queue};
-use crate::readers::Readers;
+use crate::owner_index::{IndexEntry, OwnerList};
+use crate::queue::{BoundedQueue, EnqueueError};
+use crate::readers::ReaderPools;
 use crate::{sweeper, writer};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,11 +16,13 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
-use stentor_engine::{CommitError, Epoch, Histogram, Key, Query, Refused, Rows, Write, WriteSet};
+use stentor_engine::{
+    CommitError, EntityKey, Epoch, GateError, Histogram, QueryResult, StoreQuery, StoreWrite, WriteSet,
+};
 
 /// The storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Engine {
+pub enum StorageEngine {
     /// Plain memory. All data is lost when the process ends.
     Memory,
     /// A log-structured merge tree. This is the default.
@@ -30,7 +32,7 @@ pub enum Engine {
     Sled,
 }
 
-impl Engine {
+impl StorageEngine {
     /// Its name in configuration, exports and the directory's marker.
     pub fn name(self) -> &'static str {
         match self {
@@ -43,41 +45,41 @@ impl Engine {
 
 /// The settings of a store.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct StoreConfig {
     /// The engine.
-    pub engine: Engine,
-    /// The store's own directory, created with mode 0700; not used by [`Engine::Memory`].
+    pub engine: StorageEngine,
+    /// The store's own directory, created with mode 0700; not used by [`StorageEngine::Memory`].
     pub directory: PathBuf,
     /// The size of the engine's cache of rows, in bytes. The default is for small servers. For larger ones, a tenth
     /// of the process's memory is a good choice.
     pub cache_bytes: u64,
 }
 
-impl Config {
+impl StoreConfig {
     /// The default settings.
-    pub fn new(engine: Engine, directory: impl Into<PathBuf>) -> Self {
+    pub fn new(engine: StorageEngine, directory: impl Into<PathBuf>) -> Self {
         Self { engine, directory: directory.into(), cache_bytes: 64 * 1024 * 1024 }
     }
 }
 
 /// Why a store was not opened.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum StoreOpenError {
     /// This program was built without the engine.
     #[error("this program was built without the engine {0}")]
     NotBuilt(&'static str),
     /// The directory cannot be used.
     #[error(transparent)]
-    Directory(#[from] DirectoryError),
+    Directory(#[from] StoreDirectoryError),
     /// The engine reported an error. Its files were not changed, except by its own recovery.
-    #[error("the engine {engine} could not open {}: {fault}", directory.display())]
-    Engine {
+    #[error("the engine {engine} could not open {}: {error}", directory.display())]
+    StorageEngine {
         /// The engine.
         engine: &'static str,
         /// The directory.
         directory: PathBuf,
         /// The error.
-        fault: Fault,
+        error: StoreError,
     },
     /// A thread could not be started.
     #[error("a thread of the store could not be started: {0}")]
@@ -87,54 +89,54 @@ pub enum OpenError {
 /// Opens an engine without threads. This is for tools, and for processes that want to block.
 ///
 /// # Errors
-/// See [`OpenError`].
-pub fn open_backend(config: &Config) -> Result<Box<dyn Backend>, OpenError> {
+/// See [`StoreOpenError`].
+pub fn open_backend(config: &StoreConfig) -> Result<Box<dyn StoreBackend>, StoreOpenError> {
     let engine = config.engine.name();
-    if config.engine == Engine::Memory {
+    if config.engine == StorageEngine::Memory {
         return Ok(Box::new(MemoryBackend::new()));
     }
-    if cfg!(not(feature = "fjall")) && config.engine == Engine::Fjall
-        || cfg!(not(feature = "sled")) && config.engine == Engine::Sled
+    if cfg!(not(feature = "fjall")) && config.engine == StorageEngine::Fjall
+        || cfg!(not(feature = "sled")) && config.engine == StorageEngine::Sled
     {
-        return Err(OpenError::NotBuilt(engine));
+        return Err(StoreOpenError::NotBuilt(engine));
     }
-    let directory = Directory::open(&config.directory, engine)?;
-    open_engine(config, directory).map_err(|fault| OpenError::Engine {
+    let directory = StoreDirectory::open(&config.directory, engine)?;
+    open_engine(config, directory).map_err(|error| StoreOpenError::StorageEngine {
         engine,
         directory: config.directory.clone(),
-        fault,
+        error,
     })
 }
 
-fn open_engine(config: &Config, directory: Directory) -> Result<Box<dyn Backend>, Fault> {
+fn open_engine(config: &StoreConfig, directory: StoreDirectory) -> Result<Box<dyn StoreBackend>, StoreError> {
     #[cfg(any(feature = "fjall", feature = "sled"))]
     let directory_format = directory.format();
     // sled panics on some kinds of damage.
-    let open = || -> Result<Box<dyn Backend>, Fault> {
+    let open = || -> Result<Box<dyn StoreBackend>, StoreError> {
         match config.engine {
-            Engine::Memory => Ok(Box::new(MemoryBackend::new())),
+            StorageEngine::Memory => Ok(Box::new(MemoryBackend::new())),
             #[cfg(feature = "fjall")]
-            Engine::Fjall => {
-                let table = crate::ordered::fjall::Fjall::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::open(table)?.with_format(directory_format)))
+            StorageEngine::Fjall => {
+                let table = crate::ordered::fjall::FjallTable::open(directory, config.cache_bytes)?;
+                Ok(Box::new(crate::ordered::OrderedBackend::open(table)?.with_format(directory_format)))
             }
             #[cfg(feature = "sled")]
-            Engine::Sled => {
-                let table = crate::ordered::sled::Sled::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::Ordered::open(table)?.with_format(directory_format)))
+            StorageEngine::Sled => {
+                let table = crate::ordered::sled::SledTable::open(directory, config.cache_bytes)?;
+                Ok(Box::new(crate::ordered::OrderedBackend::open(table)?.with_format(directory_format)))
             }
             #[cfg(not(all(feature = "fjall", feature = "sled")))]
-            _ => Err(Fault::Engine(format!("not built: {directory:?}"))),
+            _ => Err(StoreError::Engine(format!("not built: {directory:?}"))),
         }
     };
-    shielded(open).unwrap_or_else(|| Err(Fault::Engine("it panicked".to_owned())))
+    catch_panic(open).unwrap_or_else(|| Err(StoreError::Engine("it panicked".to_owned())))
 }
 
 /// The result of a write set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommitResult {
     /// The entity that wrote it.
-    pub owner: Key,
+    pub owner: EntityKey,
     /// The epoch of its slot when it was written.
     pub epoch: Epoch,
     /// Its ticket.
@@ -145,98 +147,98 @@ pub struct Committed {
 }
 
 /// Receives the results for an arbiter. Its methods are called on the writer's threads, so they must return at once.
-pub trait Completion: Send + Sync {
+pub trait CommitListener: Send + Sync {
     /// The results of this arbiter's sets in one batch, in the order in which they were written. Called once for each
     /// batch that has any.
-    fn committed(&self, results: Vec<Committed>);
+    fn on_committed(&self, results: Vec<CommitResult>);
 
-    /// The store has room again, after it refused a write or a question of this arbiter with [`Refused::Full`].
-    fn room(&self);
+    /// The store has room again, after it refused a write or a question of this arbiter with [`GateError::Full`].
+    fn on_capacity(&self);
 }
 
 /// A question to the store, and where its answers go.
-pub struct Question {
-    /// The arbiter that asks. If the question is refused, [`Completion::room`] notifies it later.
+pub struct QueryRequest {
+    /// The arbiter that asks. If the question is refused, [`CommitListener::on_capacity`] notifies it later.
     pub arbiter: u16,
     /// The owner of the rows.
-    pub owner: Key,
+    pub owner: EntityKey,
     /// The queries.
-    pub queries: Vec<Query>,
+    pub queries: Vec<StoreQuery>,
     /// Called once, on a reader's thread, with an answer for each query in order. If the question is refused, it is
     /// not called.
-    pub reply: Box<dyn FnOnce(Vec<Rows>) + Send>,
+    pub reply: Box<dyn FnOnce(Vec<QueryResult>) + Send>,
 }
 
 /// A handle to the open store. All clones belong to the same store. The crate's documentation shows how to use it.
 #[derive(Clone)]
 pub struct Store {
-    inner: Arc<Inner>,
-    secret: Option<Secret>,
+    inner: Arc<StoreInner>,
+    secret: Option<StoreSecret>,
 }
 
 /// Lets an idle writer sleep beside a write set, until the next set arrives or this is dropped.
 #[derive(Debug)]
-pub struct Cork(Arc<Queue<(u16, WriteSet)>>);
+pub struct WriteCork(Arc<BoundedQueue<(u16, WriteSet)>>);
 
-impl Drop for Cork {
+impl Drop for WriteCork {
     fn drop(&mut self) {
         self.0.flush();
     }
 }
 
-struct Inner {
-    sets: Arc<Queue<(u16, WriteSet)>>,
-    refuses_orphans: bool,
-    questions: Readers,
+struct StoreInner {
+    sets: Arc<BoundedQueue<(u16, WriteSet)>>,
+    rejects_orphans: bool,
+    readers: ReaderPools,
     statements: Arc<AtomicU64>,
-    format: Arc<dyn Format>,
+    format: Arc<dyn StoreFormat>,
     /// Wakes the sweeper.
-    erasures: Arc<Queue<()>>,
-    arbiters: Arc<Arbiters>,
+    erasures: Arc<BoundedQueue<()>>,
+    arbiters: Arc<CommitNotifier>,
     /// Reads for exports, one at a time.
-    exporter: Mutex<Box<dyn Reader>>,
+    exporter: Mutex<Box<dyn StoreReader>>,
     /// Reads the list of owners. This is a separate reader, because an export can take hours.
-    lister: Mutex<Box<dyn Reader>>,
+    lister: Mutex<Box<dyn StoreReader>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 /// The receivers of results by the number of their arbiter, and the failure of the engine.
 #[derive(Default)]
-pub(crate) struct Arbiters {
-    completions: RwLock<Vec<Option<Arc<dyn Completion>>>>,
-    failure: OnceLock<Failure>,
+pub(crate) struct CommitNotifier {
+    completions: RwLock<Vec<Option<Arc<dyn CommitListener>>>>,
+    failure: OnceLock<StoreFailure>,
     /// The number of finished batches.
     pub(crate) batches: AtomicU64,
     /// The time that the engine took for each batch.
     pub(crate) commit_times: Histogram,
 }
 
-impl Arbiters {
+impl CommitNotifier {
     /// The receiver of results for an arbiter.
-    pub(crate) fn get(&self, arbiter: u16) -> Option<Arc<dyn Completion>> {
+    pub(crate) fn get(&self, arbiter: u16) -> Option<Arc<dyn CommitListener>> {
         let completions = self.completions.read();
         completions.get(usize::from(arbiter)).cloned().flatten()
     }
 
     /// Notifies these arbiters that there is room.
-    pub(crate) fn room(&self, refused: Vec<u16>) {
+    pub(crate) fn notify_capacity(&self, refused: Vec<u16>) {
         for completion in refused.into_iter().filter_map(|arbiter| self.get(arbiter)) {
-            shielded(|| completion.room());
+            catch_panic(|| completion.on_capacity());
         }
     }
 
-    pub(crate) fn failure(&self) -> Option<&Failure> {
+    pub(crate) fn failure(&self) -> Option<&StoreFailure> {
         self.failure.get()
     }
 
     /// Records the failure. Only the first reason counts.
-    pub(crate) fn failed(&self, reason: Failure) {
+    pub(crate) fn record_failure(&self, reason: StoreFailure) {
         let _ = self.failure.set(reason);
     }
 }
 
 /// Calls code of another crate, which may panic. Then the result is `None`, and the thread continues.
-pub(crate) fn shielded<R>(call: impl FnOnce() -> R) -> Option<R> {
+pub(crate) fn catch_panic<R>(call: impl FnOnce() -> R) -> Option<R> {
     catch_unwind(AssertUnwindSafe(call))
         .inspect_err(|_| tracing::error!("a call from a thread of the store panicked"))
         .ok()
@@ -246,68 +248,68 @@ impl Store {
     /// Opens the store, and starts its threads.
     ///
     /// # Errors
-    /// See [`OpenError`]. No thread runs then.
-    pub fn open(config: &Config) -> Result<Self, OpenError> {
-        Self::over(open_backend(config)?)
+    /// See [`StoreOpenError`]. No thread runs then.
+    pub fn open(config: &StoreConfig) -> Result<Self, StoreOpenError> {
+        Self::from_backend(open_backend(config)?)
     }
 
     /// Starts the threads for an open engine.
     ///
     /// # Errors
     /// A thread could not be started. All others end.
-    pub fn over(backend: Box<dyn Backend>) -> Result<Self, OpenError> {
-        let sets = Arc::new(Queue::new(SETS_WAITING_MAX, SETS_WAITING_BYTES_MAX));
-        let questions = Readers::new(|| backend.reader());
+    pub fn from_backend(backend: Box<dyn StoreBackend>) -> Result<Self, StoreOpenError> {
+        let sets = Arc::new(BoundedQueue::new(SETS_WAITING_MAX, SETS_WAITING_BYTES_MAX));
+        let readers = ReaderPools::new(|| backend.reader());
         let statements = backend.reader().statements();
-        let arbiters = Arc::new(Arbiters::default());
+        let notifier = Arc::new(CommitNotifier::default());
         let [exporter, lister] = [backend.reader(), backend.reader()].map(Mutex::new);
         let threads = Mutex::new(Vec::new());
-        let erasures = Arc::new(Queue::new(1, 0));
-        let inner = Inner {
+        let erasures = Arc::new(BoundedQueue::new(1, 0));
+        let inner = StoreInner {
             sets,
-            refuses_orphans: backend.refuses_orphans(),
-            questions,
+            rejects_orphans: backend.rejects_orphans(),
+            readers,
             statements,
             format: backend.reader().format(),
             erasures: Arc::clone(&erasures),
-            arbiters,
+            arbiters: notifier,
             exporter,
             lister,
             threads,
         };
-        let (sets, arbiters) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
+        let (sets, notifier) = (Arc::clone(&inner.sets), Arc::clone(&inner.arbiters));
         if let Some(sweeper) = backend.sweeper() {
             let erasures = Arc::clone(&erasures);
             inner.start("store-sweeper", move || sweeper::run(sweeper, &erasures))?;
         }
-        inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &arbiters))?;
-        inner.start("store-pacer", inner.questions.pacer(Arc::clone(&inner.arbiters)))?;
-        for pool in inner.questions.threads() {
-            let arbiters = Arc::clone(&inner.arbiters);
-            inner.start("store-reader", move || pool.run(&arbiters))?;
+        inner.start("store-writer", move || writer::run(backend, &sets, &erasures, &notifier))?;
+        inner.start("store-pacer", inner.readers.pacer(Arc::clone(&inner.arbiters)))?;
+        for pool in inner.readers.threads() {
+            let notifier = Arc::clone(&inner.arbiters);
+            inner.start("store-reader", move || pool.run(&notifier))?;
         }
         Ok(Self { inner: Arc::new(inner), secret: None })
     }
 
     /// The same store, whose exports include this secret.
     #[must_use]
-    pub fn with_secret(self, secret: Option<Secret>) -> Self {
+    pub fn with_secret(self, secret: Option<StoreSecret>) -> Self {
         Self { inner: Arc::clone(&self.inner), secret }
     }
 
-    pub(crate) fn secret(&self) -> Option<Secret> {
+    pub(crate) fn secret(&self) -> Option<StoreSecret> {
         self.secret
     }
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.
-    pub fn register(&self, arbiter: u16, completion: Arc<dyn Completion>) {
+    pub fn register(&self, arbiter: u16, listener: Arc<dyn CommitListener>) {
         let mut completions = self.inner.arbiters.completions.write();
         let at = usize::from(arbiter);
         if completions.len() <= at {
             completions.resize_with(at + 1, || None);
         }
         if let Some(slot) = completions.get_mut(at) {
-            *slot = Some(completion);
+            *slot = Some(listener);
         }
     }
 
@@ -315,9 +317,9 @@ impl Store {
     /// `arbiter`.
     ///
     /// # Errors
-    /// The set is returned. After [`Refused::Full`], keep it and all later ones of its owner until
-    /// [`Completion::room`]. After [`Refused::Closed`], the store is closing, and nothing is committed any more.
-    pub fn write(&self, arbiter: u16, set: WriteSet) -> Result<(), (Refused, WriteSet)> {
+    /// The set is returned. After [`GateError::Full`], keep it and all later ones of its owner until
+    /// [`CommitListener::on_capacity`]. After [`GateError::Closed`], the store is closing, and nothing is committed any more.
+    pub fn write(&self, arbiter: u16, set: WriteSet) -> Result<(), (GateError, WriteSet)> {
         self.push(false, arbiter, set)
     }
 
@@ -326,30 +328,34 @@ impl Store {
     ///
     /// # Errors
     /// As for [`Store::write`].
-    pub fn write_leading(&self, arbiter: u16, set: WriteSet) -> Result<Option<Cork>, (Refused, WriteSet)> {
-        self.push(self.inner.refuses_orphans, arbiter, set)?;
-        Ok(self.inner.refuses_orphans.then(|| Cork(Arc::clone(&self.inner.sets))))
+    pub fn write_with_offer(
+        &self,
+        arbiter: u16,
+        set: WriteSet,
+    ) -> Result<Option<WriteCork>, (GateError, WriteSet)> {
+        self.push(self.inner.rejects_orphans, arbiter, set)?;
+        Ok(self.inner.rejects_orphans.then(|| WriteCork(Arc::clone(&self.inner.sets))))
     }
 
-    fn push(&self, is_quiet: bool, arbiter: u16, set: WriteSet) -> Result<(), (Refused, WriteSet)> {
-        let weight = set.writes.iter().map(Write::bytes).sum();
-        let given_back = |(why, (_, set)): (NotTaken, (u16, WriteSet))| (Refused::from(why), set);
-        self.inner.sets.push_as(is_quiet, arbiter, weight, (arbiter, set)).map_err(given_back)
+    fn push(&self, is_corked: bool, arbiter: u16, set: WriteSet) -> Result<(), (GateError, WriteSet)> {
+        let weight = set.writes.iter().map(StoreWrite::bytes).sum();
+        let given_back = |(why, (_, set)): (EnqueueError, (u16, WriteSet))| (GateError::from(why), set);
+        self.inner.sets.push_as(is_corked, arbiter, weight, (arbiter, set)).map_err(given_back)
     }
 
     /// Accepts a question, and does not wait. The answer includes everything that was reported as committed before.
     ///
     /// # Errors
     /// The question is returned, as in [`Store::write`].
-    pub fn query(&self, question: Question) -> Result<(), (Refused, Question)> {
-        let arbiter = question.arbiter;
-        let queue = self.inner.questions.queue_for(&question);
-        queue.push(arbiter, 0, question).map_err(|(why, question)| (why.into(), question))
+    pub fn query(&self, request: QueryRequest) -> Result<(), (GateError, QueryRequest)> {
+        let arbiter = request.arbiter;
+        let queue = self.inner.readers.queue_for(&request);
+        queue.push(arbiter, 0, request).map_err(|(why, request)| (why.into(), request))
     }
 
     /// The number of waiting write sets and questions.
     pub fn waiting(&self) -> (usize, usize) {
-        (self.inner.sets.len(), self.inner.questions.len())
+        (self.inner.sets.len(), self.inner.readers.len())
     }
 
     /// The time that the engine took for each batch of writes.
@@ -358,7 +364,7 @@ impl Store {
     }
 
     /// The format level of the store. Its calls block.
-    pub fn format(&self) -> Arc<dyn Format> {
+    pub fn format(&self) -> Arc<dyn StoreFormat> {
         Arc::clone(&self.inner.format)
     }
 
@@ -369,7 +375,7 @@ impl Store {
 
     /// Why the engine accepts no more writes, if it has failed: a commit failed, or it panicked. The store must then
     /// be opened again. A [`CommitError::Store`] without a failure concerns only one owner's writes.
-    pub fn failure(&self) -> Option<Failure> {
+    pub fn failure(&self) -> Option<StoreFailure> {
         self.inner.arbiters.failure.get().cloned()
     }
 
@@ -385,15 +391,20 @@ impl Store {
         }
     }
 
-    /// A page of a list, see [`Reader::marks`]. This blocks the calling thread.
+    /// A page of a list, see [`StoreReader::index_entries`]. This blocks the calling thread.
     ///
     /// # Errors
     /// The engine failed, or a mark is damaged.
-    pub fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
-        self.lister().marks(list, after, limit)
+    pub fn index_entries(
+        &self,
+        list: &OwnerList,
+        after: Option<&IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
+        self.lister().index_entries(list, after, limit)
     }
 
-    fn lister(&self) -> MutexGuard<'_, Box<dyn Reader>> {
+    fn lister(&self) -> MutexGuard<'_, Box<dyn StoreReader>> {
         self.inner.lister.lock()
     }
 
@@ -402,13 +413,13 @@ impl Store {
     }
 
     /// Runs `read` with the reader for exports, on the caller's thread.
-    pub(crate) fn with_reader<R>(&self, read: impl FnOnce(&dyn Reader) -> R) -> R {
+    pub(crate) fn with_reader<R>(&self, read: impl FnOnce(&dyn StoreReader) -> R) -> R {
         read(&**self.inner.exporter.lock())
     }
 }
 
-impl Inner {
-    fn start(&self, name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), OpenError> {
+impl StoreInner {
+    fn start(&self, name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), StoreOpenError> {
         let thread = thread::Builder::new().name(name.to_owned()).spawn(run)?;
         self.threads.lock().push(thread);
         Ok(())
@@ -416,23 +427,23 @@ impl Inner {
 
     fn close(&self) {
         self.sets.close();
-        self.questions.close();
+        self.readers.close();
         self.erasures.close();
     }
 }
 
 /// The threads end once they have finished everything that was accepted.
-impl Drop for Inner {
+impl Drop for StoreInner {
     fn drop(&mut self) {
         self.close();
     }
 }
 
-impl From<NotTaken> for Refused {
-    fn from(why: NotTaken) -> Self {
+impl From<EnqueueError> for GateError {
+    fn from(why: EnqueueError) -> Self {
         match why {
-            NotTaken::Full => Self::Full,
-            NotTaken::Closed => Self::Closed,
+            EnqueueError::Full => Self::Full,
+            EnqueueError::Closed => Self::Closed,
         }
     }
 }

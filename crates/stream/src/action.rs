@@ -1,19 +1,19 @@
 //! The requests of a stream to its caller.
 
-use stentor_auth::{Mechanism, PlainCheck, ProviderLogin, SaslFailure};
+use stentor_auth::{Mechanism, PasswordCheck, ProviderLogin, SaslFailure};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StreamCondition, StreamError};
 
 use crate::xep_0484::ClientLogin;
 
 /// The result of [`ClientStream::receive`](crate::ClientStream::receive).
 #[derive(Debug)]
-pub enum Progress {
+pub enum ClientStreamProgress {
     /// All input was read: call again with more.
     More,
-    /// An answer is outstanding (see the last [`Action`]): call again after it, with the input that is left.
+    /// An answer is outstanding (see the last [`ClientStreamAction`]): call again after it, with the input that is left.
     Wait,
     /// Do this, then call again with the input that is left, even if there is none.
-    Action(Action),
+    ClientStreamAction(ClientStreamAction),
     /// The stream is over: write what is in `output`, then close the connection. Nothing more is read.
     Ended,
 }
@@ -21,14 +21,14 @@ pub enum Progress {
 /// A request to the caller. Some variants need an answer, and name the method for it. Until then, `receive` reads
 /// nothing.
 #[derive(Debug)]
-pub enum Action {
+pub enum ClientStreamAction {
     /// Write what is in `output`, drop every byte of input that was read, do the TLS handshake, and answer with
     /// [`tls_established`](crate::ClientStream::tls_established). If the handshake fails, cut the connection.
     StartTls {
         /// The virtual host that the client named: the certificate to use if there is no SNI.
         host: String,
     },
-    /// Look up the account's credentials, and answer with [`credentials`](crate::ClientStream::credentials). If too
+    /// Look up the account's credentials, and answer with [`credentials`](crate::ClientStream::on_credentials). If too
     /// many attempts have failed, answer with [`postpone_authentication`](crate::ClientStream::postpone_authentication)
     /// instead.
     NeedCredentials {
@@ -36,11 +36,11 @@ pub enum Action {
         account: BareJid,
     },
     /// Blocking work for a thread of its own: run the check, answer with
-    /// [`verified`](crate::ClientStream::verified).
-    Verify(PlainCheck),
-    /// Ask the domain's provider, and answer with [`provided`](crate::ClientStream::provided) or with
+    /// [`on_verdict`](crate::ClientStream::on_password_verdict).
+    Verify(PasswordCheck),
+    /// Ask the domain's provider, and answer with [`provided`](crate::ClientStream::on_provider_verdict) or with
     /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
-    AskProvider(Box<ProviderLogin>),
+    CheckWithProvider(Box<ProviderLogin>),
     /// The client has authenticated. The stream needs no answer.
     Authenticated {
         /// The account.
@@ -49,7 +49,7 @@ pub enum Action {
         mechanism: Mechanism,
     },
     /// XEP-0484: the client says that it has a token. Look up its stored data, and answer with
-    /// [`client_found`](crate::ClientStream::client_found) or with
+    /// [`client_found`](crate::ClientStream::on_client_lookup) or with
     /// [`postpone_authentication`](crate::ClientStream::postpone_authentication).
     NeedClient {
         /// The account that the client names. It is not proved yet.
@@ -58,8 +58,8 @@ pub enum Action {
         id: String,
     },
     /// The authenticated client has identified its installation. Store that, with its next token, and answer with
-    /// [`client_noted`](crate::ClientStream::client_noted).
-    Client(Box<ClientLogin>),
+    /// [`client_noted`](crate::ClientStream::on_client_recorded).
+    RecordClient(Box<ClientLogin>),
     /// Authentication failed, and `<failure/>` is in the output. The client may try again. The caller counts failures
     /// for each account and address.
     AuthenticationFailed {
@@ -69,7 +69,7 @@ pub enum Action {
         failure: SaslFailure,
     },
     /// XEP-0077 3.1: a client without authentication asks for the registration form, or registers. Answer with
-    /// [`registration_answered`](crate::ClientStream::registration_answered).
+    /// [`registration_answered`](crate::ClientStream::send_registration_response).
     Register {
         /// The host of the requested account.
         host: String,
@@ -77,14 +77,14 @@ pub enum Action {
         /// 4). Ignore its addresses.
         request: Box<Stanza>,
     },
-    /// Bind this resource; answer with [`bound`](crate::ClientStream::bound) (the same or, on a conflict, another)
-    /// or with [`bind_refused`](crate::ClientStream::bind_refused).
+    /// Bind this resource; answer with [`bound`](crate::ClientStream::on_bound) (the same or, on a conflict, another)
+    /// or with [`bind_refused`](crate::ClientStream::on_bind_rejected).
     Bind {
         /// The address. Its resource is the client's choice, or a random one.
         jid: FullJid,
     },
     /// XEP-0198 5: resume this session of the authenticated account; answer with
-    /// [`resumed`](crate::ClientStream::resumed) or [`resume_failed`](crate::ClientStream::resume_failed).
+    /// [`resumed`](crate::ClientStream::on_resumed) or [`resume_failed`](crate::ClientStream::on_resume_failed).
     Resume {
         /// The session's id from the client.
         previd: String,
@@ -92,29 +92,29 @@ pub enum Action {
         h: u32,
     },
     /// XEP-0198 3: count stanzas from here on; answer with
-    /// [`management_enabled`](crate::ClientStream::management_enabled) or
-    /// [`management_refused`](crate::ClientStream::management_refused).
-    Enable {
+    /// [`management_enabled`](crate::ClientStream::on_sm_enabled) or
+    /// [`management_refused`](crate::ClientStream::on_sm_rejected).
+    EnableSm {
         /// True if the client wants to be able to resume.
         resume: bool,
         /// For how many seconds the client wants the session to be kept.
         max: Option<u32>,
     },
     /// XEP-0386 3.2: the resource that the client requested in its authentication is bound. Start its session with
-    /// these options. Answer with [`begun`](crate::ClientStream::begun).
-    Begin {
+    /// these options. Answer with [`begun`](crate::ClientStream::on_session_started).
+    BeginSession {
         /// True if the client wants copies of the messages of its account's other clients (XEP-0280).
         carbons: bool,
-        /// True if somebody is using the client, as in [`Action::ClientState`].
+        /// True if somebody is using the client, as in [`ClientStreamAction::ClientState`].
         is_active: bool,
     },
     /// A stanza, its `from` absent or the client's own bare or full JID. It counts as received.
     Stanza(Stanza),
     /// A stanza that the stream has handled itself: a malformed one, or a request about the stream. It counts as
     /// received and handled. Send the answer, if there is one, like any other stanza, and count it as sent.
-    Answered(Option<Box<Stanza>>),
+    HandledByStream(Option<Box<Stanza>>),
     /// XEP-0198 4, `<r/>`: the client asks how many stanzas were handled. Answer with
-    /// [`handled`](crate::ClientStream::handled). One answer is enough for a batch of input.
+    /// [`handled`](crate::ClientStream::send_ack). One answer is enough for a batch of input.
     AckRequest,
     /// XEP-0198 4, `<a/>`: the client has handled this number of stanzas. If that is more than were sent, call
     /// [`handled_count_too_high`](crate::ClientStream::handled_count_too_high).
@@ -126,24 +126,24 @@ pub enum Action {
     },
     /// The client closed its stream. Send the remaining stanzas, then call [`close`](crate::ClientStream::close).
     Closed,
-    /// The stream ended with this error, which is in the output. [`Progress::Ended`] follows.
+    /// The stream ended with this error, which is in the output. [`ClientStreamProgress::Ended`] follows.
     Failed(StreamError),
 }
 
 /// The deadline that the caller must watch. The times are in [`crate::limits`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deadline {
-    /// No resource is bound yet. After [`NEGOTIATION_TIME_MAX`](crate::limits::NEGOTIATION_TIME_MAX) since the
+pub enum StreamDeadline {
+    /// No resource is bound yet. After [`NEGOTIATION_TIMEOUT`](crate::limits::NEGOTIATION_TIMEOUT) since the
     /// connection, call [`fail`](crate::ClientStream::fail) with `connection-timeout`.
     Negotiation,
     /// The TLS handshake is under way. Close the connection after
-    /// [`HANDSHAKE_TIME_MAX`](crate::limits::HANDSHAKE_TIME_MAX) since `StartTls`, or at the deadline of
+    /// [`HANDSHAKE_TIMEOUT`](crate::limits::HANDSHAKE_TIMEOUT) since `StartTls`, or at the deadline of
     /// `Negotiation`.
     Handshake,
     /// An element is incomplete. If the client stalls within it, call `fail` with `policy-violation`.
     Element,
     /// The server has closed its stream. Close the connection after
-    /// [`CLOSE_TIME_MAX`](crate::limits::CLOSE_TIME_MAX).
+    /// [`CLOSE_TIMEOUT`](crate::limits::CLOSE_TIMEOUT).
     Close,
     /// No deadline: the client may be silent. Use pings or requests for acknowledgement to check whether it is still
     /// connected.
@@ -152,19 +152,19 @@ pub enum Deadline {
 
 /// Why a client cannot log in at this time, whether its password is right or not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Postponed {
+pub enum PostponeReason {
     /// The server cannot check the login.
-    Fault,
+    ServerError,
     /// Too many logins from the client's address have failed.
     TooManyFailures,
 }
 
-impl From<Postponed> for StreamError {
-    fn from(why: Postponed) -> Self {
+impl From<PostponeReason> for StreamError {
+    fn from(why: PostponeReason) -> Self {
         match why {
-            Postponed::Fault => Self::new(StreamCondition::InternalServerError)
+            PostponeReason::ServerError => Self::new(StreamCondition::InternalServerError)
                 .with_text("Nobody can log in at the moment. Try again later."),
-            Postponed::TooManyFailures => Self::new(StreamCondition::PolicyViolation)
+            PostponeReason::TooManyFailures => Self::new(StreamCondition::PolicyViolation)
                 .with_text("Too many logins from this address have failed. Try again in a minute."),
         }
     }

@@ -5,34 +5,35 @@ use std::mem;
 use std::sync::Arc;
 
 use stentor_auth::{
-    Exchange, Fault, Found, Mechanism, Offer, PlainVerdict, ProviderVerdict, SaslFailure, ServerNonce, Step,
-    TokenProof, TokenVerdict, payload,
+    AuthBackendError, CredentialLookup, Mechanism, MechanismOffer, PasswordVerdict, ProviderVerdict,
+    SaslExchange, SaslFailure, SaslStep, ServerNonce, TokenProof, TokenVerdict, payload,
 };
-use stentor_xml::{Limits, RawElement};
+use stentor_xml::{RawElement, XmlLimits};
 use stentor_xmpp::{
-    BareJid, Condition, IqType, Stanza, StanzaError, StanzaFault, StreamCondition, StreamError, ns,
+    BareJid, InvalidStanzaError, IqType, Stanza, StanzaCondition, StanzaError, StreamCondition, StreamError,
+    ns,
 };
 
-use crate::action::{Action, Postponed};
-use crate::binding::Binding;
+use crate::action::{ClientStreamAction, PostponeReason};
+use crate::binding::BindingStage;
 use crate::features::is_name_of;
-use crate::settings::Host;
-use crate::stage::{Layer, Next, Shared, Stage};
-use crate::xep_0388::{self, Inline};
-use crate::xep_0484::FoundClient;
+use crate::settings::VirtualHost;
+use crate::stage::{ClientSecurity, ClientStage, ClientStreamContext, ClientTransition};
+use crate::xep_0388::{self, InlineRequests};
+use crate::xep_0484::TokenLookup;
 
 /// The stage of a client that may authenticate.
 #[derive(Debug)]
-pub(crate) struct Authenticating {
-    host: Arc<Host>,
-    offer: Offer,
-    turn: Turn,
+pub(crate) struct AuthenticationStage {
+    host: Arc<VirtualHost>,
+    offer: MechanismOffer,
+    state: AuthenticationState,
     /// The account in the exchange, once the client has named it.
     account: Option<BareJid>,
     /// The account in the stream's header.
-    named: Option<BareJid>,
+    header_account: Option<BareJid>,
     /// The other requests of the client, in an exchange by XEP-0388.
-    inline: Option<Box<Inline>>,
+    inline: Option<Box<InlineRequests>>,
     /// True if the client has shown the token of an invitation (XEP-0445).
     is_invited: bool,
     failures: u8,
@@ -40,27 +41,31 @@ pub(crate) struct Authenticating {
 
 /// The next step of the exchange.
 #[derive(Debug)]
-enum Turn {
+enum AuthenticationState {
     /// The client sends `<auth/>`.
     Idle,
     /// The client sends `<response/>`.
-    Client(Exchange),
+    AwaitingClient(SaslExchange),
     /// The caller answers.
-    Caller(Exchange),
+    AwaitingCaller(SaslExchange),
     /// The caller looks up a client that says it has a token.
-    Token(TokenProof),
+    AwaitingToken(TokenProof),
     /// The caller answers a registration, or a request for its form.
     Register { is_form: bool, is_invitation: bool },
 }
 
-impl Authenticating {
-    pub(crate) fn new(host: Arc<Host>, offer: Offer, named: Option<BareJid>) -> Self {
+impl AuthenticationStage {
+    pub(crate) fn new(
+        host: Arc<VirtualHost>,
+        offer: MechanismOffer,
+        header_account: Option<BareJid>,
+    ) -> Self {
         Self {
             host,
             offer,
-            turn: Turn::Idle,
+            state: AuthenticationState::Idle,
             account: None,
-            named,
+            header_account,
             inline: None,
             is_invited: false,
             failures: 0,
@@ -68,52 +73,57 @@ impl Authenticating {
     }
 
     /// The limits of the client's elements in this stage.
-    pub(crate) fn limits(&self, shared: &Shared) -> Limits {
-        self.host.login_limits(shared.settings.unbound_limits)
+    pub(crate) fn limits(&self, context: &ClientStreamContext) -> XmlLimits {
+        self.host.login_limits(context.settings.unbound_limits)
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        matches!(self.turn, Turn::Caller(_) | Turn::Token(_) | Turn::Register { .. })
+        matches!(
+            self.state,
+            AuthenticationState::AwaitingCaller(_)
+                | AuthenticationState::AwaitingToken(_)
+                | AuthenticationState::Register { .. }
+        )
     }
 
-    pub(crate) fn element(
+    pub(crate) fn on_element(
         &mut self,
         element: &RawElement<'_>,
-        shared: &mut Shared,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
+    ) -> ClientTransition {
         let is_asked = |name, namespace| element.child(name, namespace).is_some();
         if element.is("iq", ns::CLIENT) && (is_asked("query", ns::REGISTER) || is_asked("preauth", ns::PARS))
         {
-            return self.register(element, shared, out);
+            return self.register(element, context, out);
         }
         let is_sasl2 = element.namespace() == ns::SASL2 && self.host.sasl2;
         if element.namespace() != ns::SASL && !is_sasl2 {
-            return shared.unexpected(element, out);
+            return context.on_unexpected_element(element, out);
         }
-        let turn = mem::replace(&mut self.turn, Turn::Idle);
+        let state = mem::replace(&mut self.state, AuthenticationState::Idle);
         let is_start = element.name() == if is_sasl2 { "authenticate" } else { "auth" };
-        if is_start || matches!(turn, Turn::Idle) {
+        if is_start || matches!(state, AuthenticationState::Idle) {
             self.inline = is_sasl2.then(Box::default);
         }
-        let step = match (element.name(), turn) {
+        let step = match (element.name(), state) {
             // 6.4.2: the exchange under way is dropped. It may have caused a look-up, so it counts as a failure.
-            (_, turn @ (Turn::Idle | Turn::Client(_))) if is_start => {
-                if matches!(turn, Turn::Client(_)) {
+            (_, state @ (AuthenticationState::Idle | AuthenticationState::AwaitingClient(_))) if is_start => {
+                if matches!(state, AuthenticationState::AwaitingClient(_)) {
                     self.account = None;
-                    self.count_failure(shared)?;
+                    self.count_failure(context)?;
                 }
                 if is_sasl2 && element.attribute("mechanism").is_some_and(|name| name.starts_with("HT-")) {
-                    return match self.by_token(element, shared) {
+                    return match self.start_token_auth(element, context) {
                         Ok(()) => Ok(None),
-                        Err(failure) => self.fail(failure, shared, out),
+                        Err(failure) => self.fail(failure, context, out),
                     };
                 }
-                if is_sasl2 { self.authenticate(element, shared) } else { self.auth(element, shared) }
+                if is_sasl2 { self.start_sasl2(element, context) } else { self.start_sasl(element, context) }
             }
-            ("response", Turn::Client(mut exchange)) => {
+            ("response", AuthenticationState::AwaitingClient(mut exchange)) => {
                 match text(element).and_then(|t| payload::decode_response(&t)) {
-                    Ok(message) => Ok((exchange.response(&message), exchange)),
+                    Ok(message) => Ok((exchange.on_response(&message), exchange)),
                     Err(failure) => Err(failure),
                 }
             }
@@ -124,72 +134,76 @@ impl Authenticating {
             _ => return Err(StreamCondition::UnsupportedStanzaType.into()),
         };
         match step {
-            Ok((step, exchange)) => self.step(step, exchange, shared, out),
-            Err(failure) => self.fail(failure, shared, out),
+            Ok((step, exchange)) => self.handle_step(step, exchange, context, out),
+            Err(failure) => self.fail(failure, context, out),
         }
     }
 
     /// Begins an exchange by XEP-0388 2.3.
-    fn authenticate(
+    fn start_sasl2(
         &mut self,
         element: &RawElement<'_>,
-        shared: &mut Shared,
-    ) -> Result<(Step, Exchange), SaslFailure> {
+        context: &mut ClientStreamContext,
+    ) -> Result<(SaslStep, SaslExchange), SaslFailure> {
         let mechanism = element.attribute("mechanism").ok_or(SaslFailure::InvalidMechanism)?;
-        let nonce = ServerNonce::from_random(shared.random());
-        let mut exchange = Exchange::start(&self.offer, &mechanism, nonce, &shared.settings.secret)?;
-        let (inline, response) = Inline::read(element)?;
+        let nonce = ServerNonce::from_random(context.random());
+        let mut exchange = SaslExchange::start(&self.offer, &mechanism, nonce, &context.settings.secret)?;
+        let (inline, response) = InlineRequests::parse(element)?;
         self.inline = Some(Box::new(inline));
-        Ok((exchange.initial(response.as_deref()), exchange))
+        Ok((exchange.on_initial_response(response.as_deref()), exchange))
     }
 
     /// Begins an authentication by token (XEP-0484 3.4).
-    fn by_token(&mut self, element: &RawElement<'_>, shared: &mut Shared) -> Result<(), SaslFailure> {
+    fn start_token_auth(
+        &mut self,
+        element: &RawElement<'_>,
+        context: &mut ClientStreamContext,
+    ) -> Result<(), SaslFailure> {
         let mechanism = element.attribute("mechanism").unwrap_or_default();
-        let (inline, response) = Inline::read(element)?;
+        let (inline, response) = InlineRequests::parse(element)?;
         let proof = self.offer.token_proof(&mechanism, &response.unwrap_or_default())?;
-        let client = inline.client.as_ref().filter(|_| inline.wishes.fast.is_some());
+        let client = inline.client.as_ref().filter(|_| inline.token_request.fast.is_some());
         let id = client.ok_or(SaslFailure::MalformedRequest)?.id.clone();
         let account = proof.identity().clone();
         self.account = Some(account.clone());
         self.inline = Some(Box::new(inline));
-        shared.action = Some(Action::NeedClient { account, id });
-        self.turn = Turn::Token(proof);
+        context.action = Some(ClientStreamAction::NeedClient { account, id });
+        self.state = AuthenticationState::AwaitingToken(proof);
         Ok(())
     }
 
-    /// The caller's answer to [`Action::NeedClient`].
-    pub(crate) fn client_found(
+    /// The caller's answer to [`ClientStreamAction::NeedClient`].
+    pub(crate) fn on_client_lookup(
         &mut self,
-        found: Result<Option<FoundClient>, Fault>,
-        shared: &mut Shared,
+        found: Result<Option<TokenLookup>, AuthBackendError>,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
-        let proof = match mem::replace(&mut self.turn, Turn::Idle) {
-            Turn::Token(proof) => proof,
-            turn => {
-                self.turn = turn;
+    ) -> ClientTransition {
+        let proof = match mem::replace(&mut self.state, AuthenticationState::Idle) {
+            AuthenticationState::AwaitingToken(proof) => proof,
+            state => {
+                self.state = state;
                 return Ok(None);
             }
         };
-        let Ok(found) = found else { return self.put_off(Postponed::Fault, shared) };
+        let Ok(found) = found else { return self.end_temporarily(PostponeReason::ServerError, context) };
         let login = self.inline.as_ref().and_then(|inline| inline.client.as_ref());
-        let verdict = found.zip(login).map(|(found, login)| found.check(&proof, &login.id, shared));
+        let verdict = found.zip(login).map(|(found, login)| found.check(&proof, &login.id, context));
         match verdict {
-            Some(TokenVerdict::Good { .. }) if self.is_another(proof.identity()) => {
-                self.fail(SaslFailure::InvalidAuthzid, shared, out)
+            Some(TokenVerdict::Valid { .. }) if self.is_other_account(proof.identity()) => {
+                self.fail(SaslFailure::InvalidAuthzid, context, out)
             }
-            Some(TokenVerdict::Good { number, answer, is_old }) => {
+            Some(TokenVerdict::Valid { number, server_proof, needs_renewal }) => {
                 let mut inline = self.inline.take().unwrap_or_default();
-                inline.data = Some(xep_0388::encode(&answer));
+                inline.data = Some(xep_0388::encode(&server_proof));
                 if let Some(client) = &mut inline.client {
-                    client.used = Some((number.into(), inline.wishes.fast == Some(true)));
+                    client.used = Some((number.into(), inline.token_request.fast == Some(true)));
                 }
-                let old = Some(proof.mechanism()).filter(|_| is_old);
-                Ok(Some(self.succeed(proof.identity().clone(), proof.mechanism(), inline, old, shared)))
+                let old = Some(proof.mechanism()).filter(|_| needs_renewal);
+                Ok(Some(self.succeed(proof.identity().clone(), proof.mechanism(), inline, old, context)))
             }
-            Some(TokenVerdict::Expired) => self.fail(SaslFailure::CredentialsExpired, shared, out),
-            Some(TokenVerdict::Wrong) | None => self.fail(SaslFailure::NotAuthorized, shared, out),
+            Some(TokenVerdict::Expired) => self.fail(SaslFailure::CredentialsExpired, context, out),
+            Some(TokenVerdict::Invalid) | None => self.fail(SaslFailure::NotAuthorized, context, out),
         }
     }
 
@@ -199,96 +213,106 @@ impl Authenticating {
         &self,
         account: BareJid,
         mechanism: Mechanism,
-        mut inline: Box<Inline>,
+        mut inline: Box<InlineRequests>,
         old: Option<Mechanism>,
-        shared: &mut Shared,
-    ) -> Stage {
+        context: &mut ClientStreamContext,
+    ) -> ClientStage {
         if let Some(client) = &mut inline.client {
-            client.resource = xep_0388::resource(&account, &client.id, shared);
-            client.grant(inline.wishes.grants(&self.offer, old), shared);
+            client.resource = xep_0388::resource(&account, &client.id, context);
+            client.grant(inline.token_request.next_token_mechanism(&self.offer, old), context);
         }
-        shared.action = Some(Action::Authenticated { account: account.clone(), mechanism });
-        Stage::Binding(Box::new(Binding::inline(Arc::clone(&self.host), account, inline)))
+        context.action = Some(ClientStreamAction::Authenticated { account: account.clone(), mechanism });
+        ClientStage::Binding(Box::new(BindingStage::inline(Arc::clone(&self.host), account, inline)))
     }
 
     /// Begins an exchange by `<auth/>` (6.4.2).
-    fn auth(
+    fn start_sasl(
         &mut self,
         element: &RawElement<'_>,
-        shared: &mut Shared,
-    ) -> Result<(Step, Exchange), SaslFailure> {
+        context: &mut ClientStreamContext,
+    ) -> Result<(SaslStep, SaslExchange), SaslFailure> {
         let mechanism = element.attribute("mechanism").ok_or(SaslFailure::InvalidMechanism)?;
-        let nonce = ServerNonce::from_random(shared.random());
-        let mut exchange = Exchange::start(&self.offer, &mechanism, nonce, &shared.settings.secret)?;
+        let nonce = ServerNonce::from_random(context.random());
+        let mut exchange = SaslExchange::start(&self.offer, &mechanism, nonce, &context.settings.secret)?;
         let response = payload::decode_initial(&text(element)?)?;
-        Ok((exchange.initial(response.as_deref()), exchange))
+        Ok((exchange.on_initial_response(response.as_deref()), exchange))
     }
 
-    pub(crate) fn credentials(
+    pub(crate) fn on_credentials(
         &mut self,
-        found: Result<Found, Fault>,
-        shared: &mut Shared,
+        lookup: Result<CredentialLookup, AuthBackendError>,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
-        self.answer(|exchange| exchange.credentials(found), shared, out)
+    ) -> ClientTransition {
+        self.continue_exchange(|exchange| exchange.on_credentials(lookup), context, out)
     }
 
-    pub(crate) fn verified(&mut self, verdict: PlainVerdict, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
-        self.answer(|exchange| exchange.verified(verdict), shared, out)
+    pub(crate) fn on_password_verdict(
+        &mut self,
+        verdict: PasswordVerdict,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
+        self.continue_exchange(|exchange| exchange.on_password_verdict(verdict), context, out)
     }
 
-    pub(crate) fn provided(
+    pub(crate) fn on_provider_verdict(
         &mut self,
         verdict: ProviderVerdict,
-        shared: &mut Shared,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
-        self.answer(|exchange| exchange.provided(verdict), shared, out)
+    ) -> ClientTransition {
+        self.continue_exchange(|exchange| exchange.on_provider_verdict(verdict), context, out)
     }
 
     /// Handles the caller's answer. An unexpected answer is ignored.
-    fn answer(
+    fn continue_exchange(
         &mut self,
-        answer: impl FnOnce(&mut Exchange) -> Step,
-        shared: &mut Shared,
+        response: impl FnOnce(&mut SaslExchange) -> SaslStep,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
-        match mem::replace(&mut self.turn, Turn::Idle) {
-            Turn::Caller(mut exchange) => {
-                let step = answer(&mut exchange);
-                self.step(step, exchange, shared, out)
+    ) -> ClientTransition {
+        match mem::replace(&mut self.state, AuthenticationState::Idle) {
+            AuthenticationState::AwaitingCaller(mut exchange) => {
+                let step = response(&mut exchange);
+                self.handle_step(step, exchange, context, out)
             }
-            turn => {
-                self.turn = turn;
+            state => {
+                self.state = state;
                 Ok(None)
             }
         }
     }
 
     /// Handles a request to register (XEP-0077 3.1).
-    fn register(&mut self, element: &RawElement<'_>, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+    fn register(
+        &mut self,
+        element: &RawElement<'_>,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
         match Stanza::from_raw(element, ns::CLIENT) {
             // XEP-0077 3.1: a host without registration answers with an error, and the stream continues.
             Ok(request) if !self.may_register(&request) => {
                 let text = "An account is to be had by invitation alone.";
-                let error = StanzaError::from(Condition::ServiceUnavailable);
+                let error = StanzaError::from(StanzaCondition::ServiceUnavailable);
                 let error = if self.host.invitations { error.with_text(text) } else { error };
-                if let Some(mut answer) = request.error_reply(error) {
-                    answer.set_to(None);
-                    shared.framing.stanza(&answer, out);
+                if let Some(mut response) = request.error_reply(error) {
+                    response.set_to(None);
+                    context.framing.write_stanza(&response, out);
                 }
             }
             Ok(request) if matches!(request.iq_type(), IqType::Get | IqType::Set) => {
                 let (host, is_form) = (self.host.domain.clone(), request.iq_type() == IqType::Get);
                 let is_invitation = request.has_child("preauth", ns::PARS);
-                shared.action = Some(Action::Register { host, request: Box::new(request) });
-                self.turn = Turn::Register { is_form, is_invitation };
+                context.action = Some(ClientStreamAction::Register { host, request: Box::new(request) });
+                self.state = AuthenticationState::Register { is_form, is_invitation };
             }
-            Ok(_) | Err(StanzaFault::Drop) => {}
-            Err(StanzaFault::Stanza(answer)) => shared.framing.stanza(&answer, out),
-            Err(StanzaFault::Stream(error)) => return Err(error),
+            Ok(_) | Err(InvalidStanzaError::Drop) => {}
+            Err(InvalidStanzaError::Stanza(response)) => context.framing.write_stanza(&response, out),
+            Err(InvalidStanzaError::Stream(error)) => return Err(error),
         }
-        shared.refused()
+        context.count_rejection()
     }
 
     fn may_register(&self, request: &Stanza) -> bool {
@@ -301,104 +325,135 @@ impl Authenticating {
     }
 
     /// The caller's answer to a request to register.
-    pub(crate) fn registered(&mut self, answer: &Stanza, shared: &mut Shared, out: &mut Vec<u8>) {
-        let Turn::Register { is_form, is_invitation } = self.turn else { return };
-        self.turn = Turn::Idle;
-        match answer.iq_type() {
+    pub(crate) fn on_registration_response(
+        &mut self,
+        response: &Stanza,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) {
+        let AuthenticationState::Register { is_form, is_invitation } = self.state else { return };
+        self.state = AuthenticationState::Idle;
+        match response.iq_type() {
             IqType::Result if is_invitation => self.is_invited = true,
             IqType::Result if !is_form => {
                 // An invitation is good for one account.
                 self.is_invited = false;
-                shared.forget_refusals();
+                context.reset_rejections();
             }
             _ => {}
         }
-        shared.framing.stanza(answer, out);
+        context.framing.write_stanza(response, out);
     }
 
-    fn step(&mut self, step: Step, exchange: Exchange, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+    fn handle_step(
+        &mut self,
+        step: SaslStep,
+        exchange: SaslExchange,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
         match step {
-            Step::Challenge(data) => {
+            SaslStep::Challenge(data) => {
                 let namespace = if self.inline.is_some() { ns::SASL2 } else { ns::SASL };
-                write("challenge", namespace, &payload::encode_challenge(&data), shared, out);
-                self.turn = Turn::Client(exchange);
+                write("challenge", namespace, &payload::encode_challenge(&data), context, out);
+                self.state = AuthenticationState::AwaitingClient(exchange);
             }
-            Step::NeedCredentials { identity } => {
+            SaslStep::NeedCredentials { identity } => {
                 self.account = Some(identity.clone());
-                shared.action = Some(Action::NeedCredentials { account: identity });
-                self.turn = Turn::Caller(exchange);
+                context.action = Some(ClientStreamAction::NeedCredentials { account: identity });
+                self.state = AuthenticationState::AwaitingCaller(exchange);
             }
-            Step::Verify(check) => {
-                shared.action = Some(Action::Verify(check));
-                self.turn = Turn::Caller(exchange);
+            SaslStep::Verify(check) => {
+                context.action = Some(ClientStreamAction::Verify(check));
+                self.state = AuthenticationState::AwaitingCaller(exchange);
             }
-            Step::AskProvider(login) => {
+            SaslStep::CheckWithProvider(login) => {
                 self.account.clone_from(&login.account);
-                shared.action = Some(Action::AskProvider(Box::new(login)));
-                self.turn = Turn::Caller(exchange);
+                context.action = Some(ClientStreamAction::CheckWithProvider(Box::new(login)));
+                self.state = AuthenticationState::AwaitingCaller(exchange);
             }
             // XEP-0388 2.3: "If the stream's from attribute does not match ... the server MUST fail the authentication".
-            Step::Success { identity, .. } if self.inline.is_some() && self.is_another(&identity) => {
-                return self.fail(SaslFailure::InvalidAuthzid, shared, out);
+            SaslStep::Success { identity, .. }
+                if self.inline.is_some() && self.is_other_account(&identity) =>
+            {
+                return self.fail(SaslFailure::InvalidAuthzid, context, out);
             }
-            Step::Success { identity, data } if self.inline.is_some() => {
+            SaslStep::Success { identity, data } if self.inline.is_some() => {
                 let mut inline = self.inline.take().unwrap_or_default();
                 inline.data = data.as_deref().map(xep_0388::encode);
-                return Ok(Some(self.succeed(identity, exchange.mechanism(), inline, None, shared)));
+                return Ok(Some(self.succeed(identity, exchange.mechanism(), inline, None, context)));
             }
-            Step::Success { identity, data } => {
+            SaslStep::Success { identity, data } => {
                 let data = data.as_deref().map(payload::encode_success).unwrap_or_default();
-                write("success", ns::SASL, &data, shared, out);
+                write("success", ns::SASL, &data, context, out);
                 let mechanism = exchange.mechanism();
-                shared.action = Some(Action::Authenticated { account: identity.clone(), mechanism });
-                let layer = Layer::Authenticated { host: Arc::clone(&self.host), account: identity };
-                return Ok(Some(Stage::Header(layer)));
+                context.action =
+                    Some(ClientStreamAction::Authenticated { account: identity.clone(), mechanism });
+                let security =
+                    ClientSecurity::Authenticated { host: Arc::clone(&self.host), account: identity };
+                return Ok(Some(ClientStage::Header(security)));
             }
-            Step::Failure(failure) => return self.fail(failure, shared, out),
+            SaslStep::Failure(failure) => return self.fail(failure, context, out),
         }
         Ok(None)
     }
 
     /// The caller postpones the exchange under way. Without one, nothing happens.
-    pub(crate) fn postpone(&mut self, why: Postponed, shared: &mut Shared) -> Next {
-        match self.turn {
-            Turn::Client(_) | Turn::Caller(_) | Turn::Token(_) => self.put_off(why, shared),
-            Turn::Idle | Turn::Register { .. } => Ok(None),
+    pub(crate) fn postpone(
+        &mut self,
+        why: PostponeReason,
+        context: &mut ClientStreamContext,
+    ) -> ClientTransition {
+        match self.state {
+            AuthenticationState::AwaitingClient(_)
+            | AuthenticationState::AwaitingCaller(_)
+            | AuthenticationState::AwaitingToken(_) => self.end_temporarily(why, context),
+            AuthenticationState::Idle | AuthenticationState::Register { .. } => Ok(None),
         }
     }
 
     /// Ends the stream in place of `<temporary-auth-failure/>` (6.5.11). Apps take any SASL failure for a wrong
     /// password, and Monal then disables the account.
-    fn put_off(&mut self, why: Postponed, shared: &mut Shared) -> Next {
-        self.turn = Turn::Idle;
+    fn end_temporarily(
+        &mut self,
+        why: PostponeReason,
+        context: &mut ClientStreamContext,
+    ) -> ClientTransition {
+        self.state = AuthenticationState::Idle;
         let (account, failure) = (self.account.take(), SaslFailure::TemporaryAuthFailure);
-        shared.action = Some(Action::AuthenticationFailed { account, failure });
+        context.action = Some(ClientStreamAction::AuthenticationFailed { account, failure });
         Err(why.into())
     }
 
-    fn is_another(&self, identity: &BareJid) -> bool {
-        self.named.as_ref().is_some_and(|named| !is_name_of(named, identity))
+    fn is_other_account(&self, identity: &BareJid) -> bool {
+        self.header_account.as_ref().is_some_and(|header_account| !is_name_of(header_account, identity))
     }
 
     /// For a failed authentication (6.4.5).
-    fn fail(&mut self, failure: SaslFailure, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+    fn fail(
+        &mut self,
+        failure: SaslFailure,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
         if failure == SaslFailure::TemporaryAuthFailure {
-            return self.put_off(Postponed::Fault, shared);
+            return self.end_temporarily(PostponeReason::ServerError, context);
         }
-        self.turn = Turn::Idle;
-        shared.write(out, |out| match self.inline.take() {
+        self.state = AuthenticationState::Idle;
+        context.write(out, |out| match self.inline.take() {
             Some(_) => xep_0388::write_failure(failure, out),
             None => failure.write_to(out),
         });
-        shared.action = Some(Action::AuthenticationFailed { account: self.account.take(), failure });
-        self.count_failure(shared)?;
+        context.action =
+            Some(ClientStreamAction::AuthenticationFailed { account: self.account.take(), failure });
+        self.count_failure(context)?;
         Ok(None)
     }
 
     /// For a failed authentication (6.4.5).
-    fn count_failure(&mut self, shared: &Shared) -> Result<(), StreamError> {
+    fn count_failure(&mut self, context: &ClientStreamContext) -> Result<(), StreamError> {
         self.failures = self.failures.saturating_add(1);
-        if self.failures >= shared.settings.authentications_max {
+        if self.failures >= context.settings.authentications_max {
             let text = "Too many failed authentications.";
             return Err(StreamError::new(StreamCondition::PolicyViolation).with_text(text));
         }
@@ -416,8 +471,8 @@ fn text(element: &RawElement<'_>) -> Result<String, SaslFailure> {
     Ok(if written.contains(['&', '<', '\r']) { element.to_element().text() } else { written.to_owned() })
 }
 
-fn write(name: &str, namespace: &str, data: &str, shared: &Shared, out: &mut Vec<u8>) {
-    shared.write(out, |out| {
+fn write(name: &str, namespace: &str, data: &str, context: &ClientStreamContext, out: &mut Vec<u8>) {
+    context.write(out, |out| {
         for part in ["<", name, " xmlns='", namespace, "'>", data, "</", name, ">"] {
             out.push_str(part);
         }

@@ -3,114 +3,136 @@
 use std::sync::Arc;
 
 use stentor_xml::{Element, RawElement};
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, Stanza, StanzaFault, StreamCondition, ns};
+use stentor_xmpp::{
+    FullJid, InvalidStanzaError, IqType, Jid, Stanza, StanzaCondition, StanzaKind, StreamCondition, ns,
+};
 
-use crate::action::Action;
-use crate::features::{self, Offered};
-use crate::settings::Host;
-use crate::stage::{Next, Shared};
-use crate::xep_0198::{Command, Malformed};
-use crate::xep_0388::{self, Inline, SessionWishes};
+use crate::action::ClientStreamAction;
+use crate::features::{self, RemainingFeatures};
+use crate::settings::VirtualHost;
+use crate::stage::{ClientStreamContext, ClientTransition};
+use crate::xep_0198::{SmElement, SmParseError};
+use crate::xep_0388::{self, InlineRequests, SessionOptions};
 
 /// The stage of a client with a resource.
 #[derive(Debug)]
-pub(crate) struct Bound {
-    host: Arc<Host>,
+pub(crate) struct BoundStage {
+    host: Arc<VirtualHost>,
     jid: FullJid,
-    management: Management,
+    management: StreamManagementState,
     was_resumed: bool,
     /// The answer to the authentication. It is sent when the session has started.
-    greeting: Option<Box<Greeting>>,
+    pending_success: Option<Box<PendingSasl2Success>>,
 }
 
 /// The answer to an authentication in which the client requested a session (XEP-0386 3.2).
 #[derive(Debug)]
-pub(crate) struct Greeting {
-    inline: Box<Inline>,
-    session: SessionWishes,
+pub(crate) struct PendingSasl2Success {
+    inline: Box<InlineRequests>,
+    session: SessionOptions,
     /// The result of stream management, if the client requested it.
     management: Option<String>,
     /// Output since the session has started. It is sent after the answer.
     held: Vec<u8>,
 }
 
-impl Greeting {
-    pub(crate) fn new(inline: Box<Inline>, session: SessionWishes) -> Self {
+impl PendingSasl2Success {
+    pub(crate) fn new(inline: Box<InlineRequests>, session: SessionOptions) -> Self {
         Self { inline, session, management: None, held: Vec::new() }
     }
 
     /// The last action before the answer is sent.
-    fn begin(&self) -> Action {
-        let SessionWishes { carbons, is_active } = self.session;
-        Action::Begin { carbons, is_active }
+    fn begin(&self) -> ClientStreamAction {
+        let SessionOptions { carbons, is_active } = self.session;
+        ClientStreamAction::BeginSession { carbons, is_active }
     }
 }
 
 /// The state of stream management (XEP-0198 3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Management {
+enum StreamManagementState {
     Off,
     /// The caller was asked to enable it.
-    Asked,
+    Requested,
     /// It was enabled or refused. A client has only one attempt.
     Decided {
         is_on: bool,
     },
 }
 
-impl Bound {
-    pub(crate) fn new(host: Arc<Host>, jid: FullJid, was_resumed: bool) -> Self {
-        let management = if was_resumed { Management::Decided { is_on: true } } else { Management::Off };
-        Self { host, jid, management, was_resumed, greeting: None }
+impl BoundStage {
+    pub(crate) fn new(host: Arc<VirtualHost>, jid: FullJid, was_resumed: bool) -> Self {
+        let management = if was_resumed {
+            StreamManagementState::Decided { is_on: true }
+        } else {
+            StreamManagementState::Off
+        };
+        Self { host, jid, management, was_resumed, pending_success: None }
     }
 
     /// A stream whose authentication is answered when the session has started. If `enable` is set, stream management
     /// is enabled first.
-    pub(crate) fn greeted(
-        host: Arc<Host>,
+    pub(crate) fn with_pending_success(
+        host: Arc<VirtualHost>,
         jid: FullJid,
-        greeting: Greeting,
+        pending_success: PendingSasl2Success,
         enable: Option<(bool, Option<u32>)>,
-        shared: &mut Shared,
+        context: &mut ClientStreamContext,
     ) -> Self {
         let (management, action) = match enable {
-            Some((resume, max)) => (Management::Asked, Action::Enable { resume, max }),
-            None => (Management::Off, greeting.begin()),
+            Some((resume, max)) => {
+                (StreamManagementState::Requested, ClientStreamAction::EnableSm { resume, max })
+            }
+            None => (StreamManagementState::Off, pending_success.begin()),
         };
-        shared.action = Some(action);
-        Self { host, jid, management, was_resumed: false, greeting: Some(Box::new(greeting)) }
+        context.action = Some(action);
+        Self { host, jid, management, was_resumed: false, pending_success: Some(Box::new(pending_success)) }
     }
 
     /// Writes the result of stream management, alone or in the answer that waits for it.
-    pub(crate) fn tell(&mut self, management: String, shared: &mut Shared, out: &mut Vec<u8>) {
-        match &mut self.greeting {
-            Some(greeting) => {
-                greeting.management = Some(management);
-                shared.action = Some(greeting.begin());
+    pub(crate) fn write_sm_result(
+        &mut self,
+        management: String,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) {
+        match &mut self.pending_success {
+            Some(pending_success) => {
+                pending_success.management = Some(management);
+                context.action = Some(pending_success.begin());
             }
-            None => shared.write(out, |out| out.push_str(&management)),
+            None => context.write(out, |out| out.push_str(&management)),
         }
     }
 
     /// The session has started. Writes the answer to the authentication.
-    pub(crate) fn begun(&mut self, metadata: Option<&Element>, shared: &Shared, out: &mut Vec<u8>) {
-        let Some(greeting) = self.greeting.take() else { return };
+    pub(crate) fn on_session_started(
+        &mut self,
+        metadata: Option<&Element>,
+        context: &ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) {
+        let Some(pending_success) = self.pending_success.take() else { return };
         let mut done = String::new();
         if let Some(metadata) = metadata {
             metadata.write_to(ns::BIND2, &mut done);
         }
-        done.extend(greeting.management.as_deref());
-        greeting.inline.write_success(self.jid.as_str(), &xep_0388::bound(&done), shared, out);
-        let offered = if greeting.management.is_some() { Offered::Rest } else { Offered::Management };
-        features::authenticated(&self.host, offered, shared, out);
-        out.extend_from_slice(&greeting.held);
+        done.extend(pending_success.management.as_deref());
+        pending_success.inline.write_success(self.jid.as_str(), &xep_0388::bound(&done), context, out);
+        let features = if pending_success.management.is_some() {
+            RemainingFeatures::Rest
+        } else {
+            RemainingFeatures::Management
+        };
+        features::write_authenticated_features(&self.host, features, context, out);
+        out.extend_from_slice(&pending_success.held);
     }
 
     /// The buffer for stanzas that must not be sent before the answer to the authentication.
     pub(crate) fn held(&mut self) -> Option<&mut Vec<u8>> {
         // Neither side counts stanzas that come before stream management is enabled.
-        let is_begun = self.management != Management::Asked;
-        self.greeting.as_mut().filter(|_| is_begun).map(|greeting| &mut greeting.held)
+        let is_begun = self.management != StreamManagementState::Requested;
+        self.pending_success.as_mut().filter(|_| is_begun).map(|pending_success| &mut pending_success.held)
     }
 
     pub(crate) fn jid(&self) -> &FullJid {
@@ -118,27 +140,28 @@ impl Bound {
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        self.management == Management::Asked || self.greeting.is_some()
+        self.management == StreamManagementState::Requested || self.pending_success.is_some()
     }
 
-    pub(crate) fn element(
+    pub(crate) fn on_element(
         &mut self,
         element: &RawElement<'_>,
-        shared: &mut Shared,
+        context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
-    ) -> Next {
+    ) -> ClientTransition {
         match element.namespace() {
-            ns::CLIENT => self.stanza(element, shared),
-            ns::STREAM_MANAGEMENT => self.management(element, shared, out),
+            ns::CLIENT => self.on_stanza(element, context),
+            ns::STREAM_MANAGEMENT => self.management(element, context, out),
             ns::CLIENT_STATE if matches!(element.name(), "active" | "inactive") => {
-                shared.action = Some(Action::ClientState { is_active: element.name() == "active" });
+                context.action =
+                    Some(ClientStreamAction::ClientState { is_active: element.name() == "active" });
                 Ok(None)
             }
-            _ => shared.unexpected(element, out),
+            _ => context.on_unexpected_element(element, out),
         }
     }
 
-    fn stanza(&self, element: &RawElement<'_>, shared: &mut Shared) -> Next {
+    fn on_stanza(&self, element: &RawElement<'_>, context: &mut ClientStreamContext) -> ClientTransition {
         let action = match Stanza::from_raw(element, ns::CLIENT) {
             Ok(mut stanza) => {
                 // RFC 6120 8.1.2.1: 'from' is the full or bare JID of this resource, or absent.
@@ -146,19 +169,19 @@ impl Bound {
                     return Err(StreamCondition::InvalidFrom.into());
                 }
                 // RFC 6120 8.1.5: a stanza without a language has the stream's.
-                if let Some(lang) = shared.lang.as_deref().filter(|_| stanza.lang().is_none()) {
+                if let Some(lang) = context.lang.as_deref().filter(|_| stanza.lang().is_none()) {
                     stanza.set_lang(Some(lang));
                 }
-                match self.about_stream(&stanza) {
-                    Some(answer) => Action::Answered(answer.map(Box::new)),
-                    None => Action::Stanza(stanza),
+                match self.handle_stream_request(&stanza) {
+                    Some(response) => ClientStreamAction::HandledByStream(response.map(Box::new)),
+                    None => ClientStreamAction::Stanza(stanza),
                 }
             }
-            Err(StanzaFault::Stanza(answer)) => Action::Answered(Some(answer)),
-            Err(StanzaFault::Drop) => Action::Answered(None),
-            Err(StanzaFault::Stream(error)) => return Err(error),
+            Err(InvalidStanzaError::Stanza(response)) => ClientStreamAction::HandledByStream(Some(response)),
+            Err(InvalidStanzaError::Drop) => ClientStreamAction::HandledByStream(None),
+            Err(InvalidStanzaError::Stream(error)) => return Err(error),
         };
-        shared.action = Some(action);
+        context.action = Some(action);
         Ok(None)
     }
 
@@ -170,48 +193,53 @@ impl Bound {
     }
 
     /// Answers requests about the stream. `None` for all other stanzas.
-    fn about_stream(&self, stanza: &Stanza) -> Option<Option<Stanza>> {
+    fn handle_stream_request(&self, stanza: &Stanza) -> Option<Option<Stanza>> {
         let is_for_server =
             stanza.to().is_none_or(|to| to.as_str() == self.jid.domain() || to.as_str() == self.jid.bare());
-        if stanza.kind() != Kind::Iq || stanza.iq_type() != IqType::Set || !is_for_server {
+        if stanza.kind() != StanzaKind::Iq || stanza.iq_type() != IqType::Set || !is_for_server {
             return None;
         }
         if stanza.has_child("bind", ns::BIND) {
             // RFC 6120 7.6.2.2: the client has a resource already.
-            return Some(stanza.error_reply(Condition::NotAllowed.into()));
+            return Some(stanza.error_reply(StanzaCondition::NotAllowed.into()));
         }
         // RFC 3921 3: this request has no effect any more.
         stanza.has_child("session", ns::SESSION).then(|| Some(stanza.result_reply(None)))
     }
 
-    fn management(&mut self, element: &RawElement<'_>, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
-        let is_on = self.management == Management::Decided { is_on: true };
-        let command = match Command::read(element) {
-            Ok(command) => command,
-            Err(Malformed::Refuse) => return shared.refuse_management(Condition::BadRequest, out),
-            Err(Malformed::Fatal(condition)) => return Err(condition.into()),
+    fn management(
+        &mut self,
+        element: &RawElement<'_>,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
+        let is_on = self.management == StreamManagementState::Decided { is_on: true };
+        let sm_element = match SmElement::parse(element) {
+            Ok(sm_element) => sm_element,
+            Err(SmParseError::Reject) => return context.reject_sm_request(StanzaCondition::BadRequest, out),
+            Err(SmParseError::Fatal(condition)) => return Err(condition.into()),
         };
-        let action = match command {
-            Command::Request if is_on => Action::AckRequest,
-            Command::Answer { h } if is_on => Action::Ack(h),
-            Command::Enable { .. } if !self.host.stream_management => {
-                return shared.refuse_management(Condition::FeatureNotImplemented, out);
+        let action = match sm_element {
+            SmElement::AckRequest if is_on => ClientStreamAction::AckRequest,
+            SmElement::Ack { h } if is_on => ClientStreamAction::Ack(h),
+            SmElement::Enable { .. } if !self.host.stream_management => {
+                return context.reject_sm_request(StanzaCondition::FeatureNotImplemented, out);
             }
-            Command::Enable { resume, max } if self.management == Management::Off => {
-                self.management = Management::Asked;
-                Action::Enable { resume, max }
+            SmElement::Enable { resume, max } if self.management == StreamManagementState::Off => {
+                self.management = StreamManagementState::Requested;
+                ClientStreamAction::EnableSm { resume, max }
             }
-            _ => return shared.refuse_management(Condition::UnexpectedRequest, out),
+            _ => return context.reject_sm_request(StanzaCondition::UnexpectedRequest, out),
         };
-        shared.action = Some(action);
+        context.action = Some(action);
         Ok(None)
     }
 
     /// The caller has enabled stream management, or refused it. Returns whether it was asked to.
-    pub(crate) fn decide(&mut self, is_on: bool) -> bool {
-        let asked = self.management == Management::Asked;
+    pub(crate) fn set_sm_result(&mut self, is_on: bool) -> bool {
+        let asked = self.management == StreamManagementState::Requested;
         if asked {
-            self.management = Management::Decided { is_on };
+            self.management = StreamManagementState::Decided { is_on };
         }
         asked
     }

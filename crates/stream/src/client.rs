@@ -3,22 +3,23 @@
 use std::mem;
 use std::sync::Arc;
 
-use stentor_auth::{Fault, Found, PlainVerdict, ProviderVerdict, SaslFailure};
-use stentor_xml::{Element, Frame, Framer};
+use stentor_auth::{AuthBackendError, CredentialLookup, PasswordVerdict, ProviderVerdict, SaslFailure};
+use stentor_xml::{Element, Framer, XmlFrame};
 use stentor_xmpp::{
-    BareJid, Condition, FullJid, Stanza, StanzaError, StreamCondition, StreamError, StreamManagementError, ns,
+    BareJid, FullJid, Stanza, StanzaCondition, StanzaError, StreamCondition, StreamError,
+    StreamManagementError, ns,
 };
 
-use crate::action::{Action, Deadline, Postponed, Progress};
+use crate::action::{ClientStreamAction, ClientStreamProgress, PostponeReason, StreamDeadline};
 use crate::features;
-use crate::framing::Framing;
-use crate::settings::{Connection, Settings, TlsInfo};
-use crate::stage::{Layer, Next, Sent, Shared, Stage};
-use crate::xep_0198::{self, Enabled};
-use crate::xep_0484::FoundClient;
+use crate::framing::StreamFraming;
+use crate::settings::{ClientStreamSettings, ConnectionKind, TlsInfo};
+use crate::stage::{ClientOutputState, ClientSecurity, ClientStage, ClientStreamContext, ClientTransition};
+use crate::xep_0198::{self, SmEnabledResponse};
+use crate::xep_0484::TokenLookup;
 
 /// Fills a buffer from the system's random number generator (in the simulator: from the seed).
-pub type Entropy = Box<dyn FnMut(&mut [u8]) + Send>;
+pub type EntropySource = Box<dyn FnMut(&mut [u8]) + Send>;
 
 /// One client's stream. The crate's documentation has the loop around it.
 ///
@@ -26,119 +27,132 @@ pub type Entropy = Box<dyn FnMut(&mut [u8]) + Send>;
 #[derive(Debug)]
 pub struct ClientStream {
     framer: Framer,
-    stage: Stage,
-    shared: Shared,
+    stage: ClientStage,
+    shared: ClientStreamContext,
 }
 
 impl ClientStream {
-    /// An accepted connection. For [`Connection::Tls`], it has TLS already.
-    pub fn new(settings: Arc<Settings>, connection: Connection, entropy: Entropy) -> Self {
+    /// An accepted connection. For [`ConnectionKind::Tls`], it has TLS already.
+    pub fn new(
+        settings: Arc<ClientStreamSettings>,
+        connection: ConnectionKind,
+        entropy: EntropySource,
+    ) -> Self {
         let framing = match connection {
-            Connection::Clear | Connection::Tls(_) | Connection::Proxied => Framing::Document,
-            Connection::WebSocket => Framing::Messages,
+            ConnectionKind::Clear | ConnectionKind::Tls(_) | ConnectionKind::Proxied => {
+                StreamFraming::Document
+            }
+            ConnectionKind::WebSocket => StreamFraming::Messages,
         };
-        let layer = match connection {
-            Connection::Clear => Layer::Clear,
-            Connection::Tls(tls) => Layer::Tls { tls, host: None },
-            Connection::Proxied | Connection::WebSocket => Layer::Tls { tls: TlsInfo::default(), host: None },
+        let security = match connection {
+            ConnectionKind::Clear => ClientSecurity::Clear,
+            ConnectionKind::Tls(tls) => ClientSecurity::Tls { tls, host: None },
+            ConnectionKind::Proxied | ConnectionKind::WebSocket => {
+                ClientSecurity::Tls { tls: TlsInfo::default(), host: None }
+            }
         };
         Self {
             framer: framing.framer(settings.unbound_limits),
-            stage: Stage::Header(layer),
-            shared: Shared::new(settings, entropy, framing),
+            stage: ClientStage::Header(security),
+            shared: ClientStreamContext::new(settings, entropy, framing),
         }
     }
 
     /// Reads from `input` and advances it. Appends bytes for the client to `out`. It stops at each action, so that
     /// the caller controls the pace.
-    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> Progress {
+    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> ClientStreamProgress {
         loop {
             if let Some(action) = self.shared.action.take() {
-                return Progress::Action(action);
+                return ClientStreamProgress::ClientStreamAction(action);
             }
             if let Some(error) = self.shared.failed.take() {
-                return Progress::Action(Action::Failed(*error));
+                return ClientStreamProgress::ClientStreamAction(ClientStreamAction::Failed(*error));
             }
-            if let Stage::Binding(stage) = &mut self.stage
+            if let ClientStage::Binding(stage) = &mut self.stage
                 && stage.is_due()
             {
                 stage.proceed(&mut self.shared, out);
                 continue;
             }
             match &self.stage {
-                Stage::Ended => return Progress::Ended,
-                Stage::Handshake(_) => {
+                ClientStage::Ended => return ClientStreamProgress::Ended,
+                ClientStage::Handshake(_) => {
                     *input = &[];
-                    return Progress::Wait;
+                    return ClientStreamProgress::Wait;
                 }
-                Stage::PeerClosed => return Progress::Wait,
-                stage if stage.is_waiting() => return Progress::Wait,
+                ClientStage::PeerClosed => return ClientStreamProgress::Wait,
+                stage if stage.is_waiting() => return ClientStreamProgress::Wait,
                 _ => {}
             }
             let mut rest = *input;
             // RFC 6120 4.4: nothing is written after the server's `</stream:stream>`.
-            let silent_from = (self.shared.sent == Sent::Close).then_some(out.len());
+            let silent_from = (self.shared.sent == ClientOutputState::Close).then_some(out.len());
             let next = match self.framer.next(&mut rest) {
                 Ok(None) => {
                     *input = rest;
-                    return Progress::More;
+                    return ClientStreamProgress::More;
                 }
-                Ok(Some(frame)) => Self::frame(&mut self.stage, frame, &mut self.shared, out),
+                Ok(Some(frame)) => Self::on_frame(&mut self.stage, frame, &mut self.shared, out),
                 Err(error) => Err(error.into()),
             };
             *input = rest;
-            self.go(next, out);
+            self.transition(next, out);
             out.truncate(silent_from.unwrap_or(out.len()));
-            if let Stage::Handshake(_) = self.stage {
+            if let ClientStage::Handshake(_) = self.stage {
                 // RFC 6120 5.4.3.3: bytes that arrived without TLS are ignored after it.
                 *input = &[];
             }
         }
     }
 
-    fn frame(stage: &mut Stage, frame: Frame<'_>, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
-        match shared.framing.read(frame)? {
-            Frame::Header(root) => match mem::replace(stage, Stage::Ended) {
-                Stage::Header(layer) => features::header(layer, &root, shared, out).map(Some),
+    fn on_frame(
+        stage: &mut ClientStage,
+        frame: XmlFrame<'_>,
+        context: &mut ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) -> ClientTransition {
+        match context.framing.read(frame)? {
+            XmlFrame::Header(root) => match mem::replace(stage, ClientStage::Ended) {
+                ClientStage::Header(layer) => features::header(layer, &root, context, out).map(Some),
                 // The framer returns only one header until it is restarted.
                 _ => Err(StreamCondition::InvalidXml.into()),
             },
-            Frame::Element(element) => match stage {
+            XmlFrame::Element(element) => match stage {
                 // RFC 7395 3.4: `<open/>` comes first. Over TCP, the framer checks that.
-                Stage::Header(_) => Err(StreamCondition::InvalidXml.into()),
-                Stage::Clear(host) => {
+                ClientStage::Header(_) => Err(StreamCondition::InvalidXml.into()),
+                ClientStage::Clear(host) => {
                     if element.is("starttls", ns::TLS) {
                         // RFC 6120 5.4.2.1
-                        shared.write(out, |out| {
+                        context.write(out, |out| {
                             out.push_str("<proceed xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>")
                         });
-                        shared.action = Some(Action::StartTls { host: host.domain.clone() });
-                        return Ok(Some(Stage::Handshake(Arc::clone(host))));
+                        context.action = Some(ClientStreamAction::StartTls { host: host.domain.clone() });
+                        return Ok(Some(ClientStage::Handshake(Arc::clone(host))));
                     }
                     if element.is("auth", ns::SASL) {
-                        shared.write(out, |out| SaslFailure::EncryptionRequired.write_to(out));
-                        return shared.refused();
+                        context.write(out, |out| SaslFailure::EncryptionRequired.write_to(out));
+                        return context.count_rejection();
                     }
-                    shared.unexpected(&element, out)
+                    context.on_unexpected_element(&element, out)
                 }
-                Stage::Authenticating(stage) => stage.element(&element, shared, out),
-                Stage::Binding(stage) => stage.element(&element, shared, out),
-                Stage::Bound(stage) => stage.element(&element, shared, out),
+                ClientStage::Authenticating(stage) => stage.on_element(&element, context, out),
+                ClientStage::Binding(stage) => stage.on_element(&element, context, out),
+                ClientStage::Bound(stage) => stage.on_element(&element, context, out),
                 _ => Ok(None),
             },
-            Frame::End => Ok(Some(shared.peer_closed())),
+            XmlFrame::End => Ok(Some(context.peer_closed())),
         }
     }
 
     /// Enters the next stage.
-    fn go(&mut self, next: Next, out: &mut Vec<u8>) {
-        match next {
+    fn transition(&mut self, transition: ClientTransition, out: &mut Vec<u8>) {
+        match transition {
             Ok(None) => {}
             Ok(Some(stage)) => {
                 match &stage {
-                    Stage::Header(_) => self.restart(),
-                    Stage::Authenticating(stage) => self.framer.set_limits(stage.limits(&self.shared)),
-                    Stage::Bound(_) => self.framer.set_limits(self.shared.settings.bound_limits),
+                    ClientStage::Header(_) => self.restart(),
+                    ClientStage::Authenticating(stage) => self.framer.set_limits(stage.limits(&self.shared)),
+                    ClientStage::Bound(_) => self.framer.set_limits(self.shared.settings.bound_limits),
                     _ => {}
                 }
                 self.stage = stage;
@@ -150,162 +164,166 @@ impl ClientStream {
     /// RFC 6120 4.3.3: a stream begins again on the same connection. Nothing of the old one is kept.
     fn restart(&mut self) {
         self.shared.framing.restart(&mut self.framer, self.shared.settings.unbound_limits);
-        self.shared.sent = Sent::Nothing;
+        self.shared.sent = ClientOutputState::Nothing;
     }
 
-    /// The TLS handshake has succeeded. This answers [`Action::StartTls`].
+    /// The TLS handshake has succeeded. This answers [`ClientStreamAction::StartTls`].
     pub fn tls_established(&mut self, tls: TlsInfo) {
-        if let Stage::Handshake(host) = &self.stage {
+        if let ClientStage::Handshake(host) = &self.stage {
             let host = Some(Arc::clone(host));
             self.restart();
-            self.stage = Stage::Header(Layer::Tls { tls, host });
+            self.stage = ClientStage::Header(ClientSecurity::Tls { tls, host });
         }
     }
 
-    /// The result of the look-up. This answers [`Action::NeedCredentials`]. For an account that does not exist, the
+    /// The result of the look-up. This answers [`ClientStreamAction::NeedCredentials`]. For an account that does not exist, the
     /// exchange continues as if it did, and fails at the end.
-    pub fn credentials(&mut self, found: Result<Found, Fault>, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.credentials(found, &mut self.shared, out);
-            self.go(next, out);
+    pub fn on_credentials(&mut self, lookup: Result<CredentialLookup, AuthBackendError>, out: &mut Vec<u8>) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
+            let next = stage.on_credentials(lookup, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// The result of the password check. This answers [`Action::Verify`].
-    pub fn verified(&mut self, verdict: PlainVerdict, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.verified(verdict, &mut self.shared, out);
-            self.go(next, out);
+    /// The result of the password check. This answers [`ClientStreamAction::Verify`].
+    pub fn on_password_verdict(&mut self, verdict: PasswordVerdict, out: &mut Vec<u8>) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
+            let next = stage.on_password_verdict(verdict, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// The provider's answer. This answers [`Action::AskProvider`].
-    pub fn provided(&mut self, verdict: ProviderVerdict, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.provided(verdict, &mut self.shared, out);
-            self.go(next, out);
+    /// The provider's answer. This answers [`ClientStreamAction::CheckWithProvider`].
+    pub fn on_provider_verdict(&mut self, verdict: ProviderVerdict, out: &mut Vec<u8>) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
+            let next = stage.on_provider_verdict(verdict, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// The stored data of the client, if there is any. This answers [`Action::NeedClient`].
-    pub fn client_found(&mut self, found: Result<Option<FoundClient>, Fault>, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
-            let next = stage.client_found(found, &mut self.shared, out);
-            self.go(next, out);
+    /// The stored data of the client, if there is any. This answers [`ClientStreamAction::NeedClient`].
+    pub fn on_client_lookup(
+        &mut self,
+        found: Result<Option<TokenLookup>, AuthBackendError>,
+        out: &mut Vec<u8>,
+    ) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
+            let next = stage.on_client_lookup(found, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// The client's installation is stored. This answers [`Action::Client`]. `ends` is when its token expires
+    /// The client's installation is stored. This answers [`ClientStreamAction::RecordClient`]. `ends` is when its token expires
     /// (XEP-0082). Without it the client gets no token, but still logs in.
-    pub fn client_noted(&mut self, ends: Option<&str>) {
-        if let Stage::Binding(stage) = &mut self.stage {
-            stage.client_noted(ends);
+    pub fn on_client_recorded(&mut self, ends: Option<&str>) {
+        if let ClientStage::Binding(stage) = &mut self.stage {
+            stage.on_client_recorded(ends);
         }
     }
 
     /// Ends the stream of a client that may log in later, but not now. This also answers
-    /// [`Action::NeedCredentials`], [`Action::NeedClient`], [`Action::Verify`] and [`Action::AskProvider`].
-    pub fn postpone_authentication(&mut self, why: Postponed, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
+    /// [`ClientStreamAction::NeedCredentials`], [`ClientStreamAction::NeedClient`], [`ClientStreamAction::Verify`] and [`ClientStreamAction::CheckWithProvider`].
+    pub fn postpone_authentication(&mut self, why: PostponeReason, out: &mut Vec<u8>) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
             let next = stage.postpone(why, &mut self.shared);
-            self.go(next, out);
+            self.transition(next, out);
         }
     }
 
-    /// Answers [`Action::Register`] with the form, an empty result, or an error. Then the client may authenticate, or
+    /// Answers [`ClientStreamAction::Register`] with the form, an empty result, or an error. Then the client may authenticate, or
     /// ask again a few times.
-    pub fn registration_answered(&mut self, answer: &Stanza, out: &mut Vec<u8>) {
-        if let Stage::Authenticating(stage) = &mut self.stage {
-            stage.registered(answer, &mut self.shared, out);
+    pub fn send_registration_response(&mut self, response: &Stanza, out: &mut Vec<u8>) {
+        if let ClientStage::Authenticating(stage) = &mut self.stage {
+            stage.on_registration_response(response, &mut self.shared, out);
         }
     }
 
-    /// The resource is bound. This answers [`Action::Bind`], with the requested JID or another one of the same
+    /// The resource is bound. This answers [`ClientStreamAction::Bind`], with the requested JID or another one of the same
     /// account.
-    pub fn bound(&mut self, jid: &FullJid, out: &mut Vec<u8>) {
-        if let Stage::Binding(stage) = &mut self.stage {
-            let next = Ok(stage.bound(jid, &mut self.shared, out));
-            self.go(next, out);
+    pub fn on_bound(&mut self, jid: &FullJid, out: &mut Vec<u8>) {
+        if let ClientStage::Binding(stage) = &mut self.stage {
+            let next = Ok(stage.on_bound(jid, &mut self.shared, out));
+            self.transition(next, out);
         }
     }
 
     /// The resource is refused (RFC 6120 7.6.2, 7.7.2: `resource-constraint`, `not-allowed`, `conflict`). This also
-    /// answers [`Action::Bind`]. The client may try again.
-    pub fn bind_refused(&mut self, error: &StanzaError, out: &mut Vec<u8>) {
-        if let Stage::Binding(stage) = &mut self.stage {
-            let next = stage.refuse(error, &mut self.shared, out);
-            self.go(next, out);
+    /// answers [`ClientStreamAction::Bind`]. The client may try again.
+    pub fn on_bind_rejected(&mut self, error: &StanzaError, out: &mut Vec<u8>) {
+        if let ClientStage::Binding(stage) = &mut self.stage {
+            let next = stage.on_bind_rejected(error, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// The session is resumed. This answers [`Action::Resume`]. `h` is the number of the client's stanzas that were
+    /// The session is resumed. This answers [`ClientStreamAction::Resume`]. `h` is the number of the client's stanzas that were
     /// handled. After this, send the stanzas that the client did not handle, in order.
-    pub fn resumed(&mut self, jid: &FullJid, h: u32, out: &mut Vec<u8>) {
-        if let Stage::Binding(stage) = &mut self.stage {
-            let next = Ok(stage.resumed(jid, h, &self.shared, out));
-            self.go(next, out);
+    pub fn on_resumed(&mut self, jid: &FullJid, h: u32, out: &mut Vec<u8>) {
+        if let ClientStage::Binding(stage) = &mut self.stage {
+            let next = Ok(stage.on_resumed(jid, h, &self.shared, out));
+            self.transition(next, out);
         }
     }
 
-    /// The session cannot be resumed. This also answers [`Action::Resume`]. The condition is `item-not-found`. `h` is
+    /// The session cannot be resumed. This also answers [`ClientStreamAction::Resume`]. The condition is `item-not-found`. `h` is
     /// the number of the client's stanzas that were handled, if it is still known. The client may bind a resource.
-    pub fn resume_failed(&mut self, condition: Condition, h: Option<u32>, out: &mut Vec<u8>) {
-        if let Stage::Binding(stage) = &mut self.stage {
-            let next = stage.resume_failed(condition, h, &mut self.shared, out);
-            self.go(next, out);
+    pub fn on_resume_failed(&mut self, condition: StanzaCondition, h: Option<u32>, out: &mut Vec<u8>) {
+        if let ClientStage::Binding(stage) = &mut self.stage {
+            let next = stage.on_resume_failed(condition, h, &mut self.shared, out);
+            self.transition(next, out);
         }
     }
 
-    /// Stream management is enabled. This answers [`Action::Enable`].
-    pub fn management_enabled(&mut self, enabled: &Enabled<'_>, out: &mut Vec<u8>) {
-        if let Stage::Bound(stage) = &mut self.stage
-            && stage.decide(true)
-            && self.shared.sent == Sent::Header
+    /// Stream management is enabled. This answers [`ClientStreamAction::EnableSm`].
+    pub fn on_sm_enabled(&mut self, enabled: &SmEnabledResponse<'_>, out: &mut Vec<u8>) {
+        if let ClientStage::Bound(stage) = &mut self.stage
+            && stage.set_sm_result(true)
+            && self.shared.sent == ClientOutputState::Header
         {
             let mut text = String::new();
             enabled.write_to(&mut text);
-            stage.tell(text, &mut self.shared, out);
+            stage.write_sm_result(text, &mut self.shared, out);
         }
     }
 
-    /// Stream management is refused. This also answers [`Action::Enable`].
-    pub fn management_refused(&mut self, condition: Condition, out: &mut Vec<u8>) {
-        if let Stage::Bound(stage) = &mut self.stage
-            && stage.decide(false)
-            && self.shared.sent == Sent::Header
+    /// Stream management is refused. This also answers [`ClientStreamAction::EnableSm`].
+    pub fn on_sm_rejected(&mut self, condition: StanzaCondition, out: &mut Vec<u8>) {
+        if let ClientStage::Bound(stage) = &mut self.stage
+            && stage.set_sm_result(false)
+            && self.shared.sent == ClientOutputState::Header
         {
             let mut text = String::new();
             xep_0198::write_failed(condition, None, &mut text);
-            stage.tell(text, &mut self.shared, out);
+            stage.write_sm_result(text, &mut self.shared, out);
         }
     }
 
-    /// The session has started: answers [`Action::Begin`]. `metadata` describes the account's archive (XEP-0313 5),
+    /// The session has started: answers [`ClientStreamAction::BeginSession`]. `metadata` describes the account's archive (XEP-0313 5),
     /// if it has one.
-    pub fn begun(&mut self, metadata: Option<&Element>, out: &mut Vec<u8>) {
-        if let Stage::Bound(stage) = &mut self.stage
-            && self.shared.sent == Sent::Header
+    pub fn on_session_started(&mut self, metadata: Option<&Element>, out: &mut Vec<u8>) {
+        if let ClientStage::Bound(stage) = &mut self.stage
+            && self.shared.sent == ClientOutputState::Header
         {
-            stage.begun(metadata, &self.shared, out);
+            stage.on_session_started(metadata, &self.shared, out);
         }
     }
 
     /// Appends a stanza, in the form of `Stanza::write_to`.
-    pub fn stanza(&mut self, stanza: &[u8], out: &mut Vec<u8>) {
-        self.shared.framing.element(stanza, self.stage.output(out));
+    pub fn send_stanza(&mut self, stanza: &[u8], out: &mut Vec<u8>) {
+        self.shared.framing.write_element(stanza, self.stage.output(out));
     }
 
     /// Appends `<a/>` with the number of the client's stanzas that were handled.
-    pub fn handled(&mut self, h: u32, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header {
-            self.shared.framing.bytes(self.stage.output(out), |out| xep_0198::write_answer(h, out));
+    pub fn send_ack(&mut self, h: u32, out: &mut Vec<u8>) {
+        if self.shared.sent == ClientOutputState::Header {
+            self.shared.framing.write_bytes(self.stage.output(out), |out| xep_0198::write_ack(h, out));
         }
     }
 
     /// Appends `<r/>`, which asks the client how many stanzas it has handled.
     pub fn request_ack(&mut self, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header {
-            self.shared.framing.bytes(self.stage.output(out), xep_0198::write_request);
+        if self.shared.sent == ClientOutputState::Header {
+            self.shared.framing.write_bytes(self.stage.output(out), xep_0198::write_ack_request);
         }
     }
 
@@ -317,59 +335,60 @@ impl ClientStream {
     /// Closes the server's stream (RFC 6120 4.4). Nothing can be sent after it. The client's stream is read until it
     /// ends, and its stanzas are still returned if it has a resource.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        let was_open = self.shared.sent == Sent::Header && !matches!(self.stage, Stage::Handshake(_));
+        let was_open =
+            self.shared.sent == ClientOutputState::Header && !matches!(self.stage, ClientStage::Handshake(_));
         if was_open {
             self.shared.framing.close(out);
         }
-        self.shared.sent = Sent::Close;
-        self.stage = match mem::replace(&mut self.stage, Stage::Ended) {
-            Stage::Bound(stage) => Stage::Bound(stage),
-            Stage::PeerClosed | Stage::Ended => Stage::Ended,
-            _ if was_open => Stage::Closing,
-            _ => Stage::Ended,
+        self.shared.sent = ClientOutputState::Close;
+        self.stage = match mem::replace(&mut self.stage, ClientStage::Ended) {
+            ClientStage::Bound(stage) => ClientStage::Bound(stage),
+            ClientStage::PeerClosed | ClientStage::Ended => ClientStage::Ended,
+            _ if was_open => ClientStage::Closing,
+            _ => ClientStage::Ended,
         };
     }
 
     /// Ends the stream with an error: the server's header if none was written yet, the error, and `</stream:stream>`.
     /// An authenticated client can be sent to another member in this way, by `see-other-host` (RFC 6120 4.9.3.19).
-    /// Actions that were not fetched are dropped, and [`Action::Failed`] follows.
+    /// Actions that were not fetched are dropped, and [`ClientStreamAction::Failed`] follows.
     pub fn fail(&mut self, error: impl Into<StreamError>, out: &mut Vec<u8>) {
-        if !matches!(self.stage, Stage::Ended) {
+        if !matches!(self.stage, ClientStage::Ended) {
             self.shared.action = None;
             self.end(error.into(), out);
         }
     }
 
     fn end(&mut self, error: StreamError, out: &mut Vec<u8>) {
-        let is_handshake = matches!(self.stage, Stage::Handshake(_));
-        if self.shared.sent == Sent::Nothing {
+        let is_handshake = matches!(self.stage, ClientStage::Handshake(_));
+        if self.shared.sent == ClientOutputState::Nothing {
             self.shared.open(None, None, out);
         }
-        if self.shared.sent == Sent::Header && !is_handshake {
+        if self.shared.sent == ClientOutputState::Header && !is_handshake {
             self.shared.write(out, |out| error.write_to(out));
             self.shared.framing.close(out);
         }
-        self.shared.sent = Sent::Close;
-        self.stage = Stage::Ended;
+        self.shared.sent = ClientOutputState::Close;
+        self.stage = ClientStage::Ended;
         self.shared.failed = Some(Box::new(error));
     }
 
     /// The deadline that the caller must watch. It may change with every call.
-    pub fn deadline(&self) -> Deadline {
+    pub fn deadline(&self) -> StreamDeadline {
         match &self.stage {
-            Stage::Handshake(_) => Deadline::Handshake,
-            Stage::PeerClosed | Stage::Closing | Stage::Ended => Deadline::Close,
-            Stage::Bound(_) if self.shared.sent == Sent::Close => Deadline::Close,
-            Stage::Bound(_) if self.framer.is_partial() => Deadline::Element,
-            Stage::Bound(_) => Deadline::None,
-            _ => Deadline::Negotiation,
+            ClientStage::Handshake(_) => StreamDeadline::Handshake,
+            ClientStage::PeerClosed | ClientStage::Closing | ClientStage::Ended => StreamDeadline::Close,
+            ClientStage::Bound(_) if self.shared.sent == ClientOutputState::Close => StreamDeadline::Close,
+            ClientStage::Bound(_) if self.framer.is_partial() => StreamDeadline::Element,
+            ClientStage::Bound(_) => StreamDeadline::None,
+            _ => StreamDeadline::Negotiation,
         }
     }
 
     /// The client's address, once it has a resource.
     pub fn jid(&self) -> Option<&FullJid> {
         match &self.stage {
-            Stage::Bound(stage) => Some(stage.jid()),
+            ClientStage::Bound(stage) => Some(stage.jid()),
             _ => None,
         }
     }
@@ -377,15 +396,15 @@ impl ClientStream {
     /// The account, once the client has authenticated.
     pub fn account(&self) -> Option<BareJid> {
         match &self.stage {
-            Stage::Header(Layer::Authenticated { account, .. }) => Some(account.clone()),
-            Stage::Binding(stage) => Some(stage.account().clone()),
-            Stage::Bound(stage) => Some(stage.jid().to_bare()),
+            ClientStage::Header(ClientSecurity::Authenticated { account, .. }) => Some(account.clone()),
+            ClientStage::Binding(stage) => Some(stage.account().clone()),
+            ClientStage::Bound(stage) => Some(stage.jid().to_bare()),
             _ => None,
         }
     }
 }
 
-impl Stage {
+impl ClientStage {
     /// The buffer to which stanzas are written. Until the answer to the authentication has been sent, it is a
     /// separate one.
     fn output<'a>(&'a mut self, out: &'a mut Vec<u8>) -> &'a mut Vec<u8> {

@@ -3,54 +3,54 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use stentor_auth::{Offer, Security, other_spelling};
-use stentor_xml::{Limits, RawElement};
+use stentor_auth::{MechanismOffer, StreamSecurity, legacy_spelling};
+use stentor_xml::{RawElement, XmlLimits};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError, ns};
 
-use crate::authentication::Authenticating;
-use crate::binding::Binding;
-use crate::header::Header;
-use crate::settings::{Host, Settings, TlsInfo};
-use crate::stage::{Layer, Shared, Stage};
+use crate::authentication::AuthenticationStage;
+use crate::binding::BindingStage;
+use crate::header::ClientStreamHeader;
+use crate::settings::{ClientStreamSettings, TlsInfo, VirtualHost};
+use crate::stage::{ClientSecurity, ClientStage, ClientStreamContext};
 use crate::xep_0388;
 
 /// Answers the client's header with the server's and with the features of the next stage.
 pub(crate) fn header(
-    layer: Layer,
+    layer: ClientSecurity,
     root: &RawElement<'_>,
-    shared: &mut Shared,
+    context: &mut ClientStreamContext,
     out: &mut Vec<u8>,
-) -> Result<Stage, StreamError> {
-    let header = Header::read(root, shared.framing)?;
+) -> Result<ClientStage, StreamError> {
+    let header = ClientStreamHeader::parse(root, context.framing)?;
     let host = Some(&header.to).filter(|to| to.local().is_none() && to.is_bare());
-    let host = host.and_then(|to| shared.settings.host(to.domain()));
+    let host = host.and_then(|to| context.settings.host(to.domain()));
     // RFC 6120 4.9.3.6. Also for addresses that can never be a host here, such as IP addresses.
     let host = host.ok_or(StreamCondition::HostUnknown)?;
-    shared.lang = header.lang;
-    shared.open(Some(&host.domain), header.from.as_ref(), out);
+    context.lang = header.lang;
+    context.open(Some(&host.domain), header.from.as_ref(), out);
     if !header.has_version {
         let text = "Streams before XMPP 1.0 have neither TLS nor SASL.";
         return Err(StreamError::new(StreamCondition::UnsupportedVersion).with_text(text));
     }
-    let settings = Arc::clone(&shared.settings);
+    let settings = Arc::clone(&context.settings);
     match layer {
-        Layer::Clear => {
-            shared.write(out, |out| {
+        ClientSecurity::Clear => {
+            context.write(out, |out| {
                 out.push_str(
                     "<stream:features><starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'><required/>",
                 );
                 out.push_str("</starttls></stream:features>");
             });
-            Ok(Stage::Clear(host))
+            Ok(ClientStage::Clear(host))
         }
-        Layer::Tls { tls, host: first } => {
+        ClientSecurity::Tls { tls, host: first } => {
             check_host(&host, first.as_ref(), &tls, &settings)?;
             if let Some(other) = &host.see_other_host {
                 return Err(StreamCondition::SeeOtherHost(other.clone()).into());
             }
-            let security = Security::Tls { bindings: tls.bindings, client: tls.client };
-            let offer = Offer::new(&host.authentication, &host.domain, security);
-            shared.write(out, |out| {
+            let security = StreamSecurity::Tls { bindings: tls.bindings, client: tls.client };
+            let offer = MechanismOffer::new(&host.authentication, &host.domain, security);
+            context.write(out, |out| {
                 write_features(
                     out,
                     host.login_limits(settings.unbound_limits),
@@ -61,7 +61,7 @@ pub(crate) fn header(
                             xep_0388::write_feature(&offer, host.stream_management, out);
                         }
                         if host.invitations {
-                            for namespace in [ns::INVITED_REGISTRATION, ns::INVITED_REGISTRATION_BEFORE] {
+                            for namespace in [ns::INVITED_REGISTRATION, ns::INVITED_REGISTRATION_LEGACY] {
                                 let _ = write!(out, "<register xmlns='{namespace}'/>");
                             }
                         }
@@ -72,17 +72,17 @@ pub(crate) fn header(
                     },
                 );
             });
-            Ok(Stage::Authenticating(Box::new(Authenticating::new(host, offer, header.from))))
+            Ok(ClientStage::Authenticating(Box::new(AuthenticationStage::new(host, offer, header.from))))
         }
-        Layer::Authenticated { host: first, account } => {
+        ClientSecurity::Authenticated { host: first, account } => {
             if host.domain != first.domain {
-                return Err(another_host());
+                return Err(host_mismatch_error());
             }
             if header.from.is_some_and(|from| !is_name_of(&from, &account)) {
                 return Err(StreamCondition::InvalidFrom.into());
             }
-            authenticated(&host, Offered::Binding, shared, out);
-            Ok(Stage::Binding(Box::new(Binding::new(host, account))))
+            write_authenticated_features(&host, RemainingFeatures::Binding, context, out);
+            Ok(ClientStage::Binding(Box::new(BindingStage::new(host, account))))
         }
     }
 }
@@ -90,13 +90,13 @@ pub(crate) fn header(
 /// Checks that the header names the same host as before TLS, and the one in the SNI. If the SNI names no host of this
 /// server, the client got the default certificate and has accepted it.
 fn check_host(
-    host: &Host,
-    first: Option<&Arc<Host>>,
+    host: &VirtualHost,
+    first: Option<&Arc<VirtualHost>>,
     tls: &TlsInfo,
-    settings: &Settings,
+    settings: &ClientStreamSettings,
 ) -> Result<(), StreamError> {
     if first.is_some_and(|first| first.domain != host.domain) {
-        return Err(another_host());
+        return Err(host_mismatch_error());
     }
     let by_sni = tls.sni.as_deref().and_then(|name| settings.host(name));
     if by_sni.is_some_and(|named| named.domain != host.domain) {
@@ -106,7 +106,7 @@ fn check_host(
     Ok(())
 }
 
-fn another_host() -> StreamError {
+fn host_mismatch_error() -> StreamError {
     let text = "The 'to' of a stream header must not change on a restart.";
     StreamError::new(StreamCondition::NotAuthorized).with_text(text)
 }
@@ -114,7 +114,7 @@ fn another_host() -> StreamError {
 /// Writes `<stream:features/>` with the limits of XEP-0478.
 fn write_features(
     out: &mut String,
-    limits: Limits,
+    limits: XmlLimits,
     idle_seconds: Option<u32>,
     features: impl FnOnce(&mut String),
 ) {
@@ -134,7 +134,7 @@ fn write_features(
 
 /// The features that an authenticated client can still use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Offered {
+pub(crate) enum RemainingFeatures {
     /// It needs a resource.
     Binding,
     /// It has a resource (XEP-0386), and can enable stream management.
@@ -145,26 +145,31 @@ pub(crate) enum Offered {
 
 /// True if the `from` of a header names this account, in either spelling that a login accepts.
 pub(crate) fn is_name_of(from: &BareJid, account: &BareJid) -> bool {
-    from == account || other_spelling(from).as_ref() == Some(account)
+    from == account || legacy_spelling(from).as_ref() == Some(account)
 }
 
 /// Appends the features of an authenticated client.
-pub(crate) fn authenticated(host: &Host, offered: Offered, shared: &Shared, out: &mut Vec<u8>) {
-    let settings = &shared.settings;
-    shared.write(out, |out| {
+pub(crate) fn write_authenticated_features(
+    host: &VirtualHost,
+    features: RemainingFeatures,
+    context: &ClientStreamContext,
+    out: &mut Vec<u8>,
+) {
+    let settings = &context.settings;
+    context.write(out, |out| {
         write_features(out, settings.bound_limits, settings.idle_seconds, |out| {
-            write_rest(out, host, offered)
+            write_rest(out, host, features)
         });
     });
 }
 
-fn write_rest(out: &mut String, host: &Host, offered: Offered) {
-    if offered == Offered::Binding {
+fn write_rest(out: &mut String, host: &VirtualHost, features: RemainingFeatures) {
+    if features == RemainingFeatures::Binding {
         let _ = write!(out, "<bind xmlns='{}'/>", ns::BIND);
         // RFC 6121 has removed this request. Clients that still send it learn that it is optional.
         let _ = write!(out, "<session xmlns='{}'><optional/></session>", ns::SESSION);
     }
-    if host.stream_management && offered != Offered::Rest {
+    if host.stream_management && features != RemainingFeatures::Rest {
         let _ = write!(out, "<sm xmlns='{}'/>", ns::STREAM_MANAGEMENT);
     }
     for feature in &host.features {

@@ -2,7 +2,7 @@
 //! WebSocket, each is in a message of its own (RFC 7395 3.3). The rest of this crate reads and writes elements, and
 //! does not know the difference.
 
-use stentor_xml::{Frame, Framer, Limits, RawElement};
+use stentor_xml::{Framer, RawElement, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, StreamCondition, ns};
 
 use crate::rfc_6455;
@@ -10,16 +10,16 @@ use crate::stage::append;
 
 /// The framing of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Framing {
+pub(crate) enum StreamFraming {
     /// RFC 6120: one document, from `<stream:stream>` to `</stream:stream>`.
     Document,
     /// RFC 7395: a document for each element, and `<open/>` and `<close/>` around them.
     Messages,
 }
 
-impl Framing {
+impl StreamFraming {
     /// The framer for the client's bytes. Over WebSocket, these are the payloads of its messages.
-    pub(crate) fn framer(self, limits: Limits) -> Framer {
+    pub(crate) fn framer(self, limits: XmlLimits) -> Framer {
         match self {
             Self::Document => Framer::new(limits),
             Self::Messages => Framer::fragments(limits, ns::CLIENT),
@@ -27,7 +27,7 @@ impl Framing {
     }
 
     /// The client begins another stream on the same connection.
-    pub(crate) fn restart(self, framer: &mut Framer, limits: Limits) {
+    pub(crate) fn restart(self, framer: &mut Framer, limits: XmlLimits) {
         match self {
             Self::Document => framer.restart(),
             // RFC 7395 3.7: an `<open/>` follows, without a `<close/>` before it.
@@ -36,12 +36,12 @@ impl Framing {
     }
 
     /// Converts `<open/>` to a header, and `<close/>` to the end of the stream.
-    pub(crate) fn read(self, frame: Frame<'_>) -> Result<Frame<'_>, StreamCondition> {
+    pub(crate) fn read(self, frame: XmlFrame<'_>) -> Result<XmlFrame<'_>, StreamCondition> {
         match frame {
-            Frame::Element(element) if self == Self::Messages && element.namespace() == ns::FRAMING => {
+            XmlFrame::Element(element) if self == Self::Messages && element.namespace() == ns::FRAMING => {
                 match element.name() {
-                    "open" => Ok(Frame::Header(element)),
-                    "close" => Ok(Frame::End),
+                    "open" => Ok(XmlFrame::Header(element)),
+                    "close" => Ok(XmlFrame::End),
                     _ => Err(StreamCondition::InvalidXml),
                 }
             }
@@ -82,14 +82,16 @@ impl Framing {
             ],
             Self::Messages => ["<open xmlns='urn:ietf:params:xml:ns:xmpp-framing'", attributes, "/>"],
         };
-        self.element(parts.concat().as_bytes(), out);
+        self.write_element(parts.concat().as_bytes(), out);
     }
 
     /// Appends the end of the server's stream.
     pub(crate) fn close(self, out: &mut Vec<u8>) {
         match self {
             Self::Document => out.extend_from_slice(b"</stream:stream>"),
-            Self::Messages => self.element(b"<close xmlns='urn:ietf:params:xml:ns:xmpp-framing'/>", out),
+            Self::Messages => {
+                self.write_element(b"<close xmlns='urn:ietf:params:xml:ns:xmpp-framing'/>", out)
+            }
         }
     }
 
@@ -100,30 +102,30 @@ impl Framing {
             Self::Messages => {
                 let mut element = String::new();
                 write(&mut element);
-                self.element(element.as_bytes(), out);
+                self.write_element(element.as_bytes(), out);
             }
         }
     }
 
     /// Appends a stanza.
-    pub(crate) fn stanza(self, stanza: &Stanza, out: &mut Vec<u8>) {
-        self.bytes(out, |out| stanza.write_to(out));
+    pub(crate) fn write_stanza(self, stanza: &Stanza, out: &mut Vec<u8>) {
+        self.write_bytes(out, |out| stanza.write_to(out));
     }
 
     /// Appends the element that `write` writes as bytes. This allocates nothing for a document.
-    pub(crate) fn bytes(self, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn write_bytes(self, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
         match self {
             Self::Document => write(out),
             Self::Messages => {
                 let mut element = Vec::new();
                 write(&mut element);
-                self.element(&element, out);
+                self.write_element(&element, out);
             }
         }
     }
 
     /// Appends an element in its form inside `<stream:stream>`.
-    pub(crate) fn element(self, element: &[u8], out: &mut Vec<u8>) {
+    pub(crate) fn write_element(self, element: &[u8], out: &mut Vec<u8>) {
         match self {
             Self::Document => out.extend_from_slice(element),
             Self::Messages => {

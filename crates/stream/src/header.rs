@@ -7,12 +7,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use stentor_xml::{RawElement, escape_attribute};
 use stentor_xmpp::{BareJid, Jid, StreamCondition, StreamError};
 
-use crate::framing::Framing;
+use crate::framing::StreamFraming;
 use crate::limits::{LANG_BYTES_MAX, STREAM_ID_BYTES};
 
 /// A client's stream header.
 #[derive(Debug)]
-pub(crate) struct Header {
+pub(crate) struct ClientStreamHeader {
     /// The requested host.
     pub(crate) to: Jid,
     /// The client's account, as it says. It must later be the authenticated one.
@@ -23,9 +23,9 @@ pub(crate) struct Header {
     pub(crate) has_version: bool,
 }
 
-impl Header {
+impl ClientStreamHeader {
     /// Reads a stream's root.
-    pub(crate) fn read(root: &RawElement<'_>, framing: Framing) -> Result<Self, StreamError> {
+    pub(crate) fn parse(root: &RawElement<'_>, framing: StreamFraming) -> Result<Self, StreamError> {
         framing.check_root(root)?;
         // 4.7.2 requires every client to name the host, but has no error for those that do not. This one is the
         // closest.

@@ -17,15 +17,15 @@
 //!
 //! - **Back-pressure.** `receive` stops at each action. A caller that does not call it again, holds the client.
 //! - **Answers.** An action that is a question is answered by the method named in its documentation, at any later
-//!   time; then `receive` is called again. Until then it answers [`Progress::Wait`] and reads nothing.
-//! - **TLS.** At [`Action::StartTls`] the input is emptied: what came in clear after `<starttls/>` is never acted on.
+//!   time; then `receive` is called again. Until then it answers [`ClientStreamProgress::Wait`] and reads nothing.
+//! - **TLS.** At [`ClientStreamAction::StartTls`] the input is emptied: what came in clear after `<starttls/>` is never acted on.
 //!   The caller drops what it has read of the socket itself.
-//! - **Stanzas** are sent by the caller, with [`ClientStream::stanza`] into the same output. It counts them: each
-//!   [`Action::Stanza`] and each [`Action::Answered`] is one received (XEP-0198 4), from [`Action::Enable`] on.
+//! - **Stanzas** are sent by the caller, with [`ClientStream::send_stanza`] into the same output. It counts them: each
+//!   [`ClientStreamAction::Stanza`] and each [`ClientStreamAction::HandledByStream`] is one received (XEP-0198 4), from [`ClientStreamAction::EnableSm`] on.
 //! - **Time.** [`ClientStream::deadline`] names what the clock is to watch, [`limits`] has the times.
-//! - **The end.** The client's comes as [`Action::Closed`], to be answered with [`ClientStream::close`]. Ours is `close`
-//!   or [`ClientStream::fail`]. After [`Progress::Ended`] the output is flushed and the connection closed.
-//! - **Rate.** [`RateLimit`] says after each read how long not to read again.
+//! - **The end.** The client's comes as [`ClientStreamAction::Closed`], to be answered with [`ClientStream::close`]. Ours is `close`
+//!   or [`ClientStream::fail`]. After [`ClientStreamProgress::Ended`] the output is flushed and the connection closed.
+//! - **Rate.** [`ByteRateLimiter`] says after each read how long not to read again.
 //!
 //! SASL2, Bind 2 and tokens (XEP-0388, XEP-0386, XEP-0484) are here. Streams between servers are in [`server`].
 //! Compression (XEP-0138) is refused for good.
@@ -48,9 +48,9 @@ mod xep_0198;
 mod xep_0388;
 mod xep_0484;
 
-pub use action::{Action, Deadline, Postponed, Progress};
-pub use client::{ClientStream, Entropy};
-pub use rate::RateLimit;
-pub use settings::{Connection, Host, HostSource, Settings, TlsInfo};
-pub use xep_0198::Enabled;
-pub use xep_0484::{ClientLogin, FoundClient};
+pub use action::{ClientStreamAction, ClientStreamProgress, PostponeReason, StreamDeadline};
+pub use client::{ClientStream, EntropySource};
+pub use rate::ByteRateLimiter;
+pub use settings::{ClientStreamSettings, ConnectionKind, TlsInfo, VirtualHost, VirtualHostSource};
+pub use xep_0198::SmEnabledResponse;
+pub use xep_0484::{ClientLogin, TokenLookup};

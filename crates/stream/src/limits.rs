@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use stentor_xml::Limits;
+use stentor_xml::XmlLimits;
 
 /// Before a resource is bound. The longest valid element is a SASL response of 5,464 characters, and the deepest is a
 /// bind request. The limits are not much higher than that.
-pub const UNBOUND: Limits = Limits {
+pub const UNBOUND: XmlLimits = XmlLimits {
     stanza_bytes_max: 8 * 1024,
     depth_max: 8,
     attributes_max: 16,
@@ -27,7 +27,7 @@ const _: () =
 const STREAM_MANAGEMENT_ID_BYTES: usize = 4_000;
 
 /// After a resource is bound. 256 KiB are enough for avatars and thumbnails in base64.
-pub const BOUND: Limits = Limits::CLIENT;
+pub const BOUND: XmlLimits = XmlLimits::CLIENT;
 
 /// RFC 6120 13.12: a server must accept stanzas of 10,000 bytes.
 const _: () = assert!(BOUND.stanza_bytes_max >= 10_000);
@@ -41,7 +41,7 @@ const _: () = assert!(3 <= AUTHENTICATIONS_MAX && AUTHENTICATIONS_MAX <= 6);
 /// Refused requests on one connection. The last one ends the stream. These are failed binds, stream management out of
 /// order, and requests of strangers to register. A valid client causes few or none. The count starts again after a
 /// successful registration.
-pub const REFUSALS_MAX: u8 = 10;
+pub const REJECTIONS_MAX: u8 = 10;
 
 /// Bytes of the name by which a client wants its resource to begin (XEP-0386 3.2). A longer one is ignored.
 pub const TAG_BYTES_MAX: usize = 64;
@@ -67,13 +67,13 @@ pub const RESOURCE_BYTES: usize = 12;
 
 /// The longest time from the connection to a bound or resumed resource. Slow links need several seconds, and
 /// attackers would use minutes.
-pub const NEGOTIATION_TIME_MAX: Duration = Duration::from_secs(30);
+pub const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest TLS handshake, from `<proceed/>` or from the connection.
-pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest time from the server's `</stream:stream>` to the client's. Then the connection is closed.
-pub const CLOSE_TIME_MAX: Duration = Duration::from_secs(5);
+pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Bytes that a client may send per second on average.
 pub const RATE_BYTES_PER_SECOND: u32 = 10_000;
@@ -83,7 +83,7 @@ pub const RATE_BYTES_PER_SECOND: u32 = 10_000;
 pub const RATE_BURST_BYTES: u32 = 2 * BOUND.stanza_bytes_max;
 
 /// The largest burst before a client has logged in.
-pub const STRANGER_BURST_BYTES: u32 = 5 * RATE_BYTES_PER_SECOND;
+pub const UNAUTHENTICATED_BURST_BYTES: u32 = 5 * RATE_BYTES_PER_SECOND;
 
 /// The number of stanzas that a peer may send on a stream that we opened before it has answered all our requests
 /// (XEP-0288). This leaves room for some presence.
@@ -97,4 +97,4 @@ pub const PEER_CHECKS_MAX: usize = 4;
 
 /// Refused requests of another server. The last one ends its stream. Each attempt with a domain that it may not use
 /// counts.
-pub const PEER_REFUSALS_MAX: u8 = 32;
+pub const PEER_REJECTIONS_MAX: u8 = 32;

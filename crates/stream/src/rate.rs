@@ -8,7 +8,7 @@ use crate::limits::{RATE_BURST_BYTES, RATE_BYTES_PER_SECOND};
 ///
 /// Time is a [`Duration`] since any fixed moment. If the clock goes back, no time has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RateLimit {
+pub struct ByteRateLimiter {
     bytes_per_second: u32,
     burst_bytes: u32,
     /// The bytes that may be read at this time, times 10^9. It is negative while reading must stop. It saturates
@@ -22,7 +22,7 @@ const NANO: i64 = 1_000_000_000;
 /// The largest bucket fits into the number.
 const _: () = assert!(u32::MAX as i64 <= i64::MAX / NANO);
 
-impl RateLimit {
+impl ByteRateLimiter {
     /// A full bucket. Both numbers are at least 1.
     pub fn new(bytes_per_second: u32, burst_bytes: u32, now: Duration) -> Self {
         let burst_bytes = burst_bytes.max(1);
@@ -40,7 +40,7 @@ impl RateLimit {
     }
 
     /// Counts `bytes` that were read at `now`. Returns how long to stop reading.
-    pub fn take(&mut self, bytes: usize, now: Duration) -> Duration {
+    pub fn consume(&mut self, bytes: usize, now: Duration) -> Duration {
         self.refill(now);
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         self.level = self.level.saturating_sub(bytes.saturating_mul(NANO));
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn burst_passes_and_excess_waits() {
-        let mut rate = RateLimit::new(10_000, 50_000, ms(0));
+        let mut rate = ByteRateLimiter::new(10_000, 50_000, ms(0));
         // (bytes, at, delay)
         for (bytes, at, delay) in [
             (50_000, ms(0), ms(0)),
@@ -91,32 +91,35 @@ mod tests {
             (10_000, ms(600_000), ms(1_000)),
             (0, ms(5), ms(1_000)), // A clock that goes back.
         ] {
-            assert_eq!(rate.take(bytes, at), delay, "{bytes} at {at:?}");
+            assert_eq!(rate.consume(bytes, at), delay, "{bytes} at {at:?}");
         }
     }
 
     #[test]
     fn avatar_passes_without_delay() {
-        let mut rate = RateLimit::for_client(ms(0));
+        let mut rate = ByteRateLimiter::for_client(ms(0));
         for _ in ["item", "vCard"] {
-            assert_eq!(rate.take(160_000 / 3 * 4, ms(0)), ms(0));
+            assert_eq!(rate.consume(160_000 / 3 * 4, ms(0)), ms(0));
         }
     }
 
     #[test]
     fn extremes_do_not_overflow() {
-        let mut rate = RateLimit::new(0, 0, ms(0));
-        assert!(rate.take(usize::MAX, ms(0)) > ms(1_000));
-        rate.take(usize::MAX, Duration::MAX);
-        assert_eq!(RateLimit::new(u32::MAX, u32::MAX, ms(0)).available(Duration::MAX), u32::MAX as usize);
+        let mut rate = ByteRateLimiter::new(0, 0, ms(0));
+        assert!(rate.consume(usize::MAX, ms(0)) > ms(1_000));
+        rate.consume(usize::MAX, Duration::MAX);
+        assert_eq!(
+            ByteRateLimiter::new(u32::MAX, u32::MAX, ms(0)).available(Duration::MAX),
+            u32::MAX as usize
+        );
     }
 
     #[test]
     fn in_the_long_run_the_rate_holds() {
-        let mut rate = RateLimit::for_client(ms(0));
+        let mut rate = ByteRateLimiter::for_client(ms(0));
         let (mut now, mut sent) = (Duration::ZERO, 0_u64);
         while sent < 10_000_000 {
-            let delay = rate.take(4_096, now);
+            let delay = rate.consume(4_096, now);
             sent += 4_096;
             now += delay;
         }

@@ -7,7 +7,7 @@
 
 /// Status codes of a Close frame (RFC 6455 7.4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CloseCode {
+pub enum WebSocketCloseCode {
     /// 1000: the stream has ended normally.
     Normal = 1_000,
     /// 1001: the server stops.
@@ -31,11 +31,11 @@ const PONG: u8 = 0xA;
 
 /// Reads the frames of a client.
 #[derive(Debug, Default)]
-pub struct WebSocket {
+pub struct WebSocketCodec {
     /// The bytes of an incomplete header.
     header: [u8; HEADER_BYTES_MAX],
     header_bytes: usize,
-    frame: Option<Frame>,
+    frame: Option<WebSocketFrame>,
     /// True if a message has begun and its last frame is missing.
     is_within_message: bool,
     /// The payload of a control frame, until it is whole.
@@ -48,16 +48,16 @@ pub struct WebSocket {
 
 /// A frame after its header.
 #[derive(Clone, Copy, Debug)]
-struct Frame {
+struct WebSocketFrame {
     opcode: u8,
     is_final: bool,
     /// The mask, rotated so that its first byte belongs to the next byte of the payload.
     mask: [u8; 4],
     /// Remaining bytes of the payload.
-    rest: u64,
+    remaining: u64,
 }
 
-impl WebSocket {
+impl WebSocketCodec {
     /// True if the connection was closed by a Close frame or an error. Nothing more is read.
     #[must_use]
     pub fn is_closed(&self) -> bool {
@@ -76,7 +76,7 @@ impl WebSocket {
                 position += 1;
                 continue;
             };
-            let here = usize::try_from(frame.rest).unwrap_or(usize::MAX).min(bytes.len() - position);
+            let here = usize::try_from(frame.remaining).unwrap_or(usize::MAX).min(bytes.len() - position);
             let end = position + here;
             frame.unmask(bytes.get_mut(position..end).unwrap_or_default());
             if frame.opcode >= CLOSE {
@@ -105,19 +105,19 @@ impl WebSocket {
         };
         // 5.1: a client must mask every frame.
         if self.header_bytes >= 2 && second & 0x80 == 0 {
-            return self.fail(CloseCode::ProtocolError);
+            return self.fail(WebSocketCloseCode::ProtocolError);
         }
         if self.header_bytes < 2 + length_bytes + 4 {
             return;
         }
         self.header_bytes = 0;
         let (length, mask) = length.split_at(length_bytes);
-        let rest = match length_bytes {
+        let remaining = match length_bytes {
             0 => u64::from(second & 0x7F),
             _ => length.iter().fold(0, |length, byte| length << 8 | u64::from(*byte)),
         };
         let mask = mask.first_chunk().copied().unwrap_or_default();
-        let frame = Frame { opcode: first & 0x0F, is_final: first & 0x80 != 0, mask, rest };
+        let frame = WebSocketFrame { opcode: first & 0x0F, is_final: first & 0x80 != 0, mask, remaining };
         match self.check(frame, first & 0x70 != 0) {
             Some(code) => self.fail(code),
             None => {
@@ -128,20 +128,21 @@ impl WebSocket {
     }
 
     /// Checks a frame's header. Returns the code of the error.
-    fn check(&self, frame: Frame, has_reserved_bits: bool) -> Option<CloseCode> {
+    fn check(&self, frame: WebSocketFrame, has_reserved_bits: bool) -> Option<WebSocketCloseCode> {
         let is_allowed = match frame.opcode {
             // 5.4: a message must end before the next one begins.
             0 => self.is_within_message,
             TEXT => !self.is_within_message,
-            BINARY => return Some(CloseCode::Unsupported),
-            CLOSE | PING | PONG => frame.is_final && frame.rest <= CONTROL_BYTES_MAX as u64,
+            BINARY => return Some(WebSocketCloseCode::Unsupported),
+            CLOSE | PING | PONG => frame.is_final && frame.remaining <= CONTROL_BYTES_MAX as u64,
             _ => false,
         };
-        (!is_allowed || has_reserved_bits || frame.rest > i64::MAX as u64).then_some(CloseCode::ProtocolError)
+        (!is_allowed || has_reserved_bits || frame.remaining > i64::MAX as u64)
+            .then_some(WebSocketCloseCode::ProtocolError)
     }
 
-    fn end_of_frame(&mut self, frame: Frame, out: &mut Vec<u8>) {
-        if frame.rest > 0 {
+    fn end_of_frame(&mut self, frame: WebSocketFrame, out: &mut Vec<u8>) {
+        if frame.remaining > 0 {
             return;
         }
         self.frame = None;
@@ -160,13 +161,13 @@ impl WebSocket {
         }
     }
 
-    fn fail(&mut self, code: CloseCode) {
+    fn fail(&mut self, code: WebSocketCloseCode) {
         self.closed = Some((code as u16).to_be_bytes().to_vec());
     }
 
     /// Appends the server's Close frame, unless it was written before. Nothing may be written after it. `code` is
     /// used if the client did not close first.
-    pub fn write_close(&mut self, code: CloseCode, out: &mut Vec<u8>) {
+    pub fn write_close(&mut self, code: WebSocketCloseCode, out: &mut Vec<u8>) {
         if !std::mem::replace(&mut self.is_close_written, true) {
             let code = self.closed.take().unwrap_or_else(|| (code as u16).to_be_bytes().to_vec());
             write(CLOSE, [&code, &[], &[]], out);
@@ -175,17 +176,17 @@ impl WebSocket {
     }
 }
 
-impl Frame {
+impl WebSocketFrame {
     /// Removes the mask from the payload (5.3).
     fn unmask(&mut self, payload: &mut [u8]) {
         let mut chunks = payload.chunks_exact_mut(4);
         for chunk in &mut chunks {
             chunk.iter_mut().zip(self.mask).for_each(|(byte, mask)| *byte ^= mask);
         }
-        let rest = chunks.into_remainder();
-        rest.iter_mut().zip(self.mask).for_each(|(byte, mask)| *byte ^= mask);
-        self.mask.rotate_left(rest.len());
-        self.rest = self.rest.saturating_sub(payload.len() as u64);
+        let remaining = chunks.into_remainder();
+        remaining.iter_mut().zip(self.mask).for_each(|(byte, mask)| *byte ^= mask);
+        self.mask.rotate_left(remaining.len());
+        self.remaining = self.remaining.saturating_sub(payload.len() as u64);
     }
 }
 
@@ -222,7 +223,7 @@ fn write_header(opcode: u8, length: usize, out: &mut Vec<u8>) {
 
 /// A frame from a server to a client in the same process (BOSH).
 #[derive(Debug, PartialEq, Eq)]
-pub enum FromServer<'a> {
+pub enum WebSocketServerFrame<'a> {
     /// A message.
     Text(&'a [u8]),
     /// A Ping. Answer it by [`write_pong`].
@@ -233,7 +234,7 @@ pub enum FromServer<'a> {
 
 /// The first frame of this server's output, and its length. `None` if it is incomplete.
 #[must_use]
-pub fn read_from_server(bytes: &[u8]) -> Option<(FromServer<'_>, usize)> {
+pub fn read_from_server(bytes: &[u8]) -> Option<(WebSocketServerFrame<'_>, usize)> {
     let (first, rest) = bytes.split_first()?;
     let (length, header): (usize, usize) = match *rest.first()? {
         127 => (usize::try_from(u64::from_be_bytes(*rest.get(1..)?.first_chunk()?)).ok()?, 10),
@@ -243,9 +244,9 @@ pub fn read_from_server(bytes: &[u8]) -> Option<(FromServer<'_>, usize)> {
     let end = header.checked_add(length)?;
     let payload = bytes.get(header..end)?;
     let message = match first & 0x0F {
-        TEXT => FromServer::Text(payload),
-        PING => FromServer::Ping,
-        _ => FromServer::Other,
+        TEXT => WebSocketServerFrame::Text(payload),
+        PING => WebSocketServerFrame::Ping,
+        _ => WebSocketServerFrame::Other,
     };
     Some((message, end))
 }
@@ -291,7 +292,7 @@ mod tests {
 
     /// Reads the bytes in pieces of this size. Returns the text, the answers, and whether the connection was closed.
     fn read(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<u8>, bool) {
-        let (mut socket, mut text, mut out) = (WebSocket::default(), Vec::new(), Vec::new());
+        let (mut socket, mut text, mut out) = (WebSocketCodec::default(), Vec::new(), Vec::new());
         for piece in bytes.chunks(size) {
             let mut piece = piece.to_vec();
             let length = socket.read(&mut piece, &mut out);
@@ -299,8 +300,8 @@ mod tests {
         }
         let is_closed = socket.is_closed();
         if is_closed {
-            socket.write_close(CloseCode::Normal, &mut out);
-            socket.write_close(CloseCode::Normal, &mut out);
+            socket.write_close(WebSocketCloseCode::Normal, &mut out);
+            socket.write_close(WebSocketCloseCode::Normal, &mut out);
         }
         (text, out, is_closed)
     }
@@ -336,7 +337,7 @@ mod tests {
             write_masked(&text, &mut masked);
             check("masked by nothing", &masked, &text, &[], false);
             write_text([&text, &[], &[]], &mut said);
-            assert_eq!(read_from_server(&said), Some((FromServer::Text(&text), said.len())));
+            assert_eq!(read_from_server(&said), Some((WebSocketServerFrame::Text(&text), said.len())));
             assert_eq!(read_from_server(&said[..said.len() - 1]), None, "{length} bytes, and one is missing");
         }
     }

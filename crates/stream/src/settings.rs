@@ -5,19 +5,19 @@ use std::fmt;
 use std::sync::Arc;
 
 use stentor_auth::{ChannelBindings, ClientIdentities, ServerSecret};
-use stentor_xml::{Element, Limits};
+use stentor_xml::{Element, XmlLimits};
 
 use crate::limits;
 
 /// The settings of all client streams. They are shared. A stream keeps the settings with which it began.
 #[derive(Debug)]
-pub struct Settings {
-    hosts: Box<dyn HostSource>,
+pub struct ClientStreamSettings {
+    hosts: Box<dyn VirtualHostSource>,
     pub(crate) secret: ServerSecret,
     /// The limits after a resource is bound.
-    pub bound_limits: Limits,
+    pub bound_limits: XmlLimits,
     /// The limits before that.
-    pub unbound_limits: Limits,
+    pub unbound_limits: XmlLimits,
     /// Failed authentications on one connection. The last one ends the stream.
     pub authentications_max: u8,
     /// XEP-0478 `<idle-seconds/>`: the silence in seconds after which a client is pinged or its stream ends.
@@ -27,25 +27,25 @@ pub struct Settings {
 }
 
 /// Finds the hosts that accept clients. They can change while a stream is open.
-pub trait HostSource: fmt::Debug + Send + Sync {
+pub trait VirtualHostSource: fmt::Debug + Send + Sync {
     /// The host with this prepared domainpart.
-    fn host(&self, domain: &str) -> Option<Arc<Host>>;
+    fn host(&self, domain: &str) -> Option<Arc<VirtualHost>>;
 }
 
 /// Hosts that never change.
-impl HostSource for HashMap<String, Arc<Host>> {
-    fn host(&self, domain: &str) -> Option<Arc<Host>> {
+impl VirtualHostSource for HashMap<String, Arc<VirtualHost>> {
+    fn host(&self, domain: &str) -> Option<Arc<VirtualHost>> {
         self.get(domain).cloned()
     }
 }
 
 /// A virtual host.
 #[derive(Clone, Debug)]
-pub struct Host {
+pub struct VirtualHost {
     /// The domainpart, prepared (RFC 7622 3.2).
     pub domain: String,
     /// Its settings for authentication.
-    pub authentication: stentor_auth::Settings,
+    pub authentication: stentor_auth::SaslSettings,
     /// Additional stream features for authenticated clients: roster versioning, pre-approval, capabilities. This
     /// crate adds resource binding, the legacy session, stream management and limits itself.
     pub features: Vec<Element>,
@@ -64,12 +64,12 @@ pub struct Host {
     pub see_other_host: Option<String>,
 }
 
-impl Host {
+impl VirtualHost {
     /// A host with the default settings.
     pub fn new(domain: impl Into<String>) -> Self {
         Self {
             domain: domain.into(),
-            authentication: stentor_auth::Settings::default(),
+            authentication: stentor_auth::SaslSettings::default(),
             features: Vec::new(),
             sasl2: false,
             stream_management: true,
@@ -81,21 +81,21 @@ impl Host {
     }
 
     /// The limits during authentication. The token of a provider needs more room than a password.
-    pub(crate) fn login_limits(&self, unbound: Limits) -> Limits {
+    pub(crate) fn login_limits(&self, unbound: XmlLimits) -> XmlLimits {
         let needed = if self.authentication.has_provider { limits::PROVIDER_LOGIN_BYTES } else { 0 };
-        Limits { stanza_bytes_max: unbound.stanza_bytes_max.max(needed), ..unbound }
+        XmlLimits { stanza_bytes_max: unbound.stanza_bytes_max.max(needed), ..unbound }
     }
 }
 
-impl Settings {
-    /// [`Settings::over`] these hosts.
-    pub fn new(secret: ServerSecret, hosts: impl IntoIterator<Item = Host>) -> Self {
+impl ClientStreamSettings {
+    /// [`ClientStreamSettings::with_host_source`] these hosts.
+    pub fn new(secret: ServerSecret, hosts: impl IntoIterator<Item = VirtualHost>) -> Self {
         let hosts = hosts.into_iter().map(|host| (host.domain.clone(), Arc::new(host)));
-        Self::over(secret, Box::new(hosts.collect::<HashMap<_, _>>()))
+        Self::with_host_source(secret, Box::new(hosts.collect::<HashMap<_, _>>()))
     }
 
     /// Settings with the default limits. `secret` creates the fake salts of accounts that do not exist.
-    pub fn over(secret: ServerSecret, hosts: Box<dyn HostSource>) -> Self {
+    pub fn with_host_source(secret: ServerSecret, hosts: Box<dyn VirtualHostSource>) -> Self {
         Self {
             hosts,
             secret,
@@ -107,13 +107,13 @@ impl Settings {
         }
     }
 
-    /// The secret from [`Settings::over`].
+    /// The secret from [`ClientStreamSettings::with_host_source`].
     pub fn secret(&self) -> &ServerSecret {
         &self.secret
     }
 
     /// A host of this server, by its prepared domainpart.
-    pub fn host(&self, domain: &str) -> Option<Arc<Host>> {
+    pub fn host(&self, domain: &str) -> Option<Arc<VirtualHost>> {
         self.hosts.host(domain)
     }
 }
@@ -131,7 +131,7 @@ pub struct TlsInfo {
 
 /// How the connection begins.
 #[derive(Debug)]
-pub enum Connection {
+pub enum ConnectionKind {
     /// Without TLS. STARTTLS is required (RFC 6120 5).
     Clear,
     /// With TLS (XEP-0368).

@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-use stentor_xml::{Node, RawElement, escape_attribute};
-use stentor_xmpp::{Condition, StreamCondition, StreamError, StreamManagementError, ns};
+use stentor_xml::{ElementRef, RawElement, escape_attribute};
+use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError, StreamManagementError, ns};
 
 /// An element from a client.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Command {
+pub(crate) enum SmElement {
     /// `<enable/>`
     Enable {
         /// True if the stream should be resumable.
@@ -24,9 +24,9 @@ pub(crate) enum Command {
         h: u32,
     },
     /// `<r/>`
-    Request,
+    AckRequest,
     /// `<a/>`
-    Answer {
+    Ack {
         /// The number of stanzas that the client has handled.
         h: u32,
     },
@@ -34,28 +34,28 @@ pub(crate) enum Command {
 
 /// Why an element is malformed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Malformed {
+pub(crate) enum SmParseError {
     /// A malformed `<enable/>` or `<resume/>`. It is answered by `<failed/>`.
-    Refuse,
+    Reject,
     /// Any other element. It ends the stream.
     Fatal(StreamCondition),
 }
 
-impl Command {
+impl SmElement {
     /// Reads an element in the namespace of stream management.
-    pub(crate) fn read(element: &RawElement<'_>) -> Result<Self, Malformed> {
-        Self::of(element.name(), |name| element.attribute(name))
+    pub(crate) fn parse(element: &RawElement<'_>) -> Result<Self, SmParseError> {
+        Self::from_parts(element.name(), |name| element.attribute(name))
     }
 
     /// Reads an element that is inside another one (XEP-0388).
-    pub(crate) fn from_node(element: Node<'_>) -> Result<Self, Malformed> {
-        Self::of(element.name(), |name| element.attribute(name).map(Cow::Borrowed))
+    pub(crate) fn from_node(element: ElementRef<'_>) -> Result<Self, SmParseError> {
+        Self::from_parts(element.name(), |name| element.attribute(name).map(Cow::Borrowed))
     }
 
-    fn of<'a>(
+    fn from_parts<'a>(
         element: &str,
         attribute: impl Fn(&'static str) -> Option<Cow<'a, str>>,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, SmParseError> {
         let number = |name| attribute(name).map(|text| unsigned_int(&text));
         match element {
             "enable" => {
@@ -63,19 +63,19 @@ impl Command {
                 let max = number("max").map_or(Some(None), |max| max.filter(|max| *max > 0).map(Some));
                 match (resume, max) {
                     (Some(resume), Some(max)) => Ok(Self::Enable { resume, max }),
-                    _ => Err(Malformed::Refuse),
+                    _ => Err(SmParseError::Reject),
                 }
             }
             "resume" => match (attribute("previd"), number("h").flatten()) {
                 (Some(previd), Some(h)) => Ok(Self::Resume { previd: previd.into_owned(), h }),
-                _ => Err(Malformed::Refuse),
+                _ => Err(SmParseError::Reject),
             },
-            "r" => Ok(Self::Request),
+            "r" => Ok(Self::AckRequest),
             "a" => match number("h").flatten() {
-                Some(h) => Ok(Self::Answer { h }),
-                None => Err(Malformed::Fatal(StreamCondition::InvalidXml)),
+                Some(h) => Ok(Self::Ack { h }),
+                None => Err(SmParseError::Fatal(StreamCondition::InvalidXml)),
             },
-            _ => Err(Malformed::Fatal(StreamCondition::UnsupportedStanzaType)),
+            _ => Err(SmParseError::Fatal(StreamCondition::UnsupportedStanzaType)),
         }
     }
 }
@@ -96,7 +96,7 @@ fn unsigned_int(text: &str) -> Option<u32> {
 
 /// The content of `<enabled/>` (XEP-0198 3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Enabled<'a> {
+pub struct SmEnabledResponse<'a> {
     /// The id for resuming the stream. `None` if that is not possible.
     pub id: Option<&'a str>,
     /// For how many seconds it can be resumed.
@@ -105,7 +105,7 @@ pub struct Enabled<'a> {
     pub location: Option<&'a str>,
 }
 
-impl Enabled<'_> {
+impl SmEnabledResponse<'_> {
     pub(crate) fn write_to(&self, out: &mut String) {
         let _ = write!(out, "<enabled xmlns='{}'", ns::STREAM_MANAGEMENT);
         if let Some(id) = self.id {
@@ -136,7 +136,7 @@ pub(crate) fn write_resumed(previd: &str, h: u32, out: &mut String) {
 }
 
 /// Appends `<failed/>`. `h` is the count of the client's last stream, if it is still known.
-pub(crate) fn write_failed(condition: Condition, h: Option<u32>, out: &mut String) {
+pub(crate) fn write_failed(condition: StanzaCondition, h: Option<u32>, out: &mut String) {
     let _ = write!(out, "<failed xmlns='{}'", ns::STREAM_MANAGEMENT);
     if let Some(h) = h {
         let _ = write!(out, " h='{h}'");
@@ -145,13 +145,13 @@ pub(crate) fn write_failed(condition: Condition, h: Option<u32>, out: &mut Strin
 }
 
 /// Appends `<a/>`. This and `<r/>` are the most frequent elements, so they allocate nothing.
-pub(crate) fn write_answer(h: u32, out: &mut Vec<u8>) {
+pub(crate) fn write_ack(h: u32, out: &mut Vec<u8>) {
     use std::io::Write;
     let _ = write!(out, "<a xmlns='{}' h='{h}'/>", ns::STREAM_MANAGEMENT);
 }
 
 /// Appends `<r/>`.
-pub(crate) fn write_request(out: &mut Vec<u8>) {
+pub(crate) fn write_ack_request(out: &mut Vec<u8>) {
     for part in ["<r xmlns='", ns::STREAM_MANAGEMENT, "'/>"] {
         out.extend_from_slice(part.as_bytes());
     }

@@ -6,63 +6,63 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use stentor_auth::{Offer, SaslFailure, payload};
+use stentor_auth::{MechanismOffer, SaslFailure, payload};
 use stentor_xml::{Element, RawElement, escape_text};
 use stentor_xmpp::{BareJid, FullJid, ns};
 
 use crate::limits::{RESOURCE_BYTES, TAG_BYTES_MAX};
-use crate::stage::Shared;
-use crate::xep_0198::Command;
-use crate::xep_0484::{self, ClientLogin, Wishes};
+use crate::stage::ClientStreamContext;
+use crate::xep_0198::SmElement;
+use crate::xep_0484::{self, ClientLogin, FastTokenRequest};
 
 /// The requests that a client sends with its authentication, and their results so far.
 #[derive(Debug, Default)]
-pub(crate) struct Inline {
+pub(crate) struct InlineRequests {
     /// The stream to resume, and the number of stanzas that the client has handled on it.
     pub(crate) resume: Option<(String, u32)>,
-    pub(crate) bind: Option<Bind>,
+    pub(crate) bind: Option<Bind2Request>,
     /// The last data of the SASL exchange.
     pub(crate) data: Option<String>,
     /// `<failed/>`, if the stream could not be resumed.
     pub(crate) failed: String,
     /// The client's installation, if it names one.
     pub(crate) client: Option<ClientLogin>,
-    pub(crate) wishes: Wishes,
+    pub(crate) token_request: FastTokenRequest,
     /// `<token/>`, if the client gets one.
     pub(crate) token: String,
 }
 
 /// A request for a resource (XEP-0386 3.2).
 #[derive(Debug)]
-pub(crate) struct Bind {
+pub(crate) struct Bind2Request {
     tag: Option<String>,
     /// The id of the client's installation. Its resource is always the same, so that its next session replaces the
     /// last one.
     agent: Option<String>,
     /// The request for stream management: whether the stream shall be resumable, and for how long.
     pub(crate) enable: Option<(bool, Option<u32>)>,
-    pub(crate) session: SessionWishes,
+    pub(crate) session: SessionOptions,
 }
 
 /// The client's options for its new session (XEP-0386 3.2).
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SessionWishes {
+pub(crate) struct SessionOptions {
     /// True if the client wants copies of the messages of its account's other clients (XEP-0280).
     pub(crate) carbons: bool,
     /// True if somebody is using the client (XEP-0352).
     pub(crate) is_active: bool,
 }
 
-impl Inline {
+impl InlineRequests {
     /// Reads `<authenticate/>`. Returns the requests and the initial response.
-    pub(crate) fn read(element: &RawElement<'_>) -> Result<(Self, Option<Vec<u8>>), SaslFailure> {
+    pub(crate) fn parse(element: &RawElement<'_>) -> Result<(Self, Option<Vec<u8>>), SaslFailure> {
         let element = element.to_element();
         let response = element.child("initial-response", ns::SASL2).map(|response| response.text());
         let response = response.map(|text| payload::decode_response(text.trim())).transpose()?;
-        let client = ClientLogin::read(&element);
+        let client = ClientLogin::parse(&element);
         let inline = Self {
-            resume: command(&element, "resume").and_then(|command| match command {
-                Command::Resume { previd, h } => Some((previd, h)),
+            resume: command(&element, "resume").and_then(|sm_element| match sm_element {
+                SmElement::Resume { previd, h } => Some((previd, h)),
                 _ => None,
             }),
             bind: element.child("bind", ns::BIND2).map(|bind| {
@@ -71,17 +71,17 @@ impl Inline {
                     .map(|tag| tag.text())
                     .filter(|tag| tag.len() <= TAG_BYTES_MAX);
                 let enable = match command(&bind.to_element(), "enable") {
-                    Some(Command::Enable { resume, max }) => Some((resume, max)),
+                    Some(SmElement::Enable { resume, max }) => Some((resume, max)),
                     _ => None,
                 };
-                let session = SessionWishes {
+                let session = SessionOptions {
                     carbons: bind.child("enable", ns::CARBONS).is_some(),
                     is_active: bind.child("inactive", ns::CLIENT_STATE).is_none(),
                 };
                 let agent = client.as_ref().map(|client| client.id.clone());
-                Bind { tag: tag.filter(|tag| !tag.is_empty()), agent, enable, session }
+                Bind2Request { tag: tag.filter(|tag| !tag.is_empty()), agent, enable, session }
             }),
-            wishes: Wishes::read(&element),
+            token_request: FastTokenRequest::parse(&element),
             client,
             ..Self::default()
         };
@@ -89,8 +89,14 @@ impl Inline {
     }
 
     /// Appends the answer (XEP-0388 2.6.1). `done` reports the bound resource or the resumed stream.
-    pub(crate) fn write_success(&self, identity: &str, done: &str, shared: &Shared, out: &mut Vec<u8>) {
-        shared.write(out, |out| {
+    pub(crate) fn write_success(
+        &self,
+        identity: &str,
+        done: &str,
+        context: &ClientStreamContext,
+        out: &mut Vec<u8>,
+    ) {
+        context.write(out, |out| {
             for part in ["<success xmlns='", ns::SASL2, "'>"] {
                 out.push_str(part);
             }
@@ -108,13 +114,13 @@ impl Inline {
     }
 }
 
-impl Bind {
+impl Bind2Request {
     /// The address with its resource. The resource has the client's tag, and a part that nobody can guess (XEP-0386
     /// 3.2.1).
-    pub(crate) fn jid(&self, account: &BareJid, shared: &mut Shared) -> Option<FullJid> {
+    pub(crate) fn jid(&self, account: &BareJid, context: &mut ClientStreamContext) -> Option<FullJid> {
         let id = match &self.agent {
-            Some(agent) => resource(account, agent, shared),
-            None => URL_SAFE_NO_PAD.encode(shared.random::<RESOURCE_BYTES>()),
+            Some(agent) => resource(account, agent, context),
+            None => URL_SAFE_NO_PAD.encode(context.random::<RESOURCE_BYTES>()),
         };
         let tagged = self.tag.as_ref().and_then(|tag| account.with_resource(&format!("{tag}/{id}")).ok());
         tagged.or_else(|| account.with_resource(&id).ok())
@@ -122,15 +128,15 @@ impl Bind {
 }
 
 /// The end of the names of all resources of an installation.
-pub(crate) fn resource(account: &BareJid, agent: &str, shared: &Shared) -> String {
-    let derived = shared.settings.secret.derive(&format!("resource\0{account}\0{agent}"));
+pub(crate) fn resource(account: &BareJid, agent: &str, context: &ClientStreamContext) -> String {
+    let derived = context.settings.secret.derive(&format!("resource\0{account}\0{agent}"));
     URL_SAFE_NO_PAD.encode(derived.get(..RESOURCE_BYTES).unwrap_or(&derived))
 }
 
 /// Reads a child element of stream management. `None` if it is absent or malformed.
-fn command(parent: &Element, name: &str) -> Option<Command> {
+fn command(parent: &Element, name: &str) -> Option<SmElement> {
     let child = parent.child(name, ns::STREAM_MANAGEMENT)?;
-    Command::from_node(child).ok()
+    SmElement::from_node(child).ok()
 }
 
 /// `<bound/>`, with the results of the requested features.
@@ -144,7 +150,7 @@ pub(crate) fn encode(data: &[u8]) -> String {
 }
 
 /// Appends the stream feature (XEP-0388 2.1, XEP-0386 3.1).
-pub(crate) fn write_feature(offer: &Offer, has_management: bool, out: &mut String) {
+pub(crate) fn write_feature(offer: &MechanismOffer, has_management: bool, out: &mut String) {
     if offer.mechanisms().is_empty() {
         return;
     }

@@ -6,12 +6,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use stentor_auth::{Credential, KnownClient, Mechanism, Offer, TokenVerdict, limits::TOKEN_MILLISECONDS};
+use stentor_auth::{
+    Credential, KnownClient, Mechanism, MechanismOffer, TokenVerdict, limits::TOKEN_TTL_MILLISECONDS,
+};
 use stentor_xml::{Element, escape_attribute};
 use stentor_xmpp::{BareJid, ns};
 
 use crate::limits::{AGENT_NAME_BYTES_MAX, TOKEN_NUMBER_BYTES, USER_AGENT_BYTES_MAX};
-use crate::stage::Shared;
+use crate::stage::ClientStreamContext;
 
 /// A login of a client that names its installation (XEP-0388 2.3).
 #[derive(Clone, Debug, Default)]
@@ -32,7 +34,7 @@ pub struct ClientLogin {
 
 /// The stored data of a client that says it has a token.
 #[derive(Debug)]
-pub struct FoundClient {
+pub struct TokenLookup {
     /// The client.
     pub client: KnownClient,
     /// The credentials of the account.
@@ -43,16 +45,16 @@ pub struct FoundClient {
 
 /// A client's requests about tokens.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes {
+pub(crate) struct FastTokenRequest {
     /// True to revoke the client's token. `None` if the client does not log in by one.
     pub(crate) fast: Option<bool>,
     /// The mechanism for which it wants a token.
     request: Option<String>,
 }
 
-impl Wishes {
+impl FastTokenRequest {
     /// Reads the requests from `<authenticate/>`.
-    pub(crate) fn read(element: &Element) -> Self {
+    pub(crate) fn parse(element: &Element) -> Self {
         let fast = element.child("fast", ns::FAST);
         let is_true = |value: &str| matches!(value, "1" | "true");
         let request = element.child("request-token", ns::FAST);
@@ -64,7 +66,11 @@ impl Wishes {
 
     /// The mechanism of the client's next token, if it gets one. It does if it asked for one, or if its token `old`
     /// must be renewed (3.5).
-    pub(crate) fn grants(&self, offer: &Offer, old: Option<Mechanism>) -> Option<Mechanism> {
+    pub(crate) fn next_token_mechanism(
+        &self,
+        offer: &MechanismOffer,
+        old: Option<Mechanism>,
+    ) -> Option<Mechanism> {
         let asked = |name: &String| offer.token_mechanisms().find(|offered| offered.name() == name);
         let renewed = old.filter(|_| self.fast != Some(true));
         self.request.as_ref().and_then(asked).or(renewed)
@@ -73,7 +79,7 @@ impl Wishes {
 
 impl ClientLogin {
     /// Reads `<user-agent/>`. `None` if it has no id, because then nothing is stored.
-    pub(crate) fn read(element: &Element) -> Option<Self> {
+    pub(crate) fn parse(element: &Element) -> Option<Self> {
         let agent = element.child("user-agent", ns::SASL2)?;
         let id = agent.attribute("id").filter(|id| !id.is_empty() && id.len() <= USER_AGENT_BYTES_MAX)?;
         let text = |name| {
@@ -85,28 +91,33 @@ impl ClientLogin {
     }
 
     /// Sets the next token, for this mechanism.
-    pub(crate) fn grant(&mut self, mechanism: Option<Mechanism>, shared: &mut Shared) {
+    pub(crate) fn grant(&mut self, mechanism: Option<Mechanism>, context: &mut ClientStreamContext) {
         self.token = mechanism
-            .map(|mechanism| (URL_SAFE_NO_PAD.encode(shared.random::<TOKEN_NUMBER_BYTES>()), mechanism));
+            .map(|mechanism| (URL_SAFE_NO_PAD.encode(context.random::<TOKEN_NUMBER_BYTES>()), mechanism));
     }
 
     /// The client's next token.
-    pub(crate) fn token(&self, account: &BareJid, shared: &Shared) -> Option<String> {
+    pub(crate) fn token(&self, account: &BareJid, context: &ClientStreamContext) -> Option<String> {
         let (number, _) = self.token.as_ref()?;
-        Some(shared.settings.secret.token(account, &self.id, number))
+        Some(context.settings.secret.token(account, &self.id, number))
     }
 }
 
-impl FoundClient {
+impl TokenLookup {
     /// Checks whether the client has proved one of its tokens.
-    pub(crate) fn check(&self, proof: &stentor_auth::TokenProof, id: &str, shared: &Shared) -> TokenVerdict {
-        let time = (self.now, TOKEN_MILLISECONDS);
-        self.client.check(proof, id, &self.credential, &shared.settings.secret, time)
+    pub(crate) fn check(
+        &self,
+        proof: &stentor_auth::TokenProof,
+        id: &str,
+        context: &ClientStreamContext,
+    ) -> TokenVerdict {
+        let time = (self.now, TOKEN_TTL_MILLISECONDS);
+        self.client.check(proof, id, &self.credential, &context.settings.secret, time)
     }
 }
 
 /// Appends the mechanisms for tokens, inside the feature of XEP-0388 (3.1).
-pub(crate) fn write_feature(offer: &Offer, out: &mut String) {
+pub(crate) fn write_feature(offer: &MechanismOffer, out: &mut String) {
     for part in ["<fast xmlns='", ns::FAST, "'>"] {
         out.push_str(part);
     }

@@ -6,10 +6,13 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::Arc;
 
-use stentor_auth::{ChannelBindings, ClientIdentities, Credential, Found, ServerSecret};
-use stentor_stream::{Action, ClientStream, Connection, Enabled, Host, Progress, Settings, TlsInfo};
+use stentor_auth::{ChannelBindings, ClientIdentities, Credential, CredentialLookup, ServerSecret};
+use stentor_stream::{
+    ClientStream, ClientStreamAction, ClientStreamProgress, ClientStreamSettings, ConnectionKind,
+    SmEnabledResponse, TlsInfo, VirtualHost,
+};
 
-struct Counting;
+struct StreamAllocationCounter;
 
 thread_local! {
     static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
@@ -17,7 +20,7 @@ thread_local! {
 }
 
 // SAFETY: every call goes to the system's allocator. The counters belong to the thread and need no allocation.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for StreamAllocationCounter {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         HELD_BYTES.set(HELD_BYTES.get() + layout.size().cast_signed());
@@ -33,16 +36,16 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: StreamAllocationCounter = StreamAllocationCounter;
 
 const HEADER: &str = "<?xml version='1.0'?><stream:stream to='im.example.com' version='1.0' xml:lang='en' \
     xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>";
 
 /// Lets the stream read all of `input`. Returns the last action.
-fn feed(stream: &mut ClientStream, input: &str, out: &mut Vec<u8>) -> Option<Action> {
+fn feed(stream: &mut ClientStream, input: &str, out: &mut Vec<u8>) -> Option<ClientStreamAction> {
     let mut input = input.as_bytes();
     let mut last = None;
-    while let Progress::Action(action) = stream.receive(&mut input, out) {
+    while let ClientStreamProgress::ClientStreamAction(action) = stream.receive(&mut input, out) {
         last = Some(action);
     }
     assert!(input.is_empty());
@@ -50,21 +53,21 @@ fn feed(stream: &mut ClientStream, input: &str, out: &mut Vec<u8>) -> Option<Act
 }
 
 /// A stream with a resource and stream management.
-fn bound(settings: &Arc<Settings>, client: &ClientIdentities, out: &mut Vec<u8>) -> ClientStream {
+fn bound(settings: &Arc<ClientStreamSettings>, client: &ClientIdentities, out: &mut Vec<u8>) -> ClientStream {
     let bindings = ChannelBindings::new(Some([7; 32]), Some(vec![8; 32]));
     let tls = TlsInfo { bindings, client: Some(client.clone()), sni: Some("im.example.com".to_owned()) };
     let mut stream =
-        ClientStream::new(Arc::clone(settings), Connection::Tls(tls), Box::new(|bytes| bytes.fill(0)));
+        ClientStream::new(Arc::clone(settings), ConnectionKind::Tls(tls), Box::new(|bytes| bytes.fill(0)));
     let auth = "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>=</auth>";
     feed(&mut stream, &(HEADER.to_owned() + auth), out);
-    stream.credentials(Ok(Found::Account(Credential::default())), out);
+    stream.on_credentials(Ok(CredentialLookup::Account(Credential::default())), out);
     let bind = "<iq id='b' type='set'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>";
-    let Some(Action::Bind { jid }) = feed(&mut stream, &(HEADER.to_owned() + bind), out) else {
+    let Some(ClientStreamAction::Bind { jid }) = feed(&mut stream, &(HEADER.to_owned() + bind), out) else {
         panic!("no resource was asked for")
     };
-    stream.bound(&jid, out);
+    stream.on_bound(&jid, out);
     feed(&mut stream, "<enable xmlns='urn:xmpp:sm:3' resume='true'/>", out);
-    stream.management_enabled(&Enabled { id: Some("id"), ..Enabled::default() }, out);
+    stream.on_sm_enabled(&SmEnabledResponse { id: Some("id"), ..SmEnabledResponse::default() }, out);
     stream
 }
 
@@ -79,7 +82,8 @@ fn identities() -> ClientIdentities {
 
 #[test]
 fn idle_stream_needs_little_memory() {
-    let settings = Arc::new(Settings::new(ServerSecret::new([3; 32]), [Host::new("im.example.com")]));
+    let settings =
+        Arc::new(ClientStreamSettings::new(ServerSecret::new([3; 32]), [VirtualHost::new("im.example.com")]));
     let client = identities();
     let mut out = Vec::with_capacity(1 << 16);
     // The first stream of a thread allocates memory that all later ones use too.
@@ -106,7 +110,7 @@ fn idle_stream_needs_little_memory() {
     }
     out.clear();
     let before = ALLOCATIONS.get();
-    stream.handled(7, &mut out);
+    stream.send_ack(7, &mut out);
     stream.request_ack(&mut out);
     assert_eq!(ALLOCATIONS.get() - before, 0);
 }

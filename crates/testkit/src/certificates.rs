@@ -16,20 +16,20 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
 
 /// An authority that issues certificates to users.
-pub struct Authority {
+pub struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
 /// A user's certificate and its key.
-pub struct Certified {
+pub struct UserCertificate {
     /// The certificate.
     pub certificate: CertificateDer<'static>,
     /// Its key.
     pub key: Arc<PrivateKeyDer<'static>>,
 }
 
-impl Authority {
+impl TestCa {
     /// An authority with a new key.
     pub fn generate() -> Self {
         let key = KeyPair::generate().expect("a key");
@@ -66,7 +66,11 @@ impl Authority {
     }
 
     /// Issues a certificate for these addresses. `change` can alter its other fields.
-    pub fn user(&self, addresses: &[&str], change: impl FnOnce(&mut CertificateParams)) -> Certified {
+    pub fn issue_user(
+        &self,
+        addresses: &[&str],
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> UserCertificate {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
         let name = |address: &&str| {
@@ -76,7 +80,7 @@ impl Authority {
         change(&mut params);
         let certificate = params.signed_by(&key, &self.issuer).expect("signed").der().clone();
         let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-        Certified { certificate, key: Arc::new(key) }
+        UserCertificate { certificate, key: Arc::new(key) }
     }
 }
 

@@ -29,14 +29,14 @@ pub const MEMBER: &[(&str, &str)] = &[
 
 /// The kind of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Engine {
+pub enum DatabaseEngine {
     /// One PostgreSQL server.
     Postgres,
     /// MongoDB with two shards of one server each.
     MongoDb,
 }
 
-impl Engine {
+impl DatabaseEngine {
     /// Its name in the settings, and the scheme of its URL.
     pub(crate) fn names(self) -> (&'static str, &'static str) {
         match self {
@@ -48,8 +48,8 @@ impl Engine {
 
 /// A running database. The script ends it and deletes its files when the script's input closes, which also happens if
 /// this process is killed.
-pub struct Database {
-    pub(crate) engine: Engine,
+pub struct TestDatabase {
+    pub(crate) engine: DatabaseEngine,
     pub(crate) address: SocketAddr,
     pub(crate) user: String,
     pub(crate) name: String,
@@ -61,10 +61,10 @@ pub struct Database {
     child: Child,
 }
 
-impl Database {
+impl TestDatabase {
     /// Starts PostgreSQL. Panics if it is missing or does not start.
     pub fn postgres() -> Self {
-        Self::start(Engine::Postgres).unwrap()
+        Self::start(DatabaseEngine::Postgres).unwrap()
     }
 
     /// Environment variables for a server in `folder`.
@@ -84,8 +84,8 @@ impl Database {
         Self::run(self.engine, "follow", Some(self))
     }
 
-    pub(crate) fn start(engine: Engine) -> Result<Self, String> {
-        Self::run(engine, if engine == Engine::MongoDb { "light" } else { "start" }, None)
+    pub(crate) fn start(engine: DatabaseEngine) -> Result<Self, String> {
+        Self::run(engine, if engine == DatabaseEngine::MongoDb { "light" } else { "start" }, None)
     }
 
     /// Starts a standby that has all present data and does not receive later changes.
@@ -100,11 +100,11 @@ impl Database {
         process::run(Command::new(SCRIPT).arg("promote").arg(&self.folder)).map(drop)
     }
 
-    fn run(engine: Engine, how: &str, of: Option<&Self>) -> Result<Self, String> {
+    fn run(engine: DatabaseEngine, how: &str, of: Option<&Self>) -> Result<Self, String> {
         // The script may run PostgreSQL as another user, who must be able to enter the folder.
         let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir();
         let folder = folder.map_err(|e| e.to_string())?.keep();
-        let script = if engine == Engine::MongoDb { MONGODB_SCRIPT } else { SCRIPT };
+        let script = if engine == DatabaseEngine::MongoDb { MONGODB_SCRIPT } else { SCRIPT };
         let mut command = Command::new(script);
         command
             .envs([NO_INSTALL])
@@ -134,7 +134,7 @@ impl Database {
     }
 }
 
-impl Drop for Database {
+impl Drop for TestDatabase {
     fn drop(&mut self) {
         drop(self.child.stdin.take());
         let _ = self.child.wait();

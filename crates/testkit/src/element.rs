@@ -7,11 +7,11 @@ use std::fmt;
 
 /// Attributes whose absence has a meaning. If a pattern lacks one of these, it only matches elements that lack it as
 /// well.
-const DECISIVE: [&str; 4] = ["type", "subscription", "ask", "approved"];
+const SIGNIFICANT_ATTRIBUTES: [&str; 4] = ["type", "subscription", "ask", "approved"];
 
 /// An element.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Element {
+pub struct TestElement {
     /// The name, with its prefix.
     pub name: String,
     /// The attributes, in the order of the text.
@@ -22,13 +22,13 @@ pub struct Element {
     pub text: String,
 }
 
-impl Element {
+impl TestElement {
     /// Reads the element at the start of `text`, after any white space. Returns it with the rest of the text. `None`
     /// if the element is not complete yet.
     ///
     /// # Errors
     /// The text cannot become an element, whatever follows.
-    pub fn read(text: &str) -> Result<Option<(Self, &str)>, String> {
+    pub fn parse(text: &str) -> Result<Option<(Self, &str)>, String> {
         let Some((mut element, mut rest, is_empty)) = start(text.trim_start())? else { return Ok(None) };
         if is_empty {
             return Ok(Some((element, rest)));
@@ -44,7 +44,7 @@ impl Element {
                     false => Err(format!("<{}> ends as {name}", element.name)),
                 };
             }
-            let Some((child, behind)) = Self::read(rest)? else { return Ok(None) };
+            let Some((child, behind)) = Self::parse(rest)? else { return Ok(None) };
             element.children.push(child);
             rest = behind;
         }
@@ -62,19 +62,19 @@ impl Element {
 
     /// Returns whether the element contains everything that `pattern` contains, on the same levels. Other content is
     /// ignored, except the attributes in `DECISIVE`.
-    pub fn fits(&self, pattern: &Self) -> bool {
+    pub fn matches(&self, pattern: &Self) -> bool {
         let mut wanted = pattern.attributes.iter().map(|(name, value)| (&**name, Some(&**value)));
-        let mut decisive = DECISIVE.iter().map(|name| (*name, pattern.attribute(name)));
+        let mut decisive = SIGNIFICANT_ATTRIBUTES.iter().map(|name| (*name, pattern.attribute(name)));
         self.name == pattern.name
             && wanted.all(|(name, value)| self.attribute(name) == value)
             && decisive.all(|(name, value)| self.attribute(name) == value)
             && (pattern.text.is_empty() || self.text == pattern.text)
-            && pattern.children.iter().all(|wanted| self.children.iter().any(|child| child.fits(wanted)))
+            && pattern.children.iter().all(|wanted| self.children.iter().any(|child| child.matches(wanted)))
     }
 }
 
 /// For error messages.
-impl fmt::Display for Element {
+impl fmt::Display for TestElement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "<{}", self.name)?;
         self.attributes.iter().try_for_each(|(name, value)| write!(f, " {name}='{value}'"))?;
@@ -86,7 +86,7 @@ impl fmt::Display for Element {
 
 /// Reads the start tag at the start of `text`. Returns it as an element, with the rest of the text, and whether the
 /// tag is an empty element (`/>`).
-pub(crate) fn start(text: &str) -> Result<Option<(Element, &str, bool)>, String> {
+pub(crate) fn start(text: &str) -> Result<Option<(TestElement, &str, bool)>, String> {
     let Some(tag) = text.strip_prefix('<') else {
         return if text.is_empty() { Ok(None) } else { Err(format!("text instead of an element: {text}")) };
     };
@@ -96,7 +96,7 @@ pub(crate) fn start(text: &str) -> Result<Option<(Element, &str, bool)>, String>
     let end = |c: char| c.is_ascii_whitespace() || c == '/' || c == '>';
     let Some(length) = tag.find(end) else { return Ok(None) };
     let (name, mut rest) = tag.split_at(length);
-    let mut element = Element { name: name.to_owned(), ..Element::default() };
+    let mut element = TestElement { name: name.to_owned(), ..TestElement::default() };
     loop {
         rest = rest.trim_start();
         if let Some(behind) = rest.strip_prefix('>') {
@@ -125,17 +125,17 @@ fn unescape(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn element(text: &str) -> Element {
-        Element::read(text).expect(text).expect("all of it").0
+    fn element(text: &str) -> TestElement {
+        TestElement::parse(text).expect(text).expect("all of it").0
     }
 
     #[test]
     fn an_element_is_read_once_it_is_whole() {
         let text = "<message to='a/b>c' id=\"it's\"><body>x &lt;&amp; y</body><z:e z='&apos;' /></message>";
         for end in 0..text.len() {
-            assert_eq!(Element::read(&text[..end]), Ok(None), "{end}");
+            assert_eq!(TestElement::parse(&text[..end]), Ok(None), "{end}");
         }
-        let (read, rest) = Element::read(&format!(" \n{text}<r/>"))
+        let (read, rest) = TestElement::parse(&format!(" \n{text}<r/>"))
             .map(Option::unwrap)
             .map(|(read, rest)| (read, rest.to_owned()))
             .unwrap();
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(read.child("body").map(|body| &*body.text), Some("x <& y"));
         assert_eq!(read.child("z:e").and_then(|child| child.attribute("z")), Some("'"));
         for broken in ["x", "</a>", "<a></b>", "<a b=c>", "<?xml?>", "<a><!-- -->"] {
-            Element::read(broken).expect_err(broken);
+            TestElement::parse(broken).expect_err(broken);
         }
     }
 
@@ -152,7 +152,7 @@ mod tests {
     fn pattern_matches_an_element_that_contains_it() {
         let check = |pattern, expected| {
             let given = "<iq type='set' id='1'><query><item jid='a' ask='subscribe'><group>x</group></item></query></iq>";
-            assert_eq!(element(given).fits(&element(pattern)), expected, "{pattern}");
+            assert_eq!(element(given).matches(&element(pattern)), expected, "{pattern}");
         };
         check("<iq type='set'/>", true);
         check("<iq/>", false);

@@ -5,13 +5,13 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 /// Gets a request with its head, and returns a status and a body. With `None`, the service hangs.
-type Answer = Box<dyn Fn(&str) -> Option<(u16, String)> + Send>;
+type MockHandler = Box<dyn Fn(&str) -> Option<(u16, String)> + Send>;
 
 /// It runs until the process ends.
 pub struct MockService {
     /// Its address, with a path.
     pub url: String,
-    state: Arc<Mutex<(Answer, Vec<String>)>>,
+    state: Arc<Mutex<(MockHandler, Vec<String>)>>,
 }
 
 impl MockService {
@@ -19,7 +19,7 @@ impl MockService {
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/auth", listener.local_addr().expect("an address"));
-        let state = Arc::new(Mutex::new((Box::new(|_: &str| None) as Answer, Vec::new())));
+        let state = Arc::new(Mutex::new((Box::new(|_: &str| None) as MockHandler, Vec::new())));
         let shared = Arc::clone(&state);
         std::thread::spawn(move || {
             for socket in listener.incoming().map_while(Result::ok) {
@@ -31,14 +31,14 @@ impl MockService {
     }
 
     /// Answers further requests by this function.
-    pub fn answers(&self, answer: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
-        self.state.lock().expect("no panic").0 = Box::new(answer);
+    pub fn respond_with(&self, handler: impl Fn(&str) -> Option<(u16, String)> + Send + 'static) {
+        self.state.lock().expect("no panic").0 = Box::new(handler);
     }
 
     /// Gives all further requests this answer.
-    pub fn always(&self, status: u16, body: &str) {
+    pub fn respond_always(&self, status: u16, body: &str) {
         let body = body.to_owned();
-        self.answers(move |_| Some((status, body.clone())));
+        self.respond_with(move |_| Some((status, body.clone())));
     }
 
     /// The requests so far.
@@ -48,7 +48,7 @@ impl MockService {
 }
 
 /// The status zero closes the connection without an answer.
-fn serve(mut socket: &TcpStream, state: &Mutex<(Answer, Vec<String>)>) -> Option<()> {
+fn serve(mut socket: &TcpStream, state: &Mutex<(MockHandler, Vec<String>)>) -> Option<()> {
     let mut reader = BufReader::new(socket);
     let head: Vec<_> =
         reader.by_ref().lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
@@ -56,10 +56,10 @@ fn serve(mut socket: &TcpStream, state: &Mutex<(Answer, Vec<String>)>) -> Option
     let mut request = format!("{}\n\n", head.first().and(Some(head.join("\n")))?);
     reader.by_ref().take(length.unwrap_or(0)).read_to_string(&mut request).ok()?;
     let mut state = state.lock().expect("no panic");
-    let answer = state.0(&request);
+    let handler = state.0(&request);
     state.1.push(request);
     drop(state);
-    match answer {
+    match handler {
         None => reader.read_to_end(&mut Vec::new()).ok().map(drop),
         Some((0, _)) => None,
         Some((status, body)) => {

@@ -11,19 +11,19 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// The pause between two checks of a state that sends no event.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Ports that Linux never assigns automatically: `net.ipv4.ip_local_port_range` begins after them. The
 /// scripts for databases take theirs from 20,000 on, so none of them takes a port that a test has chosen for later.
 const PORTS: Range<u16> = 15_000..20_000;
 /// The distance between the first ports of two processes with consecutive process IDs.
-const PORTS_APART: u32 = 101;
+const PORT_STRIDE: u32 = 101;
 
 /// The setting with which tests start Stentor, so that messages cross threads also on a small machine.
 pub const THREADS: [(&str, &str); 1] = [("STENTOR__RUNTIME__THREADS", "3")];
 
 /// A command whose process the kernel kills when the thread that spawned it ends, for whatever reason.
-pub fn bound_to_us(program: impl AsRef<OsStr>) -> Command {
+pub fn child_command(program: impl AsRef<OsStr>) -> Command {
     // This uses setpriv from util-linux, because calling prctl between fork and exec would need unsafe code.
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(program);
@@ -32,9 +32,9 @@ pub fn bound_to_us(program: impl AsRef<OsStr>) -> Command {
 
 /// A child process. It is killed when this value is dropped.
 #[derive(Debug)]
-pub struct Process(Child);
+pub struct ChildProcess(Child);
 
-impl Process {
+impl ChildProcess {
     /// Starts `command`.
     pub fn spawn(command: &mut Command) -> io::Result<Self> {
         command.spawn().map(Self)
@@ -58,12 +58,12 @@ impl Process {
 
     /// Waits until the process has ended. `None` if it still runs after `deadline`.
     pub fn wait(&mut self, deadline: Duration) -> Option<ExitStatus> {
-        until(deadline, || self.0.try_wait().ok().flatten())
+        poll_until(deadline, || self.0.try_wait().ok().flatten())
     }
 
     /// Waits until the process accepts connections at `address`.
     pub fn wait_listening(&mut self, address: SocketAddr, deadline: Duration) -> Result<(), String> {
-        let found = until(deadline, || match (self.0.try_wait(), TcpStream::connect(address)) {
+        let found = poll_until(deadline, || match (self.0.try_wait(), TcpStream::connect(address)) {
             (Ok(Some(status)), _) => Some(Err(format!("ended with {status} before it listened"))),
             (_, Ok(_)) => Some(Ok(())),
             _ => None,
@@ -72,7 +72,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
         self.kill();
     }
@@ -82,7 +82,7 @@ impl Drop for Process {
 ///
 /// Cargo builds a program together with the tests of its package. So the tests of another package need `--workspace`,
 /// as in `./scripts/test`.
-pub fn built(program: &str) -> Result<PathBuf, String> {
+pub fn built_program(program: &str) -> Result<PathBuf, String> {
     if let Some(path) = std::env::var_os(format!("CARGO_BIN_EXE_{program}")) {
         return Ok(path.into());
     }
@@ -128,7 +128,7 @@ pub fn last_lines(text: &str, count: usize) -> String {
 pub fn free_address() -> io::Result<SocketAddr> {
     static ASKED: AtomicU32 = AtomicU32::new(0);
     // Processes that run at the same time start with different ports.
-    let first = std::process::id().wrapping_mul(PORTS_APART);
+    let first = std::process::id().wrapping_mul(PORT_STRIDE);
     let mut tries = (0..PORTS.len()).map(|_| {
         let number = first.wrapping_add(ASKED.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u32;
         TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + number as u16))?.local_addr()
@@ -136,17 +136,17 @@ pub fn free_address() -> io::Result<SocketAddr> {
     tries.find(Result::is_ok).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
 }
 
-/// Calls `ask` repeatedly until it returns an answer. `None` if there is none after `deadline`.
-pub fn until<T>(deadline: Duration, mut ask: impl FnMut() -> Option<T>) -> Option<T> {
+/// Calls `poll` repeatedly until it returns an answer. `None` if there is none after `deadline`.
+pub fn poll_until<T>(deadline: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let end = Instant::now() + deadline;
     let (_alive, nothing) = mpsc::channel::<()>();
     loop {
-        if let Some(answer) = ask() {
-            return Some(answer);
+        if let Some(response) = poll() {
+            return Some(response);
         }
         if Instant::now() >= end {
             return None;
         }
-        let _ = nothing.recv_timeout(LOOK_EVERY);
+        let _ = nothing.recv_timeout(POLL_INTERVAL);
     }
 }

@@ -11,10 +11,10 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::process::{Process, THREADS, bound_to_us, built, until};
+use crate::process::{ChildProcess, THREADS, built_program, child_command, poll_until};
 
 /// The time limit for the next line of a log. It only stops tests that would hang.
-const LINE_DEADLINE: Duration = Duration::from_secs(120);
+const LINE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A command that runs in `folder`, without the settings of the test's own environment.
 pub(crate) fn in_folder(program: &Path, folder: &Path) -> Command {
@@ -33,16 +33,16 @@ pub(crate) fn serve(
     configuration: &Path,
     log: &Path,
     settings: &[(String, String)],
-) -> Result<Process, String> {
+) -> Result<ChildProcess, String> {
     let log = File::options().create(true).append(true).open(log).map_err(|e| e.to_string())?;
-    let mut command = bound_to_us(built("stentor")?);
+    let mut command = child_command(built_program("stentor")?);
     command.arg("--config").arg(configuration).arg("serve").envs(THREADS).envs(settings.iter().cloned());
-    Process::spawn(command.stderr(log)).map_err(|e| e.to_string())
+    ChildProcess::spawn(command.stderr(log)).map_err(|e| e.to_string())
 }
 
 /// The program with these arguments, in `folder`. It opens no port, because tests run at the same time.
 pub fn stentor(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = in_folder(&built("stentor").expect("it compiles"), folder);
+    let mut command = in_folder(&built_program("stentor").expect("it compiles"), folder);
     command.args(arguments).envs(THREADS).env("STENTOR__FEDERATION__ENABLED", "false");
     command
         .envs(["LISTEN__C2S", "LISTEN__C2S_TLS", "WEB__LISTEN"].map(|it| (format!("STENTOR__{it}"), "[]")));
@@ -62,33 +62,33 @@ pub fn initialised() -> tempfile::TempDir {
 }
 
 /// A process of the program, with its log. It is killed when the test ends.
-pub struct Instance {
+pub struct ServerProcess {
     /// The process.
-    pub process: Process,
+    pub process: ChildProcess,
     lines: Arc<Mutex<Vec<String>>>,
     /// Collects the lines. It ends with the log.
     reader: JoinHandle<()>,
     /// The number of lines that the test has gone through.
-    read: usize,
+    lines_read: usize,
 }
 
-impl Instance {
+impl ServerProcess {
     /// Runs `stentor serve` in a folder, and waits until it is ready.
     pub fn start(folder: &Path) -> Self {
-        let mut server = Self::of(&mut stentor(folder, &["serve"]));
+        let mut server = Self::spawn(&mut stentor(folder, &["serve"]));
         server.wait_for("ready");
         server
     }
 
     /// Runs a command, and does not wait.
-    pub fn of(command: &mut Command) -> Self {
-        let mut process = Process::spawn(command.stderr(Stdio::piped())).expect("it runs");
+    pub fn spawn(command: &mut Command) -> Self {
+        let mut process = ChildProcess::spawn(command.stderr(Stdio::piped())).expect("it runs");
         let log = BufReader::new(process.child().stderr.take().expect("it is piped"));
         let lines = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&lines);
         let keep = move |line| shared.lock().expect("no panic").push(line);
         let reader = std::thread::spawn(move || log.lines().map_while(Result::ok).for_each(keep));
-        Self { process, lines, reader, read: 0 }
+        Self { process, lines, reader, lines_read: 0 }
     }
 
     /// All lines of the log up to now.
@@ -98,11 +98,11 @@ impl Instance {
 
     /// Reads the log up to the event with this message, and returns that event.
     pub fn wait_for(&mut self, message: &str) -> Value {
-        self.until(message).pop().expect("it ends with this event")
+        self.events_until(message).pop().expect("it ends with this event")
     }
 
     /// Reads the log up to the event with this message, and returns all events up to it.
-    pub fn until(&mut self, message: &str) -> Vec<Value> {
+    pub fn events_until(&mut self, message: &str) -> Vec<Value> {
         let mut events = Vec::<Value>::new();
         while events.last().is_none_or(|event| event["message"] != message) {
             let line = self.next_line();
@@ -114,18 +114,18 @@ impl Instance {
     }
 
     /// Checks that the log has no further lines.
-    pub fn nothing_follows(&mut self) {
+    pub fn assert_log_ended(&mut self) {
         assert_eq!(self.next_line(), None);
     }
 
     /// `None` at the end of the log.
     fn next_line(&mut self) -> Option<String> {
-        let line = until(LINE_DEADLINE, || {
+        let line = poll_until(LINE_TIMEOUT, || {
             let is_over = self.reader.is_finished();
-            let line = self.lines.lock().expect("no panic").get(self.read).cloned();
+            let line = self.lines.lock().expect("no panic").get(self.lines_read).cloned();
             (is_over || line.is_some()).then_some(line)
         });
-        self.read += 1;
+        self.lines_read += 1;
         line.unwrap_or_else(|| panic!("the log does not go on: {:#?}", self.log()))
     }
 
@@ -139,7 +139,7 @@ impl Instance {
     }
 
     /// Waits for the orderly end of the process, and returns its exit code.
-    pub fn end(mut self) -> Option<i32> {
+    pub fn wait_for_exit(mut self) -> Option<i32> {
         self.wait_for("stopped");
         self.process.child().wait().expect("it ends").code()
     }

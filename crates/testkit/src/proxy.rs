@@ -15,7 +15,7 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// The sides that notice a cut connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub enum CutMode {
     /// The client and the server both get a reset.
     BothSides,
     /// Only the client gets a reset. The server's connection stays open, as when a client changes its network.
@@ -23,37 +23,38 @@ pub enum Cut {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Link {
+struct ProxyControl {
     server: SocketAddr,
     is_up: bool,
     /// If set, data from clients is held back from the first bytes on that contain this text.
-    kept_from: Option<&'static [u8]>,
+    hold_from: Option<&'static [u8]>,
     cuts: u64,
-    last: Cut,
+    last_cut: CutMode,
 }
 
 /// The data that is held back.
-type Kept = Arc<Mutex<Vec<u8>>>;
+type HeldBytes = Arc<Mutex<Vec<u8>>>;
 
 /// A proxy between one client and one server.
 #[derive(Debug)]
-pub struct Proxy {
+pub struct FaultProxy {
     address: SocketAddr,
-    link: watch::Sender<Link>,
-    kept: Kept,
+    control: watch::Sender<ProxyControl>,
+    held: HeldBytes,
 }
 
-impl Proxy {
+impl FaultProxy {
     /// Listens on a free local port and forwards each connection to `server`.
     pub fn start(server: SocketAddr) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-        let first = Link { server, is_up: true, kept_from: None, cuts: 0, last: Cut::BothSides };
-        let (link, watched) = watch::channel(first);
-        let kept = Kept::default();
-        let keeping = Arc::clone(&kept);
+        let first =
+            ProxyControl { server, is_up: true, hold_from: None, cuts: 0, last_cut: CutMode::BothSides };
+        let (control, watched) = watch::channel(first);
+        let held = HeldBytes::default();
+        let keeping = Arc::clone(&held);
         // The thread ends when the channel closes, which is when this proxy is dropped.
         thread::spawn(move || {
             runtime.block_on(async {
@@ -62,7 +63,7 @@ impl Proxy {
                 }
             });
         });
-        Ok(Self { address, link, kept })
+        Ok(Self { address, control, held })
     }
 
     /// The address to which the client connects.
@@ -70,75 +71,81 @@ impl Proxy {
         self.address
     }
 
-    /// Resets every connection. Later connections are accepted, but wait until [`Proxy::restore`].
-    pub fn cut(&self, cut: Cut) {
-        self.link.send_modify(|link| *link = Link { is_up: false, cuts: link.cuts + 1, last: cut, ..*link });
+    /// Resets every connection. Later connections are accepted, but wait until [`FaultProxy::restore`].
+    pub fn cut(&self, cut: CutMode) {
+        self.control.send_modify(|control| {
+            *control = ProxyControl { is_up: false, cuts: control.cuts + 1, last_cut: cut, ..*control }
+        });
     }
 
-    /// Leaves the existing connections open. Later connections are accepted, but wait until [`Proxy::restore`].
-    pub fn hold(&self) {
-        self.link.send_modify(|link| link.is_up = false);
+    /// Leaves the existing connections open. Later connections are accepted, but wait until [`FaultProxy::restore`].
+    pub fn pause_new_connections(&self) {
+        self.control.send_modify(|control| control.is_up = false);
     }
 
     /// Holds back the data that clients send, on all connections, as soon as one of them sends something that
     /// contains `first`. The connections stay open. Later connections are accepted, but wait until
-    /// [`Proxy::restore`].
-    pub fn keep_from(&self, first: &'static [u8]) {
-        self.kept.lock().clear();
-        self.link.send_modify(|link| *link = Link { is_up: false, kept_from: Some(first), ..*link });
+    /// [`FaultProxy::restore`].
+    pub fn hold_from(&self, first: &'static [u8]) {
+        self.held.lock().clear();
+        self.control.send_modify(|control| {
+            *control = ProxyControl { is_up: false, hold_from: Some(first), ..*control }
+        });
     }
 
-    /// The data of all connections that was held back since [`Proxy::keep_from`].
-    pub fn kept(&self) -> Vec<u8> {
-        self.kept.lock().clone()
+    /// The data of all connections that was held back since [`FaultProxy::hold_from`].
+    pub fn held(&self) -> Vec<u8> {
+        self.held.lock().clone()
     }
 
-    /// Forwards the data that was held back on those connections where it contains the text of [`Proxy::keep_from`].
+    /// Forwards the data that was held back on those connections where it contains the text of [`FaultProxy::hold_from`].
     /// The other connections that were held back stay silent for good. Later connections still wait.
-    pub fn let_go(&self) {
-        self.link.send_modify(|link| link.kept_from = None);
+    pub fn release_held(&self) {
+        self.control.send_modify(|control| control.hold_from = None);
     }
 
     /// Forwards later connections to another server. So the client behaves like one that has several addresses.
     pub fn redirect(&self, server: SocketAddr) {
-        self.link.send_modify(|link| link.server = server);
+        self.control.send_modify(|control| control.server = server);
     }
 
     /// Forwards connections again, also those that were waiting.
     pub fn restore(&self) {
-        self.link.send_modify(|link| link.is_up = true);
+        self.control.send_modify(|control| control.is_up = true);
     }
 }
 
-async fn accept(listener: TcpListener, mut link: watch::Receiver<Link>, kept: Kept) {
+async fn accept(listener: TcpListener, mut control: watch::Receiver<ProxyControl>, held: HeldBytes) {
     loop {
         tokio::select! {
             accepted = listener.accept() => if let Ok((client, _)) = accepted {
-                tokio::spawn(forward(client, link.clone(), Arc::clone(&kept)));
+                tokio::spawn(forward(client, control.clone(), Arc::clone(&held)));
             },
-            changed = link.changed() => if changed.is_err() {
+            changed = control.changed() => if changed.is_err() {
                 return;
             },
         }
     }
 }
 
-async fn forward(mut client: TcpStream, mut link: watch::Receiver<Link>, kept: Kept) {
-    let Ok(Link { cuts, server, .. }) = link.wait_for(|link| link.is_up).await.map(|link| *link) else {
+async fn forward(mut client: TcpStream, mut control: watch::Receiver<ProxyControl>, held: HeldBytes) {
+    let Ok(ProxyControl { cuts, server, .. }) =
+        control.wait_for(|control| control.is_up).await.map(|control| *control)
+    else {
         return;
     };
     let Ok(mut upstream) = TcpStream::connect(server).await else { return };
     let cut = tokio::select! {
-        _ = pass(&mut client, &mut upstream, link.clone(), &kept) => return,
-        cut = link.wait_for(|link| link.cuts > cuts) => cut.map_or(Cut::BothSides, |link| link.last),
+        _ = pass(&mut client, &mut upstream, control.clone(), &held) => return,
+        cut = control.wait_for(|control| control.cuts > cuts) => cut.map_or(CutMode::BothSides, |control| control.last_cut),
     };
     // With a linger time of zero, closing the socket sends a reset.
     let _ = client.set_zero_linger();
     drop(client);
     match cut {
-        Cut::BothSides => drop(upstream.set_zero_linger()),
+        CutMode::BothSides => drop(upstream.set_zero_linger()),
         // The connection to the server stays open without being read, until the proxy is dropped.
-        Cut::ClientOnly => while link.changed().await.is_ok() {},
+        CutMode::ClientOnly => while control.changed().await.is_ok() {},
     }
 }
 
@@ -146,8 +153,8 @@ async fn forward(mut client: TcpStream, mut link: watch::Receiver<Link>, kept: K
 async fn pass(
     client: &mut TcpStream,
     server: &mut TcpStream,
-    mut link: watch::Receiver<Link>,
-    kept: &Kept,
+    mut control: watch::Receiver<ProxyControl>,
+    held: &HeldBytes,
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -158,10 +165,10 @@ async fn pass(
         loop {
             let read = from_client.read(&mut bytes).await?;
             let bytes = bytes.get(..read).unwrap_or_default();
-            let kept_from = link.borrow().kept_from;
-            if let Some(first) = kept_from.filter(|first| is_kept(bytes, first, kept)) {
+            let hold_from = control.borrow().hold_from;
+            if let Some(first) = hold_from.filter(|first| try_hold(bytes, first, held)) {
                 let is_late = contains(bytes, first);
-                if link.wait_for(|link| is_late && link.kept_from.is_none()).await.is_err() {
+                if control.wait_for(|control| is_late && control.hold_from.is_none()).await.is_err() {
                     return Ok(());
                 }
             }
@@ -179,13 +186,13 @@ async fn pass(
 }
 
 /// Stores `bytes` if data is already held back, or if they contain `first`. Returns whether they were stored.
-fn is_kept(bytes: &[u8], first: &[u8], kept: &Kept) -> bool {
-    let mut kept = kept.lock();
-    let is_kept = !kept.is_empty() || contains(bytes, first);
-    if is_kept {
-        kept.extend(bytes);
+fn try_hold(bytes: &[u8], first: &[u8], held: &HeldBytes) -> bool {
+    let mut held = held.lock();
+    let try_hold = !held.is_empty() || contains(bytes, first);
+    if try_hold {
+        held.extend(bytes);
     }
-    is_kept
+    try_hold
 }
 
 fn contains(bytes: &[u8], text: &[u8]) -> bool {

@@ -10,11 +10,11 @@ use hmac::{Hmac, KeyInit, Mac};
 use pbkdf2::pbkdf2_hmac_array;
 use sha2::{Digest, Sha256};
 
-use crate::client::Client;
+use crate::client::TestClient;
 
 /// The channel binding that the client uses.
 #[derive(Clone, Debug)]
-pub enum Binding {
+pub enum ClientChannelBinding {
     /// The client does not support channel binding: `n`.
     None,
     /// The client supports channel binding, but thinks that the server does not: `y`.
@@ -23,7 +23,7 @@ pub enum Binding {
     To(&'static str, Vec<u8>),
 }
 
-impl Binding {
+impl ClientChannelBinding {
     fn header(&self) -> String {
         match self {
             Self::None => "n,,".to_owned(),
@@ -41,14 +41,14 @@ impl Binding {
     }
 
     /// RFC 9266.
-    pub fn exporter(client: &mut Client) -> Self {
+    pub fn exporter(client: &mut TestClient) -> Self {
         let connection = &client.tls().conn;
         let data = connection.export_keying_material([0_u8; 32], b"EXPORTER-Channel-Binding", None);
         Self::To("tls-exporter", data.expect("TLS is up").to_vec())
     }
 
     /// RFC 5929 4, for certificates signed with SHA-256.
-    pub fn end_point(client: &mut Client) -> Self {
+    pub fn end_point(client: &mut TestClient) -> Self {
         let chain = client.tls().conn.peer_certificates().expect("TLS is up");
         Self::To("tls-server-end-point", Sha256::digest(&chain[0]).to_vec())
     }
@@ -57,18 +57,23 @@ impl Binding {
 const NONCE: &str = "fyko+d2lbbFgONRv9qkxdawL";
 
 /// Sends the client's first message. Returns the server's.
-pub fn begin(client: &mut Client, mechanism: &str, local: &str, binding: &Binding) -> Result<String, String> {
+pub fn begin(
+    client: &mut TestClient,
+    mechanism: &str,
+    local: &str,
+    binding: &ClientChannelBinding,
+) -> Result<String, String> {
     let first = format!("{}n={local},r={NONCE}", binding.header());
     client.send(&format!(
         "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='{mechanism}'>{}</auth>",
         BASE64.encode(first)
     ));
-    let text = answer(client)?;
+    let text = response(client)?;
     Ok(String::from_utf8(BASE64.decode(text).expect("base64")).expect("UTF-8"))
 }
 
 /// The client's final message. It is valid if `password` is right.
-pub fn finish(challenge: &str, local: &str, password: &str, binding: &Binding) -> String {
+pub fn finish(challenge: &str, local: &str, password: &str, binding: &ClientChannelBinding) -> String {
     let field = |name: &str| {
         challenge.split(',').find_map(|f| f.strip_prefix(name)).expect("the server sends it").to_owned()
     };
@@ -85,29 +90,29 @@ pub fn finish(challenge: &str, local: &str, password: &str, binding: &Binding) -
 
 /// Derives the salted password once, as clients do that log in repeatedly (RFC 5802 5.1).
 fn salted(password: &str, salt: &[u8], iterations: u32) -> [u8; 32] {
-    type Of = (String, Vec<u8>, u32);
-    static KNOWN: Mutex<BTreeMap<Of, [u8; 32]>> = Mutex::new(BTreeMap::new());
+    type SaltedPasswordKey = (String, Vec<u8>, u32);
+    static KNOWN: Mutex<BTreeMap<SaltedPasswordKey, [u8; 32]>> = Mutex::new(BTreeMap::new());
     let mut known = KNOWN.lock();
     let derive = || pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, iterations);
     *known.entry((password.to_owned(), salt.to_owned(), iterations)).or_insert_with(derive)
 }
 
 /// Sends a further message of the client. The error is the refusal.
-pub fn respond(client: &mut Client, message: &str) -> Result<(), String> {
+pub fn respond(client: &mut TestClient, message: &str) -> Result<(), String> {
     client.send(&format!(
         "<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>{}</response>",
         BASE64.encode(message)
     ));
-    answer(client).map(drop)
+    response(client).map(drop)
 }
 
 /// Runs the whole exchange. The error is the content of the `<failure/>`.
 pub fn run(
-    client: &mut Client,
+    client: &mut TestClient,
     mechanism: &str,
     local: &str,
     password: &str,
-    binding: &Binding,
+    binding: &ClientChannelBinding,
 ) -> Result<(), String> {
     let challenge = begin(client, mechanism, local, binding)?;
     let message = finish(&challenge, local, password, binding);
@@ -115,17 +120,17 @@ pub fn run(
 }
 
 /// The text of the server's next SASL message. The error is a whole `<failure/>`, or a stream error.
-pub fn answer(client: &mut Client) -> Result<String, String> {
-    let tag = client.until(">");
+pub fn response(client: &mut TestClient) -> Result<String, String> {
+    let tag = client.read_until(">");
     if tag.contains("<failure") {
-        return Err(tag + &client.until("</failure>"));
+        return Err(tag + &client.read_until("</failure>"));
     }
     if tag.contains("<stream:error") {
-        return Err(tag + &client.until("</stream:error>"));
+        return Err(tag + &client.read_until("</stream:error>"));
     }
     assert!(tag.contains("<challenge") || tag.contains("<success"), "{tag}");
-    let text = client.until("</");
-    client.until(">");
+    let text = client.read_until("</");
+    client.read_until(">");
     Ok(text.trim_end_matches("</").to_owned())
 }
 

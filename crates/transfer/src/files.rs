@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Bytes of a part before it is encoded.
-pub const PART_BYTES: usize = 512 << 10;
+pub const CHUNK_BYTES: usize = 512 << 10;
 
 /// A request to the place of uploaded files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub enum FileRequest {
 /// The answer to a [`FileRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FileAnswer {
+pub enum FileResponse {
     /// The slots of an account's files.
     Slots(Vec<String>),
     /// A part of a file.

@@ -7,7 +7,7 @@
 
 mod space;
 
-pub use space::Space;
+pub use space::UploadSpace;
 
 use std::fmt;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
 /// For how long a slot can be used (XEP-0363 8).
-pub const VALID_FOR: Duration = Duration::from_secs(300);
+pub const SLOT_TTL: Duration = Duration::from_secs(300);
 
 /// How far the clocks of members may be apart.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
@@ -30,9 +30,9 @@ const NAME_BYTES: usize = 24;
 
 /// The key that signs slots. All members of a cluster have the same.
 #[derive(Clone)]
-pub struct SlotKey([u8; 32]);
+pub struct UploadSigningKey([u8; 32]);
 
-impl SlotKey {
+impl UploadSigningKey {
     /// A key for slots alone, made of the server's secret.
     #[must_use]
     pub fn derive(secret: &[u8]) -> Self {
@@ -40,7 +40,7 @@ impl SlotKey {
     }
 }
 
-impl fmt::Debug for SlotKey {
+impl fmt::Debug for UploadSigningKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SlotKey")
     }
@@ -48,45 +48,45 @@ impl fmt::Debug for SlotKey {
 
 /// An upload that is allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Slot {
+pub struct UploadSlot {
     /// Whose file it will be: a bare JID.
     pub account: String,
     /// Its exact size.
     pub bytes: u64,
     /// When the slot was given, in milliseconds since 1970.
-    pub given: u64,
+    pub issued_at: u64,
     /// Tells slots apart that an account was given in the same millisecond.
     pub number: u64,
 }
 
-impl Slot {
+impl UploadSlot {
     /// The file's name, which cannot be guessed: 32 letters, digits, `-` and `_`.
     #[must_use]
-    pub fn name(&self, key: &SlotKey) -> String {
-        let numbers = [self.bytes, self.given, self.number].map(u64::to_be_bytes);
-        let [bytes, given, number] = &numbers;
-        let signature = sign(&key.0, &[bytes, given, number, self.account.as_bytes()]);
+    pub fn name(&self, key: &UploadSigningKey) -> String {
+        let numbers = [self.bytes, self.issued_at, self.number].map(u64::to_be_bytes);
+        let [bytes, issued_at, number] = &numbers;
+        let signature = sign(&key.0, &[bytes, issued_at, number, self.account.as_bytes()]);
         URL_SAFE_NO_PAD.encode(signature.get(..NAME_BYTES).unwrap_or(&signature))
     }
 
     /// The slot as one word, to be handed back with the upload.
     #[must_use]
     pub fn ticket(&self) -> String {
-        let Self { account, bytes, given, number } = self;
-        URL_SAFE_NO_PAD.encode(format!("{bytes} {given} {number} {account}"))
+        let Self { account, bytes, issued_at, number } = self;
+        URL_SAFE_NO_PAD.encode(format!("{bytes} {issued_at} {number} {account}"))
     }
 
     /// The slot of a ticket, if this key gave it the name, and not too long ago.
     #[must_use]
-    pub fn check(ticket: &str, name: &str, key: &SlotKey, now: Duration) -> Option<Self> {
+    pub fn verify(ticket: &str, name: &str, key: &UploadSigningKey, now: Duration) -> Option<Self> {
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(ticket).ok()?).ok()?;
         let mut parts = text.splitn(4, ' ');
         let mut number = || parts.next()?.parse::<u64>().ok();
-        let (bytes, given, number) = (number()?, number()?, number()?);
-        let slot = Self { account: parts.next()?.to_owned(), bytes, given, number };
+        let (bytes, issued_at, number) = (number()?, number()?, number()?);
+        let slot = Self { account: parts.next()?.to_owned(), bytes, issued_at, number };
         let is_ours = bool::from(slot.name(key).as_bytes().ct_eq(name.as_bytes()));
-        let given = Duration::from_millis(slot.given);
-        let is_valid = given <= now + CLOCK_TOLERANCE && now <= given + VALID_FOR + CLOCK_TOLERANCE;
+        let issued_at = Duration::from_millis(slot.issued_at);
+        let is_valid = issued_at <= now + CLOCK_TOLERANCE && now <= issued_at + SLOT_TTL + CLOCK_TOLERANCE;
         (is_ours && is_valid).then_some(slot)
     }
 }
@@ -98,7 +98,7 @@ fn sign(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
 }
 
 /// Percent-encodes every byte except letters, digits and `-._~` (RFC 3986 2.1, 2.3).
-pub fn escaped(text: &str) -> String {
+pub fn percent_encode(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, RESERVED).to_string()
 }
@@ -109,28 +109,37 @@ mod tests {
 
     #[test]
     fn only_a_fresh_valid_slot_is_accepted() {
-        let key = SlotKey::derive(b"secret");
-        let slot =
-            Slot { account: "romeo@montague.tld".into(), bytes: 23_456, given: 1_000_000_000, number: 7 };
+        let key = UploadSigningKey::derive(b"secret");
+        let slot = UploadSlot {
+            account: "romeo@montague.tld".into(),
+            bytes: 23_456,
+            issued_at: 1_000_000_000,
+            number: 7,
+        };
         let (ticket, name) = (slot.ticket(), slot.name(&key));
         assert_eq!(name.len(), 32);
         let at = |seconds: i64| Duration::from_secs(1_000_000_u64.saturating_add_signed(seconds));
-        let check = |what: &str, ticket: &str, name: &str, key: &SlotKey, now: Duration, expected: bool| {
-            assert_eq!(Slot::check(ticket, name, key, now), expected.then(|| slot.clone()), "{what}");
+        let check = |what: &str,
+                     ticket: &str,
+                     name: &str,
+                     key: &UploadSigningKey,
+                     now: Duration,
+                     expected: bool| {
+            assert_eq!(UploadSlot::verify(ticket, name, key, now), expected.then(|| slot.clone()), "{what}");
         };
         check("at once", &ticket, &name, &key, at(0), true);
         check("five minutes later", &ticket, &name, &key, at(300), true);
         check("by a clock that is behind", &ticket, &name, &key, at(-59), true);
         check("too late", &ticket, &name, &key, at(361), false);
         check("too early", &ticket, &name, &key, at(-61), false);
-        check("another key", &ticket, &name, &SlotKey::derive(b"other"), at(0), false);
-        let larger = Slot { bytes: 23_457, ..slot.clone() };
+        check("another key", &ticket, &name, &UploadSigningKey::derive(b"other"), at(0), false);
+        let larger = UploadSlot { bytes: 23_457, ..slot.clone() };
         check("another size", &larger.ticket(), &name, &key, at(0), false);
-        let later = Slot { given: 1_000_000_001, ..slot.clone() };
+        let later = UploadSlot { issued_at: 1_000_000_001, ..slot.clone() };
         check("another time", &later.ticket(), &name, &key, at(0), false);
-        let other = Slot { account: "tybalt@capulet.lit".into(), ..slot.clone() };
+        let other = UploadSlot { account: "tybalt@capulet.lit".into(), ..slot.clone() };
         check("another account", &other.ticket(), &name, &key, at(0), false);
         check("no ticket", "", &name, &key, at(0), false);
-        assert_ne!(name, Slot { number: 8, ..slot.clone() }.name(&key));
+        assert_ne!(name, UploadSlot { number: 8, ..slot.clone() }.name(&key));
     }
 }

@@ -8,20 +8,20 @@ const UNLIMITED: u64 = u64::MAX;
 
 /// The used and the free space, in bytes. At first there is no limit.
 #[derive(Debug)]
-pub struct Space {
+pub struct UploadSpace {
     used: AtomicU64,
     limit: AtomicU64,
     on_disk: AtomicU64,
-    refused: AtomicU64,
+    rejected: AtomicU64,
 }
 
-impl Default for Space {
+impl Default for UploadSpace {
     fn default() -> Self {
-        Self { used: 0.into(), limit: UNLIMITED.into(), on_disk: UNLIMITED.into(), refused: 0.into() }
+        Self { used: 0.into(), limit: UNLIMITED.into(), on_disk: UNLIMITED.into(), rejected: 0.into() }
     }
 }
 
-impl Space {
+impl UploadSpace {
     /// The size of all files.
     pub fn used(&self) -> u64 {
         self.used.load(Relaxed)
@@ -37,13 +37,13 @@ impl Space {
     pub fn admit(&self, bytes: u64, written: u64) -> bool {
         let has_room = self.below_limit().is_none_or(|free| bytes <= free)
             && bytes.saturating_sub(written) <= self.on_disk.load(Relaxed);
-        self.refused.fetch_add(u64::from(!has_room), Relaxed);
+        self.rejected.fetch_add(u64::from(!has_room), Relaxed);
         has_room
     }
 
     /// The number of files that were refused since the start of the process.
-    pub fn refused(&self) -> u64 {
-        self.refused.load(Relaxed)
+    pub fn rejected(&self) -> u64 {
+        self.rejected.load(Relaxed)
     }
 
     /// Sets the size of all files. Only one thread may do that.
@@ -73,13 +73,13 @@ mod tests {
 
     #[test]
     fn limit_and_disk_both_bound_the_space() {
-        let space = Space::default();
+        let space = UploadSpace::default();
         space.set_used(70);
         assert!(space.free().is_none() && space.admit(1 << 50, 0));
         space.set_limit(Some(100));
         assert!(space.free() == Some(30) && space.admit(30, 0) && !space.admit(31, 30));
         space.set_on_disk(Some(10));
         assert!(space.free() == Some(10) && space.admit(30, 20) && !space.admit(30, 19));
-        assert_eq!(space.refused(), 2);
+        assert_eq!(space.rejected(), 2);
     }
 }

@@ -52,7 +52,7 @@ const fn classes() -> [u8; 256] {
 /// True if a byte belongs to a class.
 #[inline]
 #[expect(clippy::indexing_slicing, reason = "a byte is less than 256")]
-pub(crate) fn is(byte: u8, class: u8) -> bool {
+pub(crate) fn has_class(byte: u8, class: u8) -> bool {
     CLASSES[byte as usize] & class != 0
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn is(byte: u8, class: u8) -> bool {
 #[inline]
 pub(crate) fn run(bytes: &[u8], class: u8) -> usize {
     let mut length = 0;
-    while bytes.get(length).is_some_and(|&byte| is(byte, class)) {
+    while bytes.get(length).is_some_and(|&byte| has_class(byte, class)) {
         length += 1;
     }
     length
@@ -70,14 +70,16 @@ pub(crate) fn run(bytes: &[u8], class: u8) -> usize {
 #[inline]
 pub(crate) fn text_run(bytes: &[u8]) -> usize {
     // `<` and `>` differ only in their second bit.
-    word_run(bytes, TEXT, |word| with(word | LOW_BITS << 1, b'>') | with(word, b'&'))
+    word_run(bytes, TEXT, |word| bytes_equal_to(word | LOW_BITS << 1, b'>') | bytes_equal_to(word, b'&'))
 }
 
 /// The number of bytes at the beginning that belong to VALUE.
 #[inline]
 pub(crate) fn value_run(bytes: &[u8]) -> usize {
     // `&` and `'` differ only in their first bit.
-    word_run(bytes, VALUE, |word| with(word, b'<') | with(word | LOW_BITS, b'\'') | with(word, b'"'))
+    word_run(bytes, VALUE, |word| {
+        bytes_equal_to(word, b'<') | bytes_equal_to(word | LOW_BITS, b'\'') | bytes_equal_to(word, b'"')
+    })
 }
 
 const LOW_BITS: u64 = 0x0101_0101_0101_0101;
@@ -85,19 +87,19 @@ const HIGH_BITS: u64 = LOW_BITS << 7;
 
 /// Marks the high bit of each zero byte. It may also mark other bytes above the first one.
 #[inline]
-const fn zeros(word: u64) -> u64 {
+const fn zero_bytes(word: u64) -> u64 {
     word.wrapping_sub(LOW_BITS) & !word & HIGH_BITS
 }
 
 /// Marks the bytes that equal `byte`, in the way of `zeros`.
 #[inline]
-const fn with(word: u64, byte: u8) -> u64 {
-    zeros(word ^ (LOW_BITS * byte as u64))
+const fn bytes_equal_to(word: u64, byte: u8) -> u64 {
+    zero_bytes(word ^ (LOW_BITS * byte as u64))
 }
 
 /// Marks control characters, in the way of `zeros`, and bytes above ASCII.
 #[inline]
-const fn unusual(word: u64) -> u64 {
+const fn special_bytes(word: u64) -> u64 {
     let controls = word.wrapping_sub(LOW_BITS * 0x20) & !word;
     (controls | word) & HIGH_BITS
 }
@@ -110,13 +112,13 @@ fn word_run(bytes: &[u8], class: u8, others: impl Fn(u64) -> u64) -> usize {
     let mut rest = bytes;
     while let Some((chunk, behind)) = rest.split_first_chunk::<8>() {
         let word = u64::from_le_bytes(*chunk);
-        let marks = unusual(word) | others(word);
+        let marks = special_bytes(word) | others(word);
         if marks == 0 {
             rest = behind;
             continue;
         }
         let place = (marks.trailing_zeros() / 8) as usize;
-        if !chunk.get(place).is_some_and(|&byte| is(byte, class)) {
+        if !chunk.get(place).is_some_and(|&byte| has_class(byte, class)) {
             return bytes.len() - rest.len() + place;
         }
         rest = rest.get(place + 1..).unwrap_or_default();
@@ -125,7 +127,7 @@ fn word_run(bytes: &[u8], class: u8, others: impl Fn(u64) -> u64) -> usize {
 }
 
 /// The character at the beginning of some bytes.
-pub(crate) enum Decoded {
+pub(crate) enum DecodedChar {
     /// A character, and its length in bytes.
     Char(char, usize),
     /// The bytes end before the character does.
@@ -135,8 +137,8 @@ pub(crate) enum Decoded {
 }
 
 /// Decodes the character that begins with a byte above ASCII.
-pub(crate) fn decode(bytes: &[u8]) -> Decoded {
-    let Some(&lead) = bytes.first() else { return Decoded::Partial };
+pub(crate) fn decode(bytes: &[u8]) -> DecodedChar {
+    let Some(&lead) = bytes.first() else { return DecodedChar::Partial };
     let (length, second) = match lead {
         0xC2..=0xDF => (2, 0x80..=0xBF),
         0xE0 => (3, 0xA0..=0xBF),
@@ -145,24 +147,24 @@ pub(crate) fn decode(bytes: &[u8]) -> Decoded {
         0xF0 => (4, 0x90..=0xBF),
         0xF4 => (4, 0x80..=0x8F),
         0xF1..=0xF3 => (4, 0x80..=0xBF),
-        _ => return Decoded::Invalid,
+        _ => return DecodedChar::Invalid,
     };
     let lead_bits = u32::from(lead) & (0x7F >> length);
     let mut code = lead_bits;
     for index in 1..length {
-        let Some(&byte) = bytes.get(index) else { return Decoded::Partial };
+        let Some(&byte) = bytes.get(index) else { return DecodedChar::Partial };
         if !(0x80..=0xBF).contains(&byte) || (index == 1 && !second.contains(&byte)) {
-            return Decoded::Invalid;
+            return DecodedChar::Invalid;
         }
         code = code << 6 | u32::from(byte & 0x3F);
     }
-    char::from_u32(code).map_or(Decoded::Invalid, |c| Decoded::Char(c, length))
+    char::from_u32(code).map_or(DecodedChar::Invalid, |c| DecodedChar::Char(c, length))
 }
 
 /// The length of the common characters above ASCII at the beginning, in bytes. These are the characters of two and
 /// three bytes that XML surely allows. They include most of the world's scripts.
 #[inline]
-pub(crate) fn usual_run(bytes: &[u8]) -> usize {
+pub(crate) fn common_chars_run(bytes: &[u8]) -> usize {
     let mut length = 0;
     loop {
         length += match bytes.get(length..) {
@@ -224,11 +226,11 @@ mod tests {
             let mut buffer = [0; 4];
             let bytes = code.encode_utf8(&mut buffer).as_bytes();
             assert!(
-                matches!(decode(bytes), Decoded::Char(c, n) if c == code && n == bytes.len()),
+                matches!(decode(bytes), DecodedChar::Char(c, n) if c == code && n == bytes.len()),
                 "{code:?}"
             );
             for cut in 1..bytes.len() {
-                assert!(matches!(decode(&bytes[..cut]), Decoded::Partial), "{code:?}");
+                assert!(matches!(decode(&bytes[..cut]), DecodedChar::Partial), "{code:?}");
             }
         }
         for lead in 0x80..=0xFF_u8 {
@@ -237,8 +239,8 @@ mod tests {
                     let bytes = [lead, second, third, 0x80];
                     let expected = std::str::from_utf8(&bytes);
                     let valid = expected.map_or_else(|e| e.valid_up_to() > 0, |_| true);
-                    assert_eq!(matches!(decode(&bytes), Decoded::Char(..)), valid, "{bytes:x?}");
-                    assert!(valid || usual_run(&bytes) == 0, "{bytes:x?}");
+                    assert_eq!(matches!(decode(&bytes), DecodedChar::Char(..)), valid, "{bytes:x?}");
+                    assert!(valid || common_chars_run(&bytes) == 0, "{bytes:x?}");
                 }
             }
         }

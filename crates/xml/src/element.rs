@@ -3,13 +3,13 @@
 mod build;
 mod write;
 
-use crate::framer::{Frame, Framer};
-use crate::{Error, Limits};
+use crate::framer::{Framer, XmlFrame};
+use crate::{XmlError, XmlLimits};
 pub use build::ElementBuilder;
 
 /// A range of an element's text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Range {
+struct TextRange {
     start: u32,
     end: u32,
 }
@@ -18,10 +18,10 @@ struct Range {
 #[derive(Clone, Copy, Debug)]
 struct NodeData {
     /// The local name of an element, or the text.
-    name: Range,
-    namespace: Range,
+    name: TextRange,
+    namespace: TextRange,
     /// The indexes of its attributes.
-    attributes: Range,
+    attributes: TextRange,
     /// The index of the first node after it and its content.
     end: u32,
     is_text: bool,
@@ -29,9 +29,9 @@ struct NodeData {
 
 #[derive(Clone, Copy, Debug)]
 struct AttributeData {
-    namespace: Range,
-    name: Range,
-    value: Range,
+    namespace: TextRange,
+    name: TextRange,
+    value: TextRange,
 }
 
 /// An element with its whole content. Reading, writing and dropping it needs no recursion.
@@ -57,24 +57,24 @@ pub struct Attribute<'a> {
 
 /// A borrowed view of an element inside an `Element`.
 #[derive(Clone, Copy, Debug)]
-pub struct Node<'a> {
+pub struct ElementRef<'a> {
     element: &'a Element,
     index: usize,
 }
 
 /// A part of an element's content.
 #[derive(Clone, Copy, Debug)]
-pub enum Content<'a> {
+pub enum ElementContent<'a> {
     /// An element.
-    Element(Node<'a>),
+    Element(ElementRef<'a>),
     /// All text between two tags.
     Text(&'a str),
 }
 
-const TEXT_BY_DEFAULT: NodeData = NodeData {
-    name: Range { start: 0, end: 0 },
-    namespace: Range { start: 0, end: 0 },
-    attributes: Range { start: 0, end: 0 },
+const EMPTY_TEXT_NODE: NodeData = NodeData {
+    name: TextRange { start: 0, end: 0 },
+    namespace: TextRange { start: 0, end: 0 },
+    attributes: TextRange { start: 0, end: 0 },
     end: 0,
     is_text: true,
 };
@@ -84,22 +84,22 @@ impl Element {
     /// namespace around the element.
     ///
     /// # Errors
-    /// The fault in the text, or in what follows the element. The limits are [`Limits::STORED`].
-    pub fn parse(xml: &str, default_ns: &str) -> Result<Self, Error> {
-        let mut framer = Framer::fragments(Limits::STORED, default_ns);
+    /// The fault in the text, or in what follows the element. The limits are [`XmlLimits::STORED`].
+    pub fn parse(xml: &str, default_ns: &str) -> Result<Self, XmlError> {
+        let mut framer = Framer::fragments(XmlLimits::STORED, default_ns);
         let mut input = xml.as_bytes();
         let element = match framer.next(&mut input)? {
-            Some(Frame::Element(raw)) => raw.to_element(),
-            _ => return Err(Error::NotWellFormed(xml.len() as u64)),
+            Some(XmlFrame::Element(raw)) => raw.to_element(),
+            _ => return Err(XmlError::NotWellFormed(xml.len() as u64)),
         };
         let is_alone = framer.next(&mut input)?.is_none() && !framer.is_partial();
-        if is_alone { Ok(element) } else { Err(Error::NotWellFormed(xml.len() as u64)) }
+        if is_alone { Ok(element) } else { Err(XmlError::NotWellFormed(xml.len() as u64)) }
     }
 
     /// The element itself as a node.
     #[must_use]
-    pub const fn root(&self) -> Node<'_> {
-        Node { element: self, index: 0 }
+    pub const fn root(&self) -> ElementRef<'_> {
+        ElementRef { element: self, index: 0 }
     }
 
     /// Its local name.
@@ -127,13 +127,13 @@ impl Element {
     }
 
     /// The elements directly inside it.
-    pub fn children(&self) -> impl Iterator<Item = Node<'_>> {
+    pub fn children(&self) -> impl Iterator<Item = ElementRef<'_>> {
         self.root().children()
     }
 
     /// The first element directly inside it with this name.
     #[must_use]
-    pub fn child(&self, name: &str, namespace: &str) -> Option<Node<'_>> {
+    pub fn child(&self, name: &str, namespace: &str) -> Option<ElementRef<'_>> {
         self.root().child(name, namespace)
     }
 
@@ -151,9 +151,9 @@ impl Element {
         }
         let start = u32::try_from(self.text.len()).unwrap_or(u32::MAX);
         self.text.push_str(to);
-        let to = Range { start, end: u32::try_from(self.text.len()).unwrap_or(u32::MAX) };
+        let to = TextRange { start, end: u32::try_from(self.text.len()).unwrap_or(u32::MAX) };
         let text = &self.text;
-        let is_from = |range: &Range| text.get(range.start as usize..range.end as usize) == Some(from);
+        let is_from = |range: &TextRange| text.get(range.start as usize..range.end as usize) == Some(from);
         let nodes = self.nodes.iter_mut().filter(|node| !node.is_text).map(|node| &mut node.namespace);
         // An attribute without a namespace must not get one.
         let attributes = self.attributes.iter_mut().map(|attribute| &mut attribute.namespace);
@@ -165,15 +165,15 @@ impl Element {
     }
 
     fn node(&self, index: usize) -> &NodeData {
-        self.nodes.get(index).unwrap_or(&TEXT_BY_DEFAULT)
+        self.nodes.get(index).unwrap_or(&EMPTY_TEXT_NODE)
     }
 
-    fn str(&self, range: Range) -> &str {
+    fn str(&self, range: TextRange) -> &str {
         self.text.get(range.start as usize..range.end as usize).unwrap_or_default()
     }
 }
 
-impl<'a> Node<'a> {
+impl<'a> ElementRef<'a> {
     fn data(self) -> &'a NodeData {
         self.element.node(self.index)
     }
@@ -234,11 +234,11 @@ impl<'a> Node<'a> {
     }
 
     /// The content directly inside it, in order.
-    pub fn content(self) -> impl Iterator<Item = Content<'a>> + use<'a> {
+    pub fn content(self) -> impl Iterator<Item = ElementContent<'a>> + use<'a> {
         let element = self.element;
         self.nodes().map(move |(index, node)| match node.is_text {
-            true => Content::Text(element.str(node.name)),
-            false => Content::Element(Self { element, index }),
+            true => ElementContent::Text(element.str(node.name)),
+            false => ElementContent::Element(Self { element, index }),
         })
     }
 
@@ -267,7 +267,7 @@ impl<'a> Node<'a> {
     /// A copy as a separate element.
     #[must_use]
     pub fn to_element(self) -> Element {
-        let mut builder = build::Builder::default();
+        let mut builder = build::TreeBuilder::default();
         builder.copy(self);
         builder.finish()
     }
@@ -276,7 +276,7 @@ impl<'a> Node<'a> {
 impl PartialEq for Element {
     fn eq(&self, other: &Self) -> bool {
         let is_same = |index: usize| {
-            let (a, b) = (Node { element: self, index }, Node { element: other, index });
+            let (a, b) = (ElementRef { element: self, index }, ElementRef { element: other, index });
             a.data().is_text == b.data().is_text
                 && a.data().end == b.data().end
                 && a.is(b.name(), b.namespace())

@@ -4,7 +4,7 @@
 ///
 /// Positions count from the first byte after the last [`restart`](crate::Framer::restart).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
+pub enum XmlError {
     /// Not well-formed XML 1.0, or not UTF-8 (RFC 6120 4.9.3.13 `not-well-formed`).
     #[error("not well-formed at byte {0}")]
     NotWellFormed(u64),
@@ -23,12 +23,12 @@ pub enum Error {
     UnsupportedEncoding,
     /// A limit was exceeded (`policy-violation`).
     #[error("limit passed: {0:?}")]
-    Limit(Limit),
+    XmlLimitKind(XmlLimitKind),
 }
 
-/// The exceeded limit. Each is a field of [`Limits`](crate::Limits).
+/// The exceeded limit. Each is a field of [`XmlLimits`](crate::XmlLimits).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
+pub enum XmlLimitKind {
     /// `stanza_bytes_max`
     StanzaBytes,
     /// `depth_max`

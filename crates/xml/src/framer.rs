@@ -5,10 +5,10 @@ mod pool;
 
 use crate::char_class::{self, BLANK};
 use crate::outline::RawElement;
-use crate::scanner::{Progress, Target};
-use crate::{Error, Limit, Limits};
-use declaration::Declaration;
-use pool::Scratch;
+use crate::scanner::{ScanProgress, ScanTarget};
+use crate::{XmlError, XmlLimitKind, XmlLimits};
+use declaration::XmlDeclarationScan;
+use pool::ScratchBuffer;
 
 /// Bytes that are copied to an incomplete frame before it is scanned again. Bytes after the frame's end are copied in
 /// vain.
@@ -37,22 +37,22 @@ const STEP_BYTES: usize = 4096;
 /// ```
 #[derive(Debug)]
 pub struct Framer {
-    limits: Limits,
+    limits: XmlLimits,
     /// The position in the stream of the first byte that belongs to no complete frame.
     offset: u64,
     /// The header's name, then the prefix and namespace of each of its declarations. Each ends with a NUL, which XML
     /// does not allow.
     header: Box<str>,
-    stage: Stage,
+    stage: FramerStage,
     /// True if a frame is incomplete.
     is_partial: bool,
     /// True if the last frame's bytes are in the scratch.
     is_lent: bool,
-    scratch: Option<Box<Scratch>>,
+    scratch: Option<Box<ScratchBuffer>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum FramerStage {
     /// Like `Start`, but white space is allowed first. It belongs to the last stream (`</auth>` and a line feed).
     Restarted,
     /// At the stream's first byte, where an XML declaration is allowed.
@@ -65,11 +65,11 @@ enum Stage {
 }
 
 /// A complete frame, if there is one, and its bytes, unless they are in the scratch.
-type Found<'i, T> = Option<(T, Option<&'i [u8]>)>;
+type FrameMatch<'i, T> = Option<(T, Option<&'i [u8]>)>;
 
 /// A part of a stream.
 #[derive(Debug)]
-pub enum Frame<'a> {
+pub enum XmlFrame<'a> {
     /// The root's start tag (`<stream:stream ...>`), as an element without children.
     Header(RawElement<'a>),
     /// A complete first-level element, validated.
@@ -81,12 +81,12 @@ pub enum Frame<'a> {
 impl Framer {
     /// A framer for a stream that begins with a header.
     #[must_use]
-    pub fn new(limits: Limits) -> Self {
+    pub fn new(limits: XmlLimits) -> Self {
         Self {
             limits,
             offset: 0,
             header: Box::default(),
-            stage: Stage::Start,
+            stage: FramerStage::Start,
             is_partial: false,
             is_lent: false,
             scratch: None,
@@ -96,22 +96,22 @@ impl Framer {
     /// A framer for elements without a stream around them (RFC 7395 3.3, stored stanzas), with this default
     /// namespace.
     #[must_use]
-    pub fn fragments(limits: Limits, default_namespace: &str) -> Self {
+    pub fn fragments(limits: XmlLimits, default_namespace: &str) -> Self {
         let mut framer = Self::new(limits);
         framer.header = ["\0\0", default_namespace, "\0"].concat().into_boxed_str();
-        framer.stage = Stage::Body;
+        framer.stage = FramerStage::Body;
         framer
     }
 
     /// Replaces the limits, from the next frame on.
-    pub fn set_limits(&mut self, limits: Limits) {
+    pub fn set_limits(&mut self, limits: XmlLimits) {
         self.limits = limits;
     }
 
     /// Forgets the stream, and all input that is no complete frame yet. A header must follow (after TLS, after SASL).
     pub fn restart(&mut self) {
         *self = Self::new(self.limits);
-        self.stage = Stage::Restarted;
+        self.stage = FramerStage::Restarted;
     }
 
     /// True if a frame is incomplete. A time limit for slow senders depends on this.
@@ -125,7 +125,7 @@ impl Framer {
     ///
     /// # Errors
     /// The fault in the bytes. After that, the framer can only be used again after [`restart`](Self::restart).
-    pub fn next<'a, 'i: 'a>(&'a mut self, input: &mut &'i [u8]) -> Result<Option<Frame<'a>>, Error> {
+    pub fn next<'a, 'i: 'a>(&'a mut self, input: &mut &'i [u8]) -> Result<Option<XmlFrame<'a>>, XmlError> {
         if std::mem::take(&mut self.is_lent)
             && let Some(scratch) = &mut self.scratch
         {
@@ -138,41 +138,41 @@ impl Framer {
             return Ok(None);
         };
         let start = self.offset;
-        let Some(scratch) = self.scratch.as_deref() else { return Ok(Some(Frame::End)) };
+        let Some(scratch) = self.scratch.as_deref() else { return Ok(Some(XmlFrame::End)) };
         // The scanner has checked this already, but the compiler needs a proof. The check is fast.
         let bytes = bytes.unwrap_or(&scratch.buffer);
-        let Ok(bytes) = simdutf8::basic::from_utf8(bytes) else { return Err(Error::NotWellFormed(start)) };
+        let Ok(bytes) = simdutf8::basic::from_utf8(bytes) else { return Err(XmlError::NotWellFormed(start)) };
         let element = RawElement { bytes, outline: &scratch.scanner.outline };
         self.offset += bytes.len() as u64;
         Ok(Some(match target {
-            Target::Element => Frame::Element(element),
-            Target::End => Frame::End,
-            Target::Header => {
+            ScanTarget::Element => XmlFrame::Element(element),
+            ScanTarget::End => XmlFrame::End,
+            ScanTarget::Header => {
                 self.header = header(&element);
-                Frame::Header(element)
+                XmlFrame::Header(element)
             }
         }))
     }
 
     fn release(&mut self) {
         if let Some(scratch) = self.scratch.take() {
-            pool::give(scratch);
+            pool::release(scratch);
         }
     }
 
     /// Reads to the end of a frame.
-    fn read<'i>(&mut self, input: &mut &'i [u8]) -> Result<Found<'i, Target>, Error> {
+    fn read<'i>(&mut self, input: &mut &'i [u8]) -> Result<FrameMatch<'i, ScanTarget>, XmlError> {
         loop {
             if !self.is_partial {
-                if self.stage == Stage::EmptyStream {
-                    self.stage = Stage::Ended;
-                    return Ok(Some((Target::End, Some(&[]))));
+                if self.stage == FramerStage::EmptyStream {
+                    self.stage = FramerStage::Ended;
+                    return Ok(Some((ScanTarget::End, Some(&[]))));
                 }
                 if !self.begin(input)? {
                     return Ok(None);
                 }
             }
-            let Some((target, bytes)) = self.read_on(input)? else { return Ok(None) };
+            let Some((target, bytes)) = self.continue_frame(input)? else { return Ok(None) };
             if let Some(target) = target {
                 return Ok(Some((target, bytes)));
             }
@@ -181,38 +181,40 @@ impl Framer {
     }
 
     /// Skips white space before a frame. Returns whether a frame begins.
-    fn begin(&mut self, input: &mut &[u8]) -> Result<bool, Error> {
-        if self.stage == Stage::Restarted {
+    fn begin(&mut self, input: &mut &[u8]) -> Result<bool, XmlError> {
+        if self.stage == FramerStage::Restarted {
             *input = input.get(char_class::run(input, BLANK)..).unwrap_or_default();
             if input.is_empty() {
                 return Ok(false);
             }
-            self.stage = Stage::Start;
+            self.stage = FramerStage::Start;
         }
         // XML 1.0 2.8: white space is not allowed before an XML declaration.
-        if self.stage != Stage::Start || input.first().is_some_and(|&byte| char_class::is(byte, BLANK)) {
+        if self.stage != FramerStage::Start
+            || input.first().is_some_and(|&byte| char_class::has_class(byte, BLANK))
+        {
             let blanks = char_class::run(input, BLANK);
             *input = input.get(blanks..).unwrap_or_default();
             self.offset += blanks as u64;
-            if blanks > 0 && self.stage == Stage::Start {
-                self.stage = Stage::Header;
+            if blanks > 0 && self.stage == FramerStage::Start {
+                self.stage = FramerStage::Header;
             }
         }
         match input.first() {
             None => return Ok(false),
-            Some(b'<') if self.stage != Stage::Ended => {}
-            Some(_) => return Err(Error::NotWellFormed(self.offset)),
+            Some(b'<') if self.stage != FramerStage::Ended => {}
+            Some(_) => return Err(XmlError::NotWellFormed(self.offset)),
         }
-        let target = if self.stage == Stage::Body { Target::Element } else { Target::Header };
+        let target = if self.stage == FramerStage::Body { ScanTarget::Element } else { ScanTarget::Header };
         let header = &self.header;
-        let scratch = self.scratch.get_or_insert_with(pool::take);
+        let scratch = self.scratch.get_or_insert_with(pool::acquire);
         if !scratch.has_inherited {
             let mut parts = header.split_terminator('\0');
             let parent = parts.next().unwrap_or_default();
             let declarations = std::iter::from_fn(|| Some((parts.next()?, parts.next()?)));
             scratch.scanner.inherit(parent, declarations);
             // The scan of a header overwrites the declarations in the outline.
-            scratch.has_inherited = target == Target::Element;
+            scratch.has_inherited = target == ScanTarget::Element;
         }
         scratch.scanner.begin(target, self.limits, self.offset);
         self.is_partial = true;
@@ -221,10 +223,10 @@ impl Framer {
 
     /// Continues to read an incomplete frame. If the inner value is `None`, it was an XML declaration.
     #[expect(clippy::type_complexity, reason = "two lines above its only use")]
-    fn read_on<'a>(
+    fn continue_frame<'a>(
         &mut self,
         input: &mut &'a [u8],
-    ) -> Result<Option<(Option<Target>, Option<&'a [u8]>)>, Error> {
+    ) -> Result<Option<(Option<ScanTarget>, Option<&'a [u8]>)>, XmlError> {
         let Some(mut scratch) = self.scratch.take() else { return Ok(None) };
         let bytes_max = scratch.scanner.limits.stanza_bytes_max as usize;
         let found = if scratch.buffer.is_empty() {
@@ -235,7 +237,9 @@ impl Framer {
                     *input = rest;
                     Some((target, Some(bytes)))
                 }
-                None if window.len() >= bytes_max => return Err(Error::Limit(Limit::StanzaBytes)),
+                None if window.len() >= bytes_max => {
+                    return Err(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes));
+                }
                 None => {
                     scratch.buffer.extend_from_slice(window);
                     *input = &[];
@@ -243,7 +247,7 @@ impl Framer {
                 }
             }
         } else {
-            self.read_kept(&mut scratch, input)?.map(|target| (target, None))
+            self.read_buffered(&mut scratch, input)?.map(|target| (target, None))
         };
         if let Some((target, bytes)) = found {
             self.is_partial = false;
@@ -258,11 +262,11 @@ impl Framer {
     }
 
     /// Adds input to a stored frame until it is complete.
-    fn read_kept(
+    fn read_buffered(
         &mut self,
-        scratch: &mut Scratch,
+        scratch: &mut ScratchBuffer,
         input: &mut &[u8],
-    ) -> Result<Option<Option<Target>>, Error> {
+    ) -> Result<Option<Option<ScanTarget>>, XmlError> {
         let bytes_max = scratch.scanner.limits.stanza_bytes_max as usize;
         while !input.is_empty() {
             let room = bytes_max.saturating_sub(scratch.buffer.len());
@@ -279,7 +283,7 @@ impl Framer {
                 return Ok(Some(target));
             }
             if scratch.buffer.len() >= bytes_max {
-                return Err(Error::Limit(Limit::StanzaBytes));
+                return Err(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes));
             }
             *input = input.get(step.len()..).unwrap_or_default();
         }
@@ -287,26 +291,30 @@ impl Framer {
     }
 
     /// Scans a frame's bytes from the beginning. If the inner value is `None`, it was an XML declaration.
-    fn scan(&mut self, scratch: &mut Scratch, bytes: &[u8]) -> Result<Option<Option<Target>>, Error> {
-        if self.stage == Stage::Start {
+    fn scan(
+        &mut self,
+        scratch: &mut ScratchBuffer,
+        bytes: &[u8],
+    ) -> Result<Option<Option<ScanTarget>>, XmlError> {
+        if self.stage == FramerStage::Start {
             match declaration::read(bytes, self.offset)? {
-                Declaration::Partial => return Ok(None),
-                Declaration::Absent => self.stage = Stage::Header,
-                Declaration::Complete(length) => {
+                XmlDeclarationScan::Partial => return Ok(None),
+                XmlDeclarationScan::Absent => self.stage = FramerStage::Header,
+                XmlDeclarationScan::Complete(length) => {
                     scratch.scanner.position = length;
-                    self.stage = Stage::Header;
+                    self.stage = FramerStage::Header;
                     return Ok(Some(None));
                 }
             }
         }
-        if scratch.scanner.scan(bytes)? == Progress::More {
+        if scratch.scanner.scan(bytes)? == ScanProgress::More {
             return Ok(None);
         }
         match scratch.scanner.target {
-            Target::Element => {}
-            Target::End => self.stage = Stage::Ended,
-            Target::Header if scratch.scanner.is_empty_tag => self.stage = Stage::EmptyStream,
-            Target::Header => self.stage = Stage::Body,
+            ScanTarget::Element => {}
+            ScanTarget::End => self.stage = FramerStage::Ended,
+            ScanTarget::Header if scratch.scanner.is_empty_tag => self.stage = FramerStage::EmptyStream,
+            ScanTarget::Header => self.stage = FramerStage::Body,
         }
         Ok(Some(Some(scratch.scanner.target)))
     }

@@ -17,12 +17,12 @@ mod start_tag;
 mod unescape;
 mod writer;
 
-pub use element::{Attribute, Content, Element, ElementBuilder, Node};
-pub use error::{Error, Limit};
-pub use framer::{Frame, Framer};
-pub use limits::Limits;
-pub use outline::{Child, ChildRanges, Outline, RawAttribute, RawElement};
-pub use start_tag::{written_attribute, written_attributes};
+pub use element::{Attribute, Element, ElementBuilder, ElementContent, ElementRef};
+pub use error::{XmlError, XmlLimitKind};
+pub use framer::{Framer, XmlFrame};
+pub use limits::XmlLimits;
+pub use outline::{ChildRanges, ElementOutline, RawAttribute, RawChild, RawElement};
+pub use start_tag::{raw_attribute, raw_attributes};
 pub use writer::{escape_attribute, escape_attribute_to, escape_text};
 
 /// The namespace of the prefix `xml` (Namespaces in XML 1.0, 3).

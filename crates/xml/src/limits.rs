@@ -2,7 +2,7 @@
 
 /// Limits that are checked while reading. The first byte beyond a limit ends the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct XmlLimits {
     /// Bytes of one stanza or of the stream header. White space between stanzas does not count.
     pub stanza_bytes_max: u32,
     /// Nested elements. The stanza itself is 1.
@@ -16,7 +16,7 @@ pub struct Limits {
     pub elements_max: u32,
 }
 
-impl Limits {
+impl XmlLimits {
     /// Before authentication. The limit is enough for a header, for SASL2 with all inline features, and for a
     /// certificate chain in base64. RFC 6120 13.12 requires at least 10,000 bytes.
     pub const BEFORE_AUTHENTICATION: Self = Self {
@@ -52,7 +52,7 @@ impl Limits {
     };
 }
 
-impl Limits {
+impl XmlLimits {
     /// First-level children of one stanza. The number depends on `elements_max`. Common stanzas have a few. Each
     /// needs an entry in the outline, which is six times as large as the four bytes of `<a/>`.
     pub(crate) const fn children_max(&self) -> usize {
@@ -61,8 +61,8 @@ impl Limits {
     }
 }
 
-impl Default for Limits {
-    /// The strictest limits: [`Limits::BEFORE_AUTHENTICATION`].
+impl Default for XmlLimits {
+    /// The strictest limits: [`XmlLimits::BEFORE_AUTHENTICATION`].
     fn default() -> Self {
         Self::BEFORE_AUTHENTICATION
     }
@@ -77,6 +77,6 @@ pub(crate) const POOL_MAX: usize = 16;
 /// The largest buffer in a pooled scratch, in bytes. Larger ones are freed.
 pub(crate) const POOLED_BYTES_MAX: usize = 16 * 1024;
 
-const _: () = assert!(Limits::SERVER.stanza_bytes_max < Limits::STORED.stanza_bytes_max);
+const _: () = assert!(XmlLimits::SERVER.stanza_bytes_max < XmlLimits::STORED.stanza_bytes_max);
 // A position in a stanza has 31 bits. The highest bit selects the text.
-const _: () = assert!(Limits::STORED.stanza_bytes_max < 1 << 31);
+const _: () = assert!(XmlLimits::STORED.stanza_bytes_max < 1 << 31);

@@ -8,14 +8,14 @@ use std::ops::Range;
 /// A range of an element's bytes, or of the outline's own text. The outline's text has the declarations of the stream
 /// header, and namespaces that were written with references.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Span {
+pub(crate) struct OutlineSpan {
     start: u32,
     end: u32,
 }
 
 const IN_TEXT: u32 = 1 << 31;
 
-impl Span {
+impl OutlineSpan {
     /// A range of the element's bytes. Limits keep it below 2^31.
     #[expect(clippy::cast_possible_truncation, reason = "limits.rs asserts that positions have 31 bits")]
     pub(crate) const fn new(start: usize, end: usize) -> Self {
@@ -46,14 +46,14 @@ impl Span {
 
     /// The bytes of the range. `bytes` are the element's, `text` is the outline's.
     #[inline]
-    pub(crate) fn of<'a>(self, bytes: &'a [u8], text: &'a str) -> &'a [u8] {
+    pub(crate) fn slice<'a>(self, bytes: &'a [u8], text: &'a str) -> &'a [u8] {
         let source = if self.start & IN_TEXT == 0 { bytes } else { text.as_bytes() };
         source.get(self.start()..self.end()).unwrap_or_default()
     }
 
     /// The text of the range. `bytes` are the element's, `text` is the outline's.
     #[inline]
-    pub(crate) fn str_of<'a>(self, bytes: &'a str, text: &'a str) -> &'a str {
+    pub(crate) fn slice_str<'a>(self, bytes: &'a str, text: &'a str) -> &'a str {
         let source = if self.start & IN_TEXT == 0 { bytes } else { text };
         source.get(self.start()..self.end()).unwrap_or_default()
     }
@@ -62,24 +62,24 @@ impl Span {
 /// A qualified name, split at its colon.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct QName {
-    pub(crate) prefix: Span,
-    pub(crate) local: Span,
+    pub(crate) prefix: OutlineSpan,
+    pub(crate) local: OutlineSpan,
 }
 
 /// An attribute, except for namespace declarations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AttributeSpans {
     pub(crate) name: QName,
-    pub(crate) namespace: Span,
-    pub(crate) value: Span,
+    pub(crate) namespace: OutlineSpan,
+    pub(crate) value: OutlineSpan,
     pub(crate) is_plain: bool,
 }
 
 /// A valid namespace declaration.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Binding {
-    pub(crate) prefix: Span,
-    pub(crate) namespace: Span,
+pub(crate) struct NamespaceBinding {
+    pub(crate) prefix: OutlineSpan,
+    pub(crate) namespace: OutlineSpan,
     /// True if the element's content or one of its attributes uses this declaration.
     pub(crate) is_used: bool,
 }
@@ -92,26 +92,26 @@ impl AttributeSpans {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChildSpans {
-    pub(crate) name: Span,
-    pub(crate) namespace: Span,
-    pub(crate) bytes: Span,
+    pub(crate) name: OutlineSpan,
+    pub(crate) namespace: OutlineSpan,
+    pub(crate) bytes: OutlineSpan,
 }
 
 /// The start tag and the first-level children of an element, as found by the scanner.
 #[derive(Debug, Default)]
-pub struct Outline {
+pub struct ElementOutline {
     pub(crate) name: QName,
-    pub(crate) namespace: Span,
+    pub(crate) namespace: OutlineSpan,
     pub(crate) attributes: Vec<AttributeSpans>,
     pub(crate) children: Vec<ChildSpans>,
     /// The declarations of the stream header, then those of the element. While the element is read, those of open
     /// elements inside it follow.
-    pub(crate) bindings: Vec<Binding>,
+    pub(crate) bindings: Vec<NamespaceBinding>,
     /// The number of declarations in `bindings` from outside the element.
     pub(crate) inherited: usize,
     /// The default namespace inside the element.
-    pub(crate) default_namespace: Span,
-    pub(crate) content: Span,
+    pub(crate) default_namespace: OutlineSpan,
+    pub(crate) content: OutlineSpan,
     pub(crate) text: String,
 }
 
@@ -121,12 +121,12 @@ pub struct RawElement<'a> {
     /// From `<` to `>`. For a stream header, only the start tag.
     pub bytes: &'a str,
     /// The scanner's notes.
-    pub outline: &'a Outline,
+    pub outline: &'a ElementOutline,
 }
 
 /// A first-level child in an outline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Child<'a> {
+pub struct RawChild<'a> {
     /// Its namespace. Empty if it has none.
     pub namespace: &'a str,
     /// Its local name.
@@ -146,7 +146,7 @@ pub struct ChildRanges<'a> {
     pub namespace: Option<&'a str>,
 }
 
-impl Child<'_> {
+impl RawChild<'_> {
     /// True if the child has this name and namespace.
     #[must_use]
     #[inline]
@@ -196,7 +196,7 @@ impl<'a> RawAttribute<'a> {
     #[inline]
     pub fn plain_name(&self) -> Option<&'a [u8]> {
         let name = self.spans.name;
-        name.prefix.is_empty().then(|| self.element.bytes_of(name.local))
+        name.prefix.is_empty().then(|| self.element.span_bytes(name.local))
     }
 
     /// The value, unescaped.
@@ -217,14 +217,14 @@ impl<'a> RawAttribute<'a> {
 
 impl<'a> RawElement<'a> {
     #[inline]
-    fn str(&self, span: Span) -> &'a str {
-        span.str_of(self.bytes, &self.outline.text)
+    fn str(&self, span: OutlineSpan) -> &'a str {
+        span.slice_str(self.bytes, &self.outline.text)
     }
 
     /// Like `str`, without the check that the bytes are text.
     #[inline]
-    fn bytes_of(&self, span: Span) -> &'a [u8] {
-        span.of(self.bytes.as_bytes(), &self.outline.text)
+    fn span_bytes(&self, span: OutlineSpan) -> &'a [u8] {
+        span.slice(self.bytes.as_bytes(), &self.outline.text)
     }
 
     /// Local name of the element.
@@ -259,14 +259,14 @@ impl<'a> RawElement<'a> {
     #[must_use]
     #[inline]
     pub fn is_in(&self, namespace: &str) -> bool {
-        self.bytes_of(self.outline.namespace) == namespace.as_bytes()
+        self.span_bytes(self.outline.namespace) == namespace.as_bytes()
     }
 
     /// True if the element has this local name and namespace.
     #[must_use]
     #[inline]
     pub fn is(&self, name: &str, namespace: &str) -> bool {
-        self.bytes_of(self.outline.name.local) == name.as_bytes() && self.is_in(namespace)
+        self.span_bytes(self.outline.name.local) == name.as_bytes() && self.is_in(namespace)
     }
 
     /// The position of a part in [`bytes`](Self::bytes). `None` if the part does not come from this element, or had
@@ -306,9 +306,9 @@ impl<'a> RawElement<'a> {
 
     /// First-level children.
     #[inline]
-    pub fn children(&self) -> impl ExactSizeIterator<Item = Child<'a>> + use<'a> {
+    pub fn children(&self) -> impl ExactSizeIterator<Item = RawChild<'a>> + use<'a> {
         let element = *self;
-        self.outline.children.iter().map(move |spans| Child {
+        self.outline.children.iter().map(move |spans| RawChild {
             namespace: element.str(spans.namespace),
             name: element.str(spans.name),
             bytes: element.str(spans.bytes),
@@ -328,7 +328,7 @@ impl<'a> RawElement<'a> {
 
     /// The first child with this name.
     #[must_use]
-    pub fn child(&self, name: &str, namespace: &str) -> Option<Child<'a>> {
+    pub fn child(&self, name: &str, namespace: &str) -> Option<RawChild<'a>> {
         self.children().find(|child| child.is(name, namespace))
     }
 

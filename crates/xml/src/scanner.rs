@@ -10,12 +10,12 @@ mod names;
 mod tag;
 mod text;
 
-use crate::outline::{AttributeSpans, Binding, ChildSpans, Outline, QName, Span};
-use crate::{Error, Limit, Limits};
+use crate::outline::{AttributeSpans, ChildSpans, ElementOutline, NamespaceBinding, OutlineSpan, QName};
+use crate::{XmlError, XmlLimitKind, XmlLimits};
 
 /// The place of the next byte in the syntax.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum State {
+enum ScannerState {
     /// At a `<`.
     #[default]
     Markup,
@@ -37,7 +37,7 @@ enum State {
 
 /// The target of a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Target {
+pub(crate) enum ScanTarget {
     /// The start tag of the stream.
     Header,
     /// A complete element. If the end tag of the surrounding element comes first, the target becomes `End`.
@@ -49,7 +49,7 @@ pub(crate) enum Target {
 
 /// The result of a scan: complete, or more bytes are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum ScanProgress {
     /// All bytes were read and more are needed.
     More,
     /// The target is complete. `position` is after it.
@@ -57,7 +57,7 @@ pub(crate) enum Progress {
 }
 
 /// The result of a state.
-enum Step {
+enum ScanStep {
     Next,
     More,
     Done,
@@ -65,8 +65,8 @@ enum Step {
 
 /// An element whose end tag has not been read.
 #[derive(Clone, Copy, Debug)]
-struct Open {
-    name: Span,
+struct OpenElement {
+    name: OutlineSpan,
     /// The number of declarations around the element.
     bindings: u32,
     /// The index of the declaration with the default namespace around the element.
@@ -75,19 +75,19 @@ struct Open {
 
 /// The state of one scan. Its vectors keep their memory for the next stanza.
 #[derive(Debug, Default)]
-pub(crate) struct Scanner {
-    pub(crate) outline: Outline,
+pub(crate) struct XmlScanner {
+    pub(crate) outline: ElementOutline,
     pub(crate) position: usize,
-    pub(crate) limits: Limits,
-    pub(crate) target: Target,
+    pub(crate) limits: XmlLimits,
+    pub(crate) target: ScanTarget,
     /// True if the header was an empty element, which also ended the stream.
     pub(crate) is_empty_tag: bool,
     /// The position of the first byte in the stream, for errors.
     origin: u64,
-    state: State,
+    state: ScannerState,
     /// The beginning of the current tag, and of the current name or value in it.
     tag: usize,
-    mark: usize,
+    token_start: usize,
     /// The position of the colon in the current name, or 0 if there is none.
     colon: usize,
     /// The end of the current attribute's name, and the beginning of its value.
@@ -99,12 +99,12 @@ pub(crate) struct Scanner {
     /// The name in the current start tag.
     element_name: QName,
     quote: u8,
-    open: Vec<Open>,
+    open: Vec<OpenElement>,
     /// The name of the element around the target. Empty if there is none.
-    parent: Span,
+    parent: OutlineSpan,
     /// Its local name and its namespace.
-    parent_local: Span,
-    parent_namespace: Span,
+    parent_local: OutlineSpan,
+    parent_namespace: OutlineSpan,
     inherited_default: u32,
     inherited_text: usize,
     elements: u32,
@@ -117,7 +117,7 @@ pub(crate) struct Scanner {
     has_prefixed_attributes: bool,
 }
 
-impl Scanner {
+impl XmlScanner {
     /// Sets the declarations around the next elements, as pairs of prefix and namespace. `parent` is the name of the
     /// element around them, or empty.
     pub(crate) fn inherit<'a>(
@@ -136,14 +136,14 @@ impl Scanner {
             }
             self.declare_inherited(prefix, namespace);
         }
-        self.parent = self.keep(parent);
+        self.parent = self.store_text(parent);
         self.resolve_parent();
         self.outline.inherited = self.outline.bindings.len();
         self.inherited_text = self.outline.text.len();
     }
 
     /// Begins a scan at a `<`, with the inherited declarations.
-    pub(crate) fn begin(&mut self, target: Target, limits: Limits, origin: u64) {
+    pub(crate) fn begin(&mut self, target: ScanTarget, limits: XmlLimits, origin: u64) {
         self.outline.attributes.clear();
         self.outline.children.clear();
         self.outline.text.truncate(self.inherited_text);
@@ -157,7 +157,7 @@ impl Scanner {
         self.limits = limits;
         self.target = target;
         self.origin = origin;
-        self.state = State::Markup;
+        self.state = ScannerState::Markup;
         self.elements = 0;
         self.attributes = 0;
         self.is_empty_tag = false;
@@ -165,27 +165,27 @@ impl Scanner {
 
     /// Scans `bytes`, which must include all bytes since the scan began. A state may call the next one directly.
     /// `state` records where to continue when there are more bytes.
-    pub(crate) fn scan(&mut self, bytes: &[u8]) -> Result<Progress, Error> {
+    pub(crate) fn scan(&mut self, bytes: &[u8]) -> Result<ScanProgress, XmlError> {
         loop {
             let step = match self.state {
-                State::Markup => self.markup(bytes)?,
-                State::StartName => self.start_name(bytes)?,
-                State::AfterBlank => self.after_blank(bytes)?,
-                State::AttributeName => self.attribute_name(bytes)?,
-                State::BeforeEquals => self.before_equals(bytes)?,
-                State::BeforeValue => self.before_value(bytes)?,
-                State::Value => self.value(bytes)?,
-                State::AfterValue => self.after_value(bytes)?,
-                State::Slash => self.slash(bytes)?,
-                State::EndName => self.end_name(bytes)?,
-                State::AfterEndName => self.after_end_name(bytes)?,
-                State::Text => self.text(bytes)?,
-                State::Cdata => self.cdata(bytes)?,
+                ScannerState::Markup => self.markup(bytes)?,
+                ScannerState::StartName => self.start_name(bytes)?,
+                ScannerState::AfterBlank => self.after_blank(bytes)?,
+                ScannerState::AttributeName => self.attribute_name(bytes)?,
+                ScannerState::BeforeEquals => self.before_equals(bytes)?,
+                ScannerState::BeforeValue => self.before_value(bytes)?,
+                ScannerState::Value => self.value(bytes)?,
+                ScannerState::AfterValue => self.after_value(bytes)?,
+                ScannerState::Slash => self.slash(bytes)?,
+                ScannerState::EndName => self.end_name(bytes)?,
+                ScannerState::AfterEndName => self.after_end_name(bytes)?,
+                ScannerState::Text => self.text(bytes)?,
+                ScannerState::Cdata => self.cdata(bytes)?,
             };
             match step {
-                Step::Next => {}
-                Step::More => return Ok(Progress::More),
-                Step::Done => return Ok(Progress::Done),
+                ScanStep::Next => {}
+                ScanStep::More => return Ok(ScanProgress::More),
+                ScanStep::Done => return Ok(ScanProgress::Done),
             }
         }
     }
@@ -196,27 +196,27 @@ impl Scanner {
         outline.text.capacity()
             + outline.attributes.capacity() * size_of::<AttributeSpans>()
             + outline.children.capacity() * size_of::<ChildSpans>()
-            + outline.bindings.capacity() * size_of::<Binding>()
-            + self.open.capacity() * size_of::<Open>()
+            + outline.bindings.capacity() * size_of::<NamespaceBinding>()
+            + self.open.capacity() * size_of::<OpenElement>()
     }
 
-    fn malformed(&self) -> Error {
-        Error::NotWellFormed(self.origin + self.position as u64)
+    fn malformed(&self) -> XmlError {
+        XmlError::NotWellFormed(self.origin + self.position as u64)
     }
 
-    fn restricted(&self) -> Error {
-        Error::Restricted(self.origin + self.position as u64)
+    fn restricted(&self) -> XmlError {
+        XmlError::Restricted(self.origin + self.position as u64)
     }
 
-    fn bad_prefix(&self) -> Error {
-        Error::BadNamespacePrefix(self.origin + self.position as u64)
+    fn bad_prefix(&self) -> XmlError {
+        XmlError::BadNamespacePrefix(self.origin + self.position as u64)
     }
 
     /// Counts an element at its beginning.
-    fn count_element(&mut self) -> Result<(), Error> {
+    fn count_element(&mut self) -> Result<(), XmlError> {
         self.elements += 1;
         if self.elements > self.limits.elements_max {
-            return Err(Error::Limit(Limit::Elements));
+            return Err(XmlError::XmlLimitKind(XmlLimitKind::Elements));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use memchr::memchr;
 /// The names and values of the attributes of the tag at the beginning of `text`. Values keep their escapes, and names
 /// their prefixes. So this suits tags that the program has written itself, where each message would otherwise pay for
 /// an [`Element`](crate::Element). On text that is not well-formed, the list ends early.
-pub fn written_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub fn raw_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = text;
     std::iter::from_fn(move || {
         // Names are short, so a loop finds their ends sooner than `memchr`.
@@ -19,10 +19,10 @@ pub fn written_attributes(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     })
 }
 
-/// The value of one of the [`written_attributes`].
+/// The value of one of the [`raw_attributes`].
 #[must_use]
-pub fn written_attribute<'a>(text: &'a [u8], name: &str) -> Option<&'a str> {
-    let (_, value) = written_attributes(text).find(|(found, _)| *found == name.as_bytes())?;
+pub fn raw_attribute<'a>(text: &'a [u8], name: &str) -> Option<&'a str> {
+    let (_, value) = raw_attributes(text).find(|(found, _)| *found == name.as_bytes())?;
     str::from_utf8(value).ok()
 }
 
@@ -33,16 +33,16 @@ mod tests {
     #[test]
     fn only_the_first_tag_counts() {
         let text = br#"<a x='1>2' y="it's z='3'" p:q=''><b z='4'/>"#;
-        let found: Vec<_> = written_attributes(text).collect();
+        let found: Vec<_> = raw_attributes(text).collect();
         assert_eq!(found, [(&b"x"[..], &b"1>2"[..]), (b"y", b"it's z='3'"), (b"p:q", b"")]);
-        assert_eq!(written_attribute(text, "x"), Some("1>2"));
-        assert_eq!(written_attribute(text, "z"), None);
+        assert_eq!(raw_attribute(text, "x"), Some("1>2"));
+        assert_eq!(raw_attribute(text, "z"), None);
     }
 
     #[test]
     fn broken_text_ends_the_list() {
         for text in ["", "<a", "<a x='1", "<a 'x'", "x='1'", "<a/>"] {
-            assert_eq!(written_attributes(text.as_bytes()).count(), 0, "{text}");
+            assert_eq!(raw_attributes(text.as_bytes()).count(), 0, "{text}");
         }
     }
 }

@@ -6,7 +6,7 @@ use memchr::{memchr, memchr_iter, memchr2};
 use std::borrow::Cow;
 
 /// The reference that begins with an `&`.
-pub(crate) enum Reference {
+pub(crate) enum CharReference {
     /// A character, and the length of the reference in bytes.
     Char(char, usize),
     /// The bytes end before the reference does.
@@ -18,16 +18,18 @@ pub(crate) enum Reference {
 }
 
 /// Reads the reference that begins with the `&` at the first byte.
-pub(crate) fn reference(bytes: &[u8]) -> Reference {
+pub(crate) fn reference(bytes: &[u8]) -> CharReference {
     let window = bytes.get(..bytes.len().min(REFERENCE_BYTES_MAX)).unwrap_or_default();
     let Some(end) = memchr(b';', window) else {
-        let is_plausible =
-            window.iter().skip(1).all(|&b| b >= 0x80 || b == b'#' || char_class::is(b, char_class::NAME));
+        let is_plausible = window
+            .iter()
+            .skip(1)
+            .all(|&b| b >= 0x80 || b == b'#' || char_class::has_class(b, char_class::NAME));
         let is_partial = is_plausible && window.len() < REFERENCE_BYTES_MAX;
-        return if is_partial { Reference::Partial } else { Reference::Invalid };
+        return if is_partial { CharReference::Partial } else { CharReference::Invalid };
     };
     let Ok(name) = std::str::from_utf8(window.get(1..end).unwrap_or_default()) else {
-        return Reference::Invalid;
+        return CharReference::Invalid;
     };
     let c = match name {
         "amp" => '&',
@@ -38,13 +40,13 @@ pub(crate) fn reference(bytes: &[u8]) -> Reference {
         _ => match name.strip_prefix('#') {
             Some(number) => match character(number) {
                 Some(c) => c,
-                None => return Reference::Invalid,
+                None => return CharReference::Invalid,
             },
-            None if char_class::is_ncname(name) => return Reference::OtherEntity,
-            None => return Reference::Invalid,
+            None if char_class::is_ncname(name) => return CharReference::OtherEntity,
+            None => return CharReference::Invalid,
         },
     };
-    Reference::Char(c, end + 1)
+    CharReference::Char(c, end + 1)
 }
 
 fn character(number: &str) -> Option<char> {
@@ -109,9 +111,9 @@ fn resolve(raw: &str, literal: impl Fn(char, &mut String)) -> String {
     let mut out = String::with_capacity(normalised.len());
     let mut rest: &str = &normalised;
     while let Some(c) = rest.chars().next() {
-        let resolved = if c == '&' { reference(rest.as_bytes()) } else { Reference::Invalid };
+        let resolved = if c == '&' { reference(rest.as_bytes()) } else { CharReference::Invalid };
         let length = match resolved {
-            Reference::Char(resolved, length) => {
+            CharReference::Char(resolved, length) => {
                 out.push(resolved);
                 length
             }
@@ -133,7 +135,7 @@ mod tests {
     fn reads_references() {
         let check = |input: &str, expected: Option<char>| {
             let found = match reference(input.as_bytes()) {
-                Reference::Char(c, length) => Some(c).filter(|_| length == input.len()),
+                CharReference::Char(c, length) => Some(c).filter(|_| length == input.len()),
                 _ => None,
             };
             assert_eq!(found, expected, "{input}");

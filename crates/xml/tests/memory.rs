@@ -2,27 +2,27 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 
 /// Counts the bytes that each thread holds, and their maximum.
-struct Counting;
+struct PeakMemoryAllocator;
 
 thread_local! {
     static HELD: Cell<isize> = const { Cell::new(0) };
-    static MOST: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
 fn count(bytes: isize) {
     // A thread that is ending is no longer counted.
     let _ = HELD.try_with(|held| {
         held.set(held.get() + bytes);
-        let _ = MOST.try_with(|most| most.set(most.get().max(held.get())));
+        let _ = PEAK.try_with(|most| most.set(most.get().max(held.get())));
     });
 }
 
 #[expect(unsafe_code, reason = "an allocator can be counted in no other way; each call goes on as it came")]
 // SAFETY: every call goes to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for PeakMemoryAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
         // SAFETY: the caller's guarantees hold for the system's allocator too.
@@ -37,7 +37,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: PeakMemoryAllocator = PeakMemoryAllocator;
 
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>";
 
@@ -46,8 +46,8 @@ const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://
 fn flood(start: &str, unit: &str, piece_bytes: usize) -> (usize, usize) {
     let document = format!("{HEADER}{start}{}", unit.repeat(1_000_000 / unit.len()));
     let before = HELD.get();
-    MOST.set(before);
-    let mut framer = Framer::new(Limits::CLIENT);
+    PEAK.set(before);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut sent = 0;
     'stream: for mut piece in document.as_bytes().chunks(piece_bytes) {
         sent += piece.len();
@@ -59,7 +59,7 @@ fn flood(start: &str, unit: &str, piece_bytes: usize) -> (usize, usize) {
             }
         }
     }
-    (sent, usize::try_from(MOST.get() - before).expect("more than before"))
+    (sent, usize::try_from(PEAK.get() - before).expect("more than before"))
 }
 
 /// Memory that a stream needs before it has received anything: the first vectors of the scan.
@@ -93,7 +93,7 @@ fn s021_memory_is_at_most_eight_times_the_input() {
 #[test]
 fn s017_a_stanza_is_held_once() {
     let (sent, most) = flood("<a>", "x", 1);
-    assert!(sent <= Limits::CLIENT.stanza_bytes_max as usize + HEADER.len(), "S017: {sent}");
+    assert!(sent <= XmlLimits::CLIENT.stanza_bytes_max as usize + HEADER.len(), "S017: {sent}");
     assert!(most < 1024 * 1024, "S017: {most}");
 }
 
@@ -104,9 +104,9 @@ fn s020_an_idle_stream_holds_its_declarations_only() {
         while framer.next(&mut input).expect("well-formed").is_some() {}
     };
     // The first stream fills the thread's pool.
-    read(&mut Framer::new(Limits::CLIENT), HEADER);
+    read(&mut Framer::new(XmlLimits::CLIENT), HEADER);
     let before = HELD.get();
-    let mut framers: Vec<Framer> = (0..100).map(|_| Framer::new(Limits::CLIENT)).collect();
+    let mut framers: Vec<Framer> = (0..100).map(|_| Framer::new(XmlLimits::CLIENT)).collect();
     for framer in &mut framers {
         read(framer, &format!("{HEADER}<message><body>x</body></message> "));
         read(framer, "<mess");
@@ -131,14 +131,14 @@ fn s021_a_tree_is_bounded_by_its_bytes() {
         let count = (200_000 / unit.len()).min(9_900);
         // As in a request, most elements are one level deeper, because the first level allows only a few.
         let document = format!("{HEADER}<a><q>{}</q></a>", unit.repeat(count));
-        let mut framer = Framer::new(Limits::CLIENT);
+        let mut framer = Framer::new(XmlLimits::CLIENT);
         let mut input = document.as_bytes();
         framer.next(&mut input).expect("a header");
-        let Ok(Some(Frame::Element(raw))) = framer.next(&mut input) else { panic!("{unit}: no element") };
+        let Ok(Some(XmlFrame::Element(raw))) = framer.next(&mut input) else { panic!("{unit}: no element") };
         let before = HELD.get();
-        MOST.set(before);
+        PEAK.set(before);
         let element = raw.to_element();
-        let most = usize::try_from(MOST.get() - before).expect("more than before");
+        let most = usize::try_from(PEAK.get() - before).expect("more than before");
         drop(element);
         assert_eq!(HELD.get(), before, "S021: {unit}: gone with the tree");
         println!("S021: {unit}: {:.1} for each byte", most as f64 / document.len() as f64);

@@ -10,7 +10,7 @@ use quick_xml::name::ResolveResult;
 use rxml::{Parse, Parser};
 use std::hint::black_box;
 use std::time::{Duration, Instant};
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Jid, Stanza, ns};
 
 const HEADER: &str = "<?xml version='1.0'?><stream:stream to='example.net' version='1.0' xmlns='jabber:client' \
@@ -44,11 +44,11 @@ fn document() -> String {
 }
 
 fn stentor(document: &str, from: &Jid, out: &mut Vec<u8>) -> usize {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = document.as_bytes();
     let mut stanzas = 0;
     while let Some(frame) = framer.next(&mut input).expect("valid") {
-        if let Frame::Element(raw) = frame {
+        if let XmlFrame::Element(raw) = frame {
             let mut stanza = Stanza::from_raw(&raw, ns::CLIENT).expect("a stanza");
             stanza.set_from(Some(from.clone()));
             out.clear();
@@ -60,7 +60,7 @@ fn stentor(document: &str, from: &Jid, out: &mut Vec<u8>) -> usize {
 }
 
 fn framer_alone(document: &str) -> usize {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = document.as_bytes();
     let mut frames = 0;
     while let Some(frame) = framer.next(&mut input).expect("valid") {
@@ -129,16 +129,16 @@ fn ns_reader(document: &str) -> usize {
 }
 
 /// The name of a parser, and a function that reads the document once.
-type Reader<'a> = (&'static str, Box<dyn FnMut() -> usize + 'a>);
+type BenchmarkedParser<'a> = (&'static str, Box<dyn FnMut() -> usize + 'a>);
 
 /// The best time of each parser in many runs. The parsers take turns, so that other work on the machine affects all
 /// of them.
-fn best(runs: usize, readers: &mut [Reader<'_>]) -> Vec<Duration> {
+fn best(runs: usize, readers: &mut [BenchmarkedParser<'_>]) -> Vec<Duration> {
     let mut best = vec![Duration::MAX; readers.len()];
     for _ in 0..runs {
-        for (reader, best) in readers.iter_mut().zip(&mut best) {
+        for (parser, best) in readers.iter_mut().zip(&mut best) {
             let start = Instant::now();
-            black_box((reader.1)());
+            black_box((parser.1)());
             *best = start.elapsed().min(*best);
         }
     }
@@ -149,7 +149,7 @@ fn main() {
     let document = document();
     let from = Jid::parse("romeo@example.net/orchard").expect("an address");
     let (mut out, mut other) = (Vec::new(), Vec::new());
-    let mut readers: [Reader<'_>; 6] = [
+    let mut readers: [BenchmarkedParser<'_>; 6] = [
         ("stentor, bytes in to bytes out", Box::new(|| stentor(&document, &from, &mut out))),
         ("stentor, framer alone", Box::new(|| framer_alone(&document))),
         ("quick-xml NsReader, reads", Box::new(|| ns_reader(&document))),
@@ -161,8 +161,8 @@ fn main() {
     let mut criterion = Criterion::default().configure_from_args();
     let mut group = criterion.benchmark_group("stanza");
     group.throughput(Throughput::Bytes(document.len() as u64));
-    for (name, reader) in &mut readers {
-        group.bench_function(*name, |b| b.iter(&mut *reader));
+    for (name, parser) in &mut readers {
+        group.bench_function(*name, |b| b.iter(&mut *parser));
     }
     group.finish();
 

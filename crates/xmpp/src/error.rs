@@ -4,7 +4,7 @@
 mod stanza_error;
 mod stream_error;
 
-pub use stanza_error::{Condition, ErrorType, StanzaError};
+pub use stanza_error::{StanzaCondition, StanzaError, StanzaErrorType};
 pub use stream_error::{StreamCondition, StreamError};
 
 /// Appends `<name xmlns='namespace'>content</name>`.
@@ -35,6 +35,6 @@ fn write_text(text: &str, namespace: &str, out: &mut String) {
 }
 
 /// The text of an element without the white space around it. `None` if it is empty.
-fn content_of(node: stentor_xml::Node<'_>) -> Option<String> {
+fn trimmed_text(node: stentor_xml::ElementRef<'_>) -> Option<String> {
     Some(node.text().trim().to_owned()).filter(|text| !text.is_empty())
 }

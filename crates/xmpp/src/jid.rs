@@ -13,7 +13,7 @@ mod precis;
 mod prepare;
 mod stringprep;
 
-use address::Address;
+use address::JidRepr;
 use std::borrow::{Borrow, Cow};
 use std::cmp::Ordering;
 use std::fmt;
@@ -22,21 +22,21 @@ use std::str::FromStr;
 
 pub use self::stringprep::folded;
 pub use prepare::{
-    PasswordError, compared_nickname, prepare_localpart, prepare_password, prepare_resourcepart,
-    spelling_elsewhere,
+    PasswordError, legacy_localpart, nickname_comparison_key, prepare_localpart, prepare_password,
+    prepare_resourcepart,
 };
 
 /// Any address: `domain` or `local@domain`, with or without `/resource`.
 #[derive(Clone)]
-pub struct Jid(Address);
+pub struct Jid(JidRepr);
 
 /// An address without a resource. If it is made of a `Jid` or `FullJid`, it shares their allocation.
 #[derive(Clone)]
-pub struct BareJid(Address);
+pub struct BareJid(JidRepr);
 
 /// An address with a resource.
 #[derive(Clone)]
-pub struct FullJid(Address);
+pub struct FullJid(JidRepr);
 
 /// The invalid part of an address. The error is `jid-malformed` (RFC 6120 8.3.3.8), or `improper-addressing` in a
 /// stream header (4.9.3.7).
@@ -59,7 +59,7 @@ impl Jid {
     /// # Errors
     /// The first invalid part, in the order domainpart, localpart, resourcepart.
     pub fn parse(text: &str) -> Result<Self, JidError> {
-        Address::parse(text).map(Self)
+        JidRepr::parse(text).map(Self)
     }
 
     /// The whole address, prepared.
@@ -125,8 +125,8 @@ impl BareJid {
     /// # Errors
     /// As for [`Jid::parse`]. [`JidError::Resource`] if the address has a resourcepart.
     pub fn parse(text: &str) -> Result<Self, JidError> {
-        let address = Address::parse(text)?;
-        if address.resource().is_some() { Err(JidError::Resource) } else { Ok(Self(address)) }
+        let jid_repr = JidRepr::parse(text)?;
+        if jid_repr.resource().is_some() { Err(JidError::Resource) } else { Ok(Self(jid_repr)) }
     }
 
     /// Prepares the parts, and joins them.
@@ -134,7 +134,7 @@ impl BareJid {
     /// # Errors
     /// The first invalid part.
     pub fn new(local: Option<&str>, domain: &str) -> Result<Self, JidError> {
-        Address::from_parts(local, domain, None).map(Self)
+        JidRepr::from_parts(local, domain, None).map(Self)
     }
 
     /// The address, prepared.

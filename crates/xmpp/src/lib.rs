@@ -8,11 +8,11 @@ mod sm;
 mod stanza;
 mod xep_0175_guests;
 
-pub use error::{Condition, ErrorType, StanzaError, StreamCondition, StreamError};
+pub use error::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 pub use jid::{
-    BareJid, FullJid, Jid, JidError, PasswordError, compared_nickname, folded, prepare_domainpart,
-    prepare_localpart, prepare_password, prepare_resourcepart, spelling_elsewhere,
+    BareJid, FullJid, Jid, JidError, PasswordError, folded, legacy_localpart, nickname_comparison_key,
+    prepare_domainpart, prepare_localpart, prepare_password, prepare_resourcepart,
 };
-pub use sm::{Counter, StreamManagementError, Unacknowledged};
-pub use stanza::{IqType, Kind, MessageType, PresenceType, Stanza, StanzaFault, StanzaType};
-pub use xep_0175_guests::{guest, is_guest, resumption_id, to_be_resumed};
+pub use sm::{StanzaCounter, StreamManagementError, UnackedQueue};
+pub use stanza::{InvalidStanzaError, IqType, MessageType, PresenceType, Stanza, StanzaKind, StanzaType};
+pub use xep_0175_guests::{guest, is_guest, parse_resumption_id, resumption_id};

@@ -31,7 +31,7 @@ pub const PARS: &str = "urn:xmpp:pars:0";
 /// The stream feature of registration with such a token (XEP-0445).
 pub const INVITED_REGISTRATION: &str = "urn:xmpp:ibr-token:0";
 /// The same feature under the name that Conversations looks for. Prosody also announces both.
-pub const INVITED_REGISTRATION_BEFORE: &str = "urn:xmpp:invite";
+pub const INVITED_REGISTRATION_LEGACY: &str = "urn:xmpp:invite";
 /// XEP-0050: ad-hoc commands.
 pub const COMMANDS: &str = "http://jabber.org/protocol/commands";
 /// Session establishment (RFC 3921). It is offered as optional, for clients that still request it.

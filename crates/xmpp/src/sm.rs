@@ -8,9 +8,9 @@ use std::str::FromStr;
 
 /// A count of handled or sent stanzas, modulo 2^32 (XEP-0198 4). After 2^32 - 1 comes 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub struct Counter(pub u32);
+pub struct StanzaCounter(pub u32);
 
-impl Counter {
+impl StanzaCounter {
     /// The count plus one.
     #[must_use]
     pub fn next(self) -> Self {
@@ -29,14 +29,14 @@ impl Counter {
     }
 }
 
-impl fmt::Display for Counter {
+impl fmt::Display for StanzaCounter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
     }
 }
 
 /// Reads an `h` attribute (XML Schema `unsignedInt`).
-impl FromStr for Counter {
+impl FromStr for StanzaCounter {
     type Err = ParseIntError;
 
     fn from_str(text: &str) -> Result<Self, ParseIntError> {
@@ -58,31 +58,31 @@ pub struct StreamManagementError {
 /// Unacknowledged items, the oldest first. They are numbered from 1. The owner must limit their number and size, see
 /// [`len`](Self::len) and [`bytes`](Self::bytes).
 #[derive(Debug, Clone)]
-pub struct Unacknowledged<T> {
+pub struct UnackedQueue<T> {
     items: VecDeque<(T, usize)>,
     bytes: usize,
-    acknowledged: Counter,
+    acknowledged: StanzaCounter,
 }
 
-impl<T> Default for Unacknowledged<T> {
+impl<T> Default for UnackedQueue<T> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<T> Unacknowledged<T> {
+impl<T> UnackedQueue<T> {
     /// An empty queue for a stream that begins.
     pub fn new() -> Self {
-        Self::starting_at(Counter::default())
+        Self::starting_at(StanzaCounter::default())
     }
 
     /// An empty queue for a resumed stream, on which all items up to `acknowledged` were acknowledged before.
-    pub fn starting_at(acknowledged: Counter) -> Self {
+    pub fn starting_at(acknowledged: StanzaCounter) -> Self {
         Self { items: VecDeque::new(), bytes: 0, acknowledged }
     }
 
     /// Adds an item that is being sent, with its size in bytes. Returns its number.
-    pub fn push(&mut self, item: T, bytes: usize) -> Counter {
+    pub fn push(&mut self, item: T, bytes: usize) -> StanzaCounter {
         self.items.push_back((item, bytes));
         self.bytes = self.bytes.saturating_add(bytes);
         self.sent()
@@ -95,7 +95,7 @@ impl<T> Unacknowledged<T> {
     /// well, because it looks like one that is 2^32 higher.
     pub fn acknowledge(
         &mut self,
-        h: Counter,
+        h: StanzaCounter,
         mut settled: impl FnMut(T),
     ) -> Result<(), StreamManagementError> {
         let sent = self.sent();
@@ -128,13 +128,13 @@ impl<T> Unacknowledged<T> {
     }
 
     /// The number of the last item pushed.
-    pub fn sent(&self) -> Counter {
+    pub fn sent(&self) -> StanzaCounter {
         // All counts are modulo 2^32. The memory cannot hold that many items.
         self.acknowledged.plus(self.items.len() as u32)
     }
 
     /// The last acknowledged count.
-    pub fn acknowledged(&self) -> Counter {
+    pub fn acknowledged(&self) -> StanzaCounter {
         self.acknowledged
     }
 
@@ -144,7 +144,7 @@ impl<T> Unacknowledged<T> {
     }
 }
 
-impl<T> IntoIterator for Unacknowledged<T> {
+impl<T> IntoIterator for UnackedQueue<T> {
     type Item = T;
     type IntoIter = std::iter::Map<std::collections::vec_deque::IntoIter<(T, usize)>, fn((T, usize)) -> T>;
 
@@ -160,14 +160,14 @@ mod tests {
     /// Sends `pushed` items on a stream where `start` were acknowledged before. Then acknowledges each of `hs`.
     /// `expected` has the number of removed items or the error after each.
     fn check(start: u32, pushed: u32, hs: &[u32], expected: &[Result<u32, (u32, u32)>]) {
-        let mut queue = Unacknowledged::starting_at(Counter(start));
+        let mut queue = UnackedQueue::starting_at(StanzaCounter(start));
         for n in 1..=pushed {
-            assert_eq!(queue.push(n, 10), Counter(start).plus(n), "start {start}");
+            assert_eq!(queue.push(n, 10), StanzaCounter(start).plus(n), "start {start}");
         }
         let mut next = 1;
         for (h, expected) in hs.iter().zip(expected) {
             let mut settled = 0;
-            let outcome = queue.acknowledge(Counter(*h), |item| {
+            let outcome = queue.acknowledge(StanzaCounter(*h), |item| {
                 assert_eq!(item, next, "oldest first: start {start}, h {h}");
                 next += 1;
                 settled += 1;
@@ -175,7 +175,7 @@ mod tests {
             let outcome = outcome.map(|()| settled).map_err(|e| (e.h, e.sent));
             assert_eq!(outcome, *expected, "XEP-0198 4, 7: start {start}, h {h}");
             assert_eq!(queue.bytes(), queue.len() * 10);
-            assert_eq!(queue.sent(), Counter(start).plus(pushed), "what was sent does not change");
+            assert_eq!(queue.sent(), StanzaCounter(start).plus(pushed), "what was sent does not change");
         }
         assert_eq!(queue.iter().copied().collect::<Vec<_>>(), (next..=pushed).collect::<Vec<_>>());
         assert_eq!(queue.into_iter().count() as u32, pushed + 1 - next);
@@ -199,12 +199,12 @@ mod tests {
 
     #[test]
     fn counters() {
-        assert_eq!(Counter(u32::MAX).next(), Counter(0));
-        assert_eq!(Counter(3).since(Counter(u32::MAX)), 4);
+        assert_eq!(StanzaCounter(u32::MAX).next(), StanzaCounter(0));
+        assert_eq!(StanzaCounter(3).since(StanzaCounter(u32::MAX)), 4);
         for (text, expected) in
             [("0", Some(0)), ("4294967295", Some(u32::MAX)), ("4294967296", None), ("-1", None), ("", None)]
         {
-            assert_eq!(text.parse::<Counter>().ok(), expected.map(Counter), "{text}");
+            assert_eq!(text.parse::<StanzaCounter>().ok(), expected.map(StanzaCounter), "{text}");
         }
     }
 }

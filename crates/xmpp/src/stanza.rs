@@ -10,15 +10,15 @@ mod reply;
 mod write;
 
 use crate::{Jid, ns};
-use content::Content;
-pub use read::StanzaFault;
+use content::StanzaContent;
+pub use read::InvalidStanzaError;
 use smallvec::SmallVec;
 use std::sync::Arc;
-use stentor_xml::{Child, Element};
+use stentor_xml::{Element, RawChild};
 
 /// The kind of a stanza (RFC 6120 8.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum StanzaKind {
     /// RFC 6120 8.2.1.
     Message,
     /// RFC 6120 8.2.2.
@@ -90,7 +90,7 @@ pub enum StanzaType {
 /// A message, presence or iq. Cloning shares the content.
 #[derive(Clone, Debug)]
 pub struct Stanza {
-    content: Arc<Content>,
+    content: Arc<StanzaContent>,
     to: Option<Jid>,
     from: Option<Jid>,
     stanza_type: StanzaType,
@@ -126,11 +126,11 @@ impl Stanza {
 
     /// Its kind.
     #[must_use]
-    pub const fn kind(&self) -> Kind {
+    pub const fn kind(&self) -> StanzaKind {
         match self.stanza_type {
-            StanzaType::Message(_) => Kind::Message,
-            StanzaType::Presence(_) => Kind::Presence,
-            StanzaType::Iq(_) => Kind::Iq,
+            StanzaType::Message(_) => StanzaKind::Message,
+            StanzaType::Presence(_) => StanzaKind::Presence,
+            StanzaType::Iq(_) => StanzaKind::Iq,
         }
     }
 
@@ -235,28 +235,28 @@ impl Stanza {
     /// Sets or removes the identifier.
     pub fn set_id(&mut self, id: Option<&str>) {
         if self.id() != id {
-            Content::to_change(&mut self.content).set_id(id);
+            StanzaContent::make_mut(&mut self.content).set_id(id);
         }
     }
 
     /// Sets or removes `xml:lang`.
     pub fn set_lang(&mut self, lang: Option<&str>) {
         if self.lang() != lang {
-            Content::to_change(&mut self.content).set_lang(lang);
+            StanzaContent::make_mut(&mut self.content).set_lang(lang);
         }
     }
 
     /// True if both stanzas are copies of the same one that differ at most in `to`. This does not compare the
     /// contents, so two stanzas that were parsed separately are never equal.
     #[must_use]
-    pub fn is_same_but_to(&self, other: &Self) -> bool {
+    pub fn is_same_except_to(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.content, &other.content)
             && self.stanza_type == other.stanza_type
             && self.from == other.from
     }
 
     /// The first-level children with namespace, name and bytes.
-    pub fn children(&self) -> impl ExactSizeIterator<Item = Child<'_>> {
+    pub fn children(&self) -> impl ExactSizeIterator<Item = RawChild<'_>> {
         self.content.children()
     }
 
@@ -268,7 +268,7 @@ impl Stanza {
 
     /// The first first-level child in this namespace, with its index.
     #[must_use]
-    pub fn child_in(&self, namespace: &str) -> Option<(usize, Child<'_>)> {
+    pub fn child_in(&self, namespace: &str) -> Option<(usize, RawChild<'_>)> {
         self.content.find_in(namespace)
     }
 
@@ -280,7 +280,7 @@ impl Stanza {
 
     /// A child from [`children`](Self::children), as a tree.
     #[must_use]
-    pub fn element(&self, child: Child<'_>) -> Element {
+    pub fn element(&self, child: RawChild<'_>) -> Element {
         self.content.element(child)
     }
 
@@ -292,13 +292,13 @@ impl Stanza {
 
     /// The unescaped text of a first-level child in `jabber:client` (`body`, `show`, `priority`).
     #[must_use]
-    pub fn text_of(&self, name: &str) -> Option<String> {
+    pub fn child_text(&self, name: &str) -> Option<String> {
         self.child(name, ns::CLIENT).map(|child| child.text())
     }
 
     /// Appends a child.
     pub fn push(&mut self, child: &Element) {
-        Content::to_change(&mut self.content).push(child);
+        StanzaContent::make_mut(&mut self.content).push(child);
     }
 
     /// Removes the last child. All clones of the stanza share the result, so that many recipients need no copies.
@@ -307,10 +307,10 @@ impl Stanza {
     }
 
     /// Removes the first-level children for which `f` returns true.
-    pub fn remove(&mut self, mut f: impl FnMut(Child<'_>) -> bool) {
+    pub fn remove(&mut self, mut f: impl FnMut(RawChild<'_>) -> bool) {
         let removed: SmallVec<[bool; 16]> = self.children().map(&mut f).collect();
         if removed.contains(&true) {
-            Content::to_change(&mut self.content).remove(&removed);
+            StanzaContent::make_mut(&mut self.content).remove(&removed);
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::BareJid;
 /// The beginning of a guest's localpart.
 const PREFIX: &str = "guest-";
 /// Separates a stream from the digits of a guest's address.
-const AFTER_STREAM: char = '-';
+const STREAM_SEPARATOR: char = '-';
 /// Random bytes in an address.
 const BYTES: usize = 16;
 
@@ -30,16 +30,17 @@ fn digits(address: &BareJid) -> Option<&str> {
 /// The id by which a client resumes its stream (XEP-0198 5). A guest gets another address with each login, so the id also
 /// says which address the stream has. `stream` is a secret that only this client knows.
 pub fn resumption_id(account: &BareJid, stream: &str) -> String {
-    digits(account).map_or_else(|| stream.to_owned(), |digits| format!("{stream}{AFTER_STREAM}{digits}"))
+    digits(account).map_or_else(|| stream.to_owned(), |digits| format!("{stream}{STREAM_SEPARATOR}{digits}"))
 }
 
 /// The account of the stream that a client wants to resume, and the stream. `account` is the one that the client has
 /// logged in to.
-pub fn to_be_resumed(account: BareJid, id: &str) -> (BareJid, &str) {
-    let earlier = id.split_once(AFTER_STREAM).filter(|_| is_guest(&account)).and_then(|(stream, digits)| {
-        let earlier = BareJid::new(Some(&format!("{PREFIX}{digits}")), account.domain()).ok()?;
-        is_guest(&earlier).then_some((earlier, stream))
-    });
+pub fn parse_resumption_id(account: BareJid, id: &str) -> (BareJid, &str) {
+    let earlier =
+        id.split_once(STREAM_SEPARATOR).filter(|_| is_guest(&account)).and_then(|(stream, digits)| {
+            let earlier = BareJid::new(Some(&format!("{PREFIX}{digits}")), account.domain()).ok()?;
+            is_guest(&earlier).then_some((earlier, stream))
+        });
     earlier.unwrap_or((account, id))
 }
 
@@ -62,11 +63,11 @@ mod tests {
         let [earlier, now] = [1, 2].map(|byte| guest("example.org", [byte; 16]).unwrap());
         let person = BareJid::parse("juliet@example.org").unwrap();
         let id = resumption_id(&earlier, "5ec7e7");
-        assert_eq!(to_be_resumed(now.clone(), &id), (earlier, "5ec7e7"));
+        assert_eq!(parse_resumption_id(now.clone(), &id), (earlier, "5ec7e7"));
         assert_eq!(resumption_id(&person, "5ec7e7"), "5ec7e7");
         // Only guests can have had another address, and only as guests.
         for (account, id) in [(&person, &*id), (&now, "5ec7e7"), (&now, "5ec7e7-juliet")] {
-            assert_eq!(to_be_resumed(account.clone(), id), (account.clone(), id));
+            assert_eq!(parse_resumption_id(account.clone(), id), (account.clone(), id));
         }
     }
 }

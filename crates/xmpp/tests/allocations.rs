@@ -6,14 +6,14 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use stentor_xmpp::{BareJid, Jid, prepare_localpart};
 
-struct Counting;
+struct JidAllocationCounter;
 
 thread_local! {
     static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
 }
 
 // SAFETY: every call goes to the system's allocator. The counter belongs to the thread and needs no allocation.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for JidAllocationCounter {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         // SAFETY: the caller's guarantee holds for the system's allocator too.
@@ -27,7 +27,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: JidAllocationCounter = JidAllocationCounter;
 
 #[test]
 fn usual_address_needs_few_allocations() {

@@ -2,11 +2,11 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Jid, Stanza, ns};
 
 /// Counts the allocations of each thread.
-struct Counting;
+struct StanzaAllocationCounter;
 
 thread_local! {
     static COUNT: Cell<usize> = const { Cell::new(0) };
@@ -19,7 +19,7 @@ fn count() {
 
 #[expect(unsafe_code, reason = "an allocator can be counted in no other way; each call goes on as it came")]
 // SAFETY: every call goes to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for StanzaAllocationCounter {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count();
         // SAFETY: the caller's guarantees hold for the system's allocator too.
@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: StanzaAllocationCounter = StanzaAllocationCounter;
 
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>";
 
@@ -52,12 +52,12 @@ const CHAT: &str = "<message to='juliet@example.net' type='chat' id='d4b1c2e3' x
 fn allocations(piece_bytes: usize) -> Vec<usize> {
     let from = Jid::parse("romeo@example.net/orchard").expect("an address");
     let document = format!("{HEADER}{}", CHAT.repeat(8));
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut counts = Vec::with_capacity(16);
     let mut before = COUNT.get();
     for mut piece in document.as_bytes().chunks(piece_bytes) {
         while let Some(frame) = framer.next(&mut piece).expect("valid") {
-            if let Frame::Element(raw) = frame {
+            if let XmlFrame::Element(raw) = frame {
                 let mut stanza = Stanza::from_raw(&raw, ns::CLIENT).expect("a stanza");
                 stanza.set_from(Some(from.clone()));
                 assert!(!stanza.has_child("private", "urn:xmpp:carbons:2"));

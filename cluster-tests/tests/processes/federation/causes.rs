@@ -1,20 +1,20 @@
 //! The causes that operators and users see when another server cannot be reached, and the records that others find
 //! for this server (S081 of docs/security.md).
 
-use super::bench::{Bench, OURS, Proof};
-use super::peers::Peer;
-use super::{Result, message, until};
+use super::peers::PeerServer;
+use super::testbed::{DomainProof, FederationTestbed, OURS};
+use super::{Result, message, read_until};
 
 #[test]
 #[ignore = "needs Prosody, namespaces"]
 fn errors_name_the_real_cause() -> Result {
-    super::inside("causes::errors_name_the_real_cause", "prosody", story)
+    super::run_isolated("causes::errors_name_the_real_cause", "prosody", scenario)
 }
 
-fn story(bench: &Bench) -> Result {
-    let _stentor = bench.stentor(Proof::Certificate)?;
+fn scenario(testbed: &FederationTestbed) -> Result {
+    let _stentor = testbed.stentor(DomainProof::Certificate)?;
     // Prosody's certificate comes from an authority that this server does not trust.
-    let _prosody = Peer::Prosody { is_managed: true }.start(bench, Proof::Dialback)?;
+    let _prosody = PeerServer::Prosody { is_managed: true }.start(testbed, DomainProof::Dialback)?;
     for (domain, cause) in [
         ("nowhere.test", "there is no such domain"),
         ("none.test", "the domain has no XMPP server"),
@@ -24,34 +24,34 @@ fn story(bench: &Bench) -> Result {
         ("loop.test", "there is no such domain"),
         ("their.test", "not signed by an authority that this server trusts"),
     ] {
-        match bench.command(&["s2s", "check", domain], "") {
+        match testbed.command(&["s2s", "check", domain], "") {
             Err(said) if said.contains(cause) => {}
             said => return Err(format!("{domain}: {said:?} instead of {cause}")),
         }
     }
-    bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
-    let mut juliet = bench.log_in(OURS, "juliet")?;
+    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    let mut juliet = testbed.log_in(OURS, "juliet")?;
     juliet.try_send("<presence/>")?;
     message(&mut juliet, "romeo@nowhere.test", "hello")?;
-    until(
+    read_until(
         &mut juliet,
         "<message type='error' from='romeo@nowhere.test'><error type='cancel'><remote-server-not-found/>\
          <text>there is no such domain.</text></error></message>",
     )?;
     message(&mut juliet, "romeo@dead.test", "hello")?;
     juliet.try_send("<iq type='get' id='p' to='dead.test'><ping xmlns='urn:xmpp:ping'/></iq>")?;
-    until(&mut juliet, "<iq type='error' id='p' from='dead.test'/>")?;
-    let shown = bench.command(&["s2s", "show", "dead.test"], "")?;
+    read_until(&mut juliet, "<iq type='error' id='p' from='dead.test'/>")?;
+    let shown = testbed.command(&["s2s", "show", "dead.test"], "")?;
     let expected =
         "our.test to dead.test: not reached, 1 waiting: no connection to its server: connection refused.";
     if !shown.contains(expected) {
         return Err(format!("{shown} instead of {expected}"));
     }
-    match bench.command(&["s2s", "connect", "dead.test"], "") {
+    match testbed.command(&["s2s", "connect", "dead.test"], "") {
         Err(said) if said.contains("dead.test cannot be reached: no connection to its server") => {}
         said => return Err(format!("connected to nobody: {said:?}")),
     }
-    let found = bench.command(&["check", "dns", "our.test"], "")?;
+    let found = testbed.command(&["check", "dns", "our.test"], "")?;
     for line in [
         "_xmpp-server._tcp.rooms.our.test SRV: xmpp.our.test:5299",
         "_xmpps-server._tcp.our.test SRV: missing",

@@ -2,8 +2,8 @@
 //! XEP-0356, beside a Matrix server. A user of this server and a user of the Matrix server talk in a room. Neither
 //! program is changed for the test.
 
-use super::bench::{Bench, COMPONENTS, MATRIX, OURS, Proof, socket, started};
-use super::{Result, until};
+use super::testbed::{COMPONENT_PORT, DomainProof, FederationTestbed, MATRIX, OURS, socket, start_listening};
+use super::{Result, read_until};
 use serde_json::{Value, json};
 use std::env;
 use std::fs::{self, File};
@@ -13,8 +13,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 use stentor_cluster_tests::clients;
-use stentor_testkit::client::Client;
-use stentor_testkit::process::{Process, bound_to_us, run};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::process::{ChildProcess, child_command, run};
 
 /// The environment variable that tells the process inside the test network where both programs are.
 const PROGRAMS: &str = "STENTOR_FEDERATION_MATRIX";
@@ -25,14 +25,14 @@ const SYNAPSE: (&str, u16) = ("127.0.0.30", 8008);
 fn users_talk_on_matrix_by_a_bridge() -> Result {
     if env::var_os(super::INSIDE).is_none() {
         let programs = clients::matridge()?;
-        return super::inside_with(
+        return super::run_isolated_with(
             "matrix::users_talk_on_matrix_by_a_bridge",
             "prosody",
             &[(PROGRAMS, programs.into())],
-            story,
+            scenario,
         );
     }
-    super::inside("", "", story)
+    super::run_isolated("", "", scenario)
 }
 
 fn program(name: &str) -> Result<PathBuf> {
@@ -40,11 +40,11 @@ fn program(name: &str) -> Result<PathBuf> {
 }
 
 /// Sends a request to the Matrix server, as the user who owns the token.
-fn ask(method: &str, path: &str, token: &str, body: &Value) -> Result<Value> {
+fn matrix_request(method: &str, path: &str, token: &str, body: &Value) -> Result<Value> {
     let text = |error: std::io::Error| format!("{path}: {error}");
     let body = if method == "GET" { String::new() } else { body.to_string() };
     let mut stream = TcpStream::connect(SYNAPSE).map_err(text)?;
-    stream.set_read_timeout(Some(super::DEADLINE)).map_err(text)?;
+    stream.set_read_timeout(Some(super::TIMEOUT)).map_err(text)?;
     let named = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
     let head = format!(
         "{method} /_matrix/client/v3/{path} HTTP/1.0\r\nHost: matrix.test\r\n{named}\
@@ -52,11 +52,11 @@ fn ask(method: &str, path: &str, token: &str, body: &Value) -> Result<Value> {
         body.len()
     );
     stream.write_all((head + &body).as_bytes()).map_err(text)?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).map_err(text)?;
-    let (status, body) = answer.split_once("\r\n\r\n").ok_or_else(|| format!("{path}: {answer}"))?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).map_err(text)?;
+    let (status, body) = response.split_once("\r\n\r\n").ok_or_else(|| format!("{path}: {response}"))?;
     if !status.lines().next().is_some_and(|line| line.contains(" 200 ")) {
-        return Err(format!("{path}: {answer}"));
+        return Err(format!("{path}: {response}"));
     }
     serde_json::from_str(body).map_err(|error| format!("{path}: {error}"))
 }
@@ -68,11 +68,11 @@ fn field(value: &Value, name: &str) -> Result<String> {
 /// Creates an account, and returns its token.
 fn account(name: &str) -> Result<String> {
     let body = json!({ "username": name, "password": "secret", "auth": { "type": "m.login.dummy" } });
-    field(&ask("POST", "register", "", &body)?, "access_token")
+    field(&matrix_request("POST", "register", "", &body)?, "access_token")
 }
 
-fn synapse(bench: &Bench) -> Result<Process> {
-    let folder = bench.folder.path().join("matrix");
+fn synapse(testbed: &FederationTestbed) -> Result<ChildProcess> {
+    let folder = testbed.folder.path().join("matrix");
     fs::create_dir_all(&folder).map_err(|e| e.to_string())?;
     let file = |name: &str| folder.join(name).display().to_string();
     let (address, port) = SYNAPSE;
@@ -100,15 +100,15 @@ fn synapse(bench: &Bench) -> Result<Process> {
     };
     run(serve(Command::new(program("python")?)).arg("--generate-keys"))?;
     let log = File::create(folder.join("synapse.log")).map_err(|e| e.to_string())?;
-    let mut command = serve(bound_to_us(program("python")?));
-    started(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log), address, &[port])
+    let mut command = serve(child_command(program("python")?));
+    start_listening(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log), address, &[port])
 }
 
-fn bridge(bench: &Bench) -> Result<Process> {
-    let folder = bench.folder.path().join("matridge");
+fn bridge(testbed: &FederationTestbed) -> Result<ChildProcess> {
+    let folder = testbed.folder.path().join("matridge");
     fs::create_dir_all(&folder).map_err(|e| e.to_string())?;
-    let log = File::create(bench.folder.path().join("matridge.log")).map_err(|e| e.to_string())?;
-    let mut command = bound_to_us(program("matridge")?);
+    let log = File::create(testbed.folder.path().join("matridge.log")).map_err(|e| e.to_string())?;
+    let mut command = child_command(program("matridge")?);
     command.args([
         "--jid",
         MATRIX,
@@ -117,59 +117,60 @@ fn bridge(bench: &Bench) -> Result<Process> {
         "--server",
         OURS.1,
         "--port",
-        &COMPONENTS.to_string(),
+        &COMPONENT_PORT.to_string(),
     ]);
     command.args(["--user-jid-validator", r".*@our\.test", "--home-dir"]).arg(&folder);
     command
         .args(["--no-upload-url-prefix", "http://127.0.0.31/", "--no-upload-path"])
         .arg(folder.join("files"));
-    Process::spawn(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log))
+    ChildProcess::spawn(command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log))
         .map_err(|e| e.to_string())
 }
 
-fn story(bench: &Bench) -> Result {
-    let log = bench.folder.path().join("matridge.log");
-    talk(bench).map_err(|error| {
+fn scenario(testbed: &FederationTestbed) -> Result {
+    let log = testbed.folder.path().join("matridge.log");
+    talk(testbed).map_err(|error| {
         let log = fs::read_to_string(log).unwrap_or_default();
         format!("{error}\n{}", stentor_testkit::process::last_lines(&log, 40))
     })
 }
 
-fn talk(bench: &Bench) -> Result {
-    let _stentor = bench.stentor(Proof::Certificate)?;
-    bench.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
-    let _bridge = bridge(bench)?;
-    let _synapse = synapse(bench)?;
+fn talk(testbed: &FederationTestbed) -> Result {
+    let _stentor = testbed.stentor(DomainProof::Certificate)?;
+    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    let _bridge = bridge(testbed)?;
+    let _synapse = synapse(testbed)?;
     socket(SYNAPSE.0, SYNAPSE.1)?;
     let (carol, alice) = (account("carol")?, account("alice")?);
     let room = json!({ "name": "bench", "invite": ["@alice:matrix.test"] });
-    let room = field(&ask("POST", "createRoom", &carol, &room)?, "room_id")?;
-    ask("POST", &format!("join/{room}"), &alice, &json!({}))?;
+    let room = field(&matrix_request("POST", "createRoom", &carol, &room)?, "room_id")?;
+    matrix_request("POST", &format!("join/{room}"), &alice, &json!({}))?;
 
-    let mut juliet = bench.log_in(OURS, "juliet")?;
+    let mut juliet = testbed.log_in(OURS, "juliet")?;
     juliet.try_send("<presence/>")?;
     register(&mut juliet)?;
     let jid = first_room(&mut juliet)?;
     juliet.try_send(&format!(
         "<presence to='{jid}/alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
     ))?;
-    until(&mut juliet, &format!("<message from='{jid}' type='groupchat'><subject/></message>"))?;
+    read_until(&mut juliet, &format!("<message from='{jid}' type='groupchat'><subject/></message>"))?;
     juliet
         .try_send(&format!("<message to='{jid}' type='groupchat' id='1'><body>from XMPP</body></message>"))?;
     let sent = json!({ "msgtype": "m.text", "body": "from Matrix" });
-    ask("PUT", &format!("rooms/{room}/send/m.room.message/1"), &carol, &sent)?;
-    until(&mut juliet, "<message type='groupchat'><body>from Matrix</body></message>")?;
+    matrix_request("PUT", &format!("rooms/{room}/send/m.room.message/1"), &carol, &sent)?;
+    read_until(&mut juliet, "<message type='groupchat'><body>from Matrix</body></message>")?;
     let is_there = || {
         let messages =
-            ask("GET", &format!("rooms/{room}/messages?dir=b&limit=20"), &carol, &Value::Null).ok()?;
+            matrix_request("GET", &format!("rooms/{room}/messages?dir=b&limit=20"), &carol, &Value::Null)
+                .ok()?;
         messages.to_string().contains("from XMPP").then_some(())
     };
-    let found = stentor_testkit::process::until(super::DEADLINE, is_there);
+    let found = stentor_testkit::process::poll_until(super::TIMEOUT, is_there);
     found.ok_or_else(|| "what was said by XMPP is not on Matrix".to_owned())
 }
 
 /// XEP-0077: registers Juliet's Matrix account with the bridge. Repeats the request until the bridge has connected.
-fn register(juliet: &mut Client) -> Result {
+fn register(juliet: &mut TestClient) -> Result {
     let fields = [
         ("homeserver", &*format!("http://{}:{}", SYNAPSE.0, SYNAPSE.1)),
         ("username", "alice"),
@@ -183,39 +184,39 @@ fn register(juliet: &mut Client) -> Result {
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
     let request =
         format!("<iq type='set' id='r' to='{MATRIX}'><query xmlns='jabber:iq:register'>{form}</query></iq>");
-    asked(juliet, &request, |answer| (answer.attribute("type") == Some("result")).then_some(()))
+    retry_request(juliet, &request, |response| (response.attribute("type") == Some("result")).then_some(()))
 }
 
 /// The address of the only room. Waits until the bridge knows it.
-fn first_room(juliet: &mut Client) -> Result<String> {
+fn first_room(juliet: &mut TestClient) -> Result<String> {
     let request = format!(
         "<iq type='get' id='i' to='{MATRIX}'><query xmlns='http://jabber.org/protocol/disco#items'/></iq>"
     );
-    asked(juliet, &request, |answer| {
-        let jid = answer.child("query")?.child("item")?.attribute("jid")?;
+    retry_request(juliet, &request, |response| {
+        let jid = response.child("query")?.child("item")?.attribute("jid")?;
         Some(jid.to_owned())
     })
 }
 
 /// Repeats a request until the answer contains the expected value.
-fn asked<T>(
-    client: &mut Client,
+fn retry_request<T>(
+    client: &mut TestClient,
     request: &str,
-    read: impl Fn(&stentor_testkit::element::Element) -> Option<T>,
+    read: impl Fn(&stentor_testkit::element::TestElement) -> Option<T>,
 ) -> Result<T> {
     let begun = Instant::now();
     let mut last = String::new();
-    while begun.elapsed() < super::DEADLINE {
+    while begun.elapsed() < super::TIMEOUT {
         client.try_send(request)?;
-        let answer = loop {
+        let response = loop {
             let came = client.receive()?;
             if came.name == "iq" && matches!(came.attribute("type"), Some("result" | "error")) {
                 break came;
             }
         };
-        match read(&answer) {
+        match read(&response) {
             Some(found) => return Ok(found),
-            None => last = answer.to_string(),
+            None => last = response.to_string(),
         }
         // Waits a moment, as an immediate repetition would get the same answer.
         std::thread::park_timeout(std::time::Duration::from_millis(100));

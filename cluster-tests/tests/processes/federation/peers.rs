@@ -1,70 +1,77 @@
 //! Other servers, each with a user `romeo`.
 
-use super::bench::{BOOKS, Bench, CLIENTS, Proof, SERVERS, START_TIME, THEIRS, started};
+use super::testbed::{
+    C2S_PORT, DomainProof, FederationTestbed, IDN_DOMAIN, S2S_PORT, START_TIMEOUT, THEIRS, start_listening,
+};
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use stentor_testkit::process::{Process, bound_to_us, run, until};
+use stentor_testkit::process::{ChildProcess, child_command, poll_until, run};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
 /// The program of another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Peer {
+pub(crate) enum PeerServer {
     /// Debian's Prosody, with XEP-0198 between servers or without.
     Prosody { is_managed: bool },
     /// Like the variant above, with one connection for both directions (XEP-0288).
-    BothWays { is_managed: bool },
+    ProsodyBidi { is_managed: bool },
     /// Debian's ejabberd. It refuses certificates that are only for servers, so it uses dialback.
     Ejabberd,
 }
 
-impl Peer {
+impl PeerServer {
     /// Starts the server with its existing data.
-    pub(crate) fn start(self, bench: &Bench, proof: Proof) -> Result<Process> {
+    pub(crate) fn start(self, testbed: &FederationTestbed, proof: DomainProof) -> Result<ChildProcess> {
         match self {
-            Self::Prosody { is_managed: false } => prosody(bench, proof, ""),
-            Self::Prosody { is_managed: true } => prosody(bench, proof, ", \"smacks\""),
-            Self::BothWays { is_managed: false } => prosody(bench, proof, ", \"s2s_bidi\""),
-            Self::BothWays { is_managed: true } => prosody(bench, proof, ", \"smacks\", \"s2s_bidi\""),
-            Self::Ejabberd => ejabberd(bench),
+            Self::Prosody { is_managed: false } => prosody(testbed, proof, ""),
+            Self::Prosody { is_managed: true } => prosody(testbed, proof, ", \"smacks\""),
+            Self::ProsodyBidi { is_managed: false } => prosody(testbed, proof, ", \"s2s_bidi\""),
+            Self::ProsodyBidi { is_managed: true } => prosody(testbed, proof, ", \"smacks\", \"s2s_bidi\""),
+            Self::Ejabberd => ejabberd(testbed),
         }
     }
 
     /// The same while `ours` is paused. ejabberd opens its ports before it has loaded its modules, and keeps no message
     /// for an absent user until then.
-    pub(crate) fn start_unseen(self, bench: &Bench, proof: Proof, ours: &Process) -> Result<Process> {
+    pub(crate) fn start_while_paused(
+        self,
+        testbed: &FederationTestbed,
+        proof: DomainProof,
+        ours: &ChildProcess,
+    ) -> Result<ChildProcess> {
         signal(ours, "STOP")?;
-        let process = self.start(bench, proof)?;
+        let process = self.start(testbed, proof)?;
         signal(ours, "CONT")?;
         Ok(process)
     }
 }
 
-fn signal(process: &Process, name: &str) -> Result {
+fn signal(process: &ChildProcess, name: &str) -> Result {
     run(Command::new("kill").args(["-s", name, &process.id().to_string()])).map(drop)
 }
 
 /// Kills a server. ejabberd is stopped normally, because it writes rosters to disk with a delay.
-pub(crate) fn end(peer: Peer, mut process: Process) -> Result {
-    if peer == Peer::Ejabberd {
+pub(crate) fn end(peer: PeerServer, mut process: ChildProcess) -> Result {
+    if peer == PeerServer::Ejabberd {
         signal(&process, "TERM")?;
-        process.wait(super::DEADLINE).ok_or("ejabberd does not end")?;
+        process.wait(super::TIMEOUT).ok_or("ejabberd does not end")?;
     }
     Ok(())
 }
 
-fn prosody(bench: &Bench, proof: Proof, modules: &str) -> Result<Process> {
-    let folder = bench.folder.path();
+fn prosody(testbed: &FederationTestbed, proof: DomainProof, modules: &str) -> Result<ChildProcess> {
+    let folder = testbed.folder.path();
     let accounts = folder.join("prosody/their%2etest/accounts");
     fs::create_dir_all(&accounts).map_err(|e| e.to_string())?;
     fs::write(accounts.join("romeo.dat"), "return { [\"password\"] = \"secret\" };")
         .map_err(|e| e.to_string())?;
     let (domain, address) = THEIRS;
     // Clients must trust the server in both cases.
-    let (authority, chain) = match proof {
-        Proof::Certificate => ("authority", "their.test"),
-        Proof::Dialback => ("other", "their.test.other"),
+    let (ca_cert, chain) = match proof {
+        DomainProof::Certificate => ("authority", "their.test"),
+        DomainProof::Dialback => ("other", "their.test.other"),
     };
     let file = |name: &str| folder.join(name);
     let configuration = format!(
@@ -75,8 +82,8 @@ data_path = {data:?}
 log = {{ debug = {log:?} }}
 interfaces = {{ "{address}" }}
 c2s_ports = {{}}
-c2s_direct_tls_ports = {{ {CLIENTS} }}
-s2s_ports = {{ {SERVERS} }}
+c2s_direct_tls_ports = {{ {C2S_PORT} }}
+s2s_ports = {{ {S2S_PORT} }}
 modules_enabled = {{ "roster", "saslauth", "tls", "disco", "ping", "offline", "dialback"{modules} }}
 authentication = "internal_plain"
 unbound = {{ resolvconf = true; options = {{ ["local-zone:"] = "test. transparent" }} }}
@@ -89,31 +96,31 @@ VirtualHost "{books}"
 Component "rooms.{domain}" "muc"
 muc_room_locking = false
 "#,
-        books = BOOKS.0,
+        books = IDN_DOMAIN.0,
         pid = file("prosody.pid"),
         data = file("prosody"),
         log = file("prosody.log"),
-        is_secure = proof == Proof::Certificate,
+        is_secure = proof == DomainProof::Certificate,
         chain = file("their.test.pem"),
         key = file("their.test.key"),
-        authority = file(&format!("{authority}.pem")),
+        authority = file(&format!("{ca_cert}.pem")),
         peer_chain = file(&format!("{chain}.pem")),
         peer_key = file(&format!("{chain}.key")),
     );
     let file = file("prosody.cfg.lua");
     fs::write(&file, configuration).map_err(|e| e.to_string())?;
-    let mut command = bound_to_us("prosody");
+    let mut command = child_command("prosody");
     command.arg("--config").arg(file).arg("-F").stdout(Stdio::null());
-    started(&mut command, address, &[CLIENTS, SERVERS])
+    start_listening(&mut command, address, &[C2S_PORT, S2S_PORT])
 }
 
-fn ejabberd(bench: &Bench) -> Result<Process> {
-    let folder = bench.folder.path().join("ejabberd");
+fn ejabberd(testbed: &FederationTestbed) -> Result<ChildProcess> {
+    let folder = testbed.folder.path().join("ejabberd");
     let text = |error: std::io::Error| error.to_string();
     let (domain, address) = THEIRS;
     let is_new = !folder.exists();
     fs::create_dir_all(&folder).map_err(text)?;
-    let read = |name: &str| fs::read_to_string(bench.folder.path().join(name)).map_err(text);
+    let read = |name: &str| fs::read_to_string(testbed.folder.path().join(name)).map_err(text);
     let identity = read("their.test.pem")? + &read("their.test.key")?;
     let configuration = format!(
         r#"
@@ -122,8 +129,8 @@ hosts: ["{domain}"]
 certfiles: [{identity:?}]
 ca_file: {authority:?}
 listen:
-  - {{port: {CLIENTS}, ip: "{address}", module: ejabberd_c2s, tls: true}}
-  - {{port: {SERVERS}, ip: "{address}", module: ejabberd_s2s_in}}
+  - {{port: {C2S_PORT}, ip: "{address}", module: ejabberd_c2s, tls: true}}
+  - {{port: {S2S_PORT}, ip: "{address}", module: ejabberd_s2s_in}}
 s2s_use_starttls: required
 s2s_max_retry_delay: 1
 auth_method: internal
@@ -135,7 +142,7 @@ modules:
   mod_s2s_dialback: {{}}
 "#,
         identity = folder.join("identity.pem"),
-        authority = bench.folder.path().join("authority.pem"),
+        authority = testbed.folder.path().join("authority.pem"),
     );
     for (name, content) in [
         ("identity.pem", identity.as_str()),
@@ -153,23 +160,23 @@ modules:
     };
     let libraries = libraries.into_iter().find(has_ejabberd).ok_or("ejabberd has no modules")?;
     let erlang = |name: &str| {
-        let mut command = bound_to_us("erl");
+        let mut command = child_command("erl");
         command.args(["-sname", &format!("{name}@localhost"), "-setcookie", "test", "-noinput"]);
         command.env("ERL_LIBS", &libraries).env("ERL_INETRC", folder.join("inetrc")).env("HOME", &folder);
         command.env("EJABBERD_CONFIG_PATH", folder.join("ejabberd.yml"));
-        command.env("EJABBERD_LOG_PATH", bench.folder.path().join("ejabberd.log"));
+        command.env("EJABBERD_LOG_PATH", testbed.folder.path().join("ejabberd.log"));
         command.current_dir(&folder).stdout(Stdio::null()).stderr(Stdio::null()).stdin(Stdio::null());
         command
     };
     let mut serve = erlang("their");
     serve.args(["-mnesia", "dir"]).arg(format!("{:?}", folder.join("data"))).args(["-s", "ejabberd"]);
-    let process = started(&mut serve, address, &[CLIENTS, SERVERS])?;
+    let process = start_listening(&mut serve, address, &[C2S_PORT, S2S_PORT])?;
     let control = |arguments: &[&str]| {
         let mut control = erlang("control");
         run(control.args(["-hidden", "-s", "ejabberd_ctl", "-extra", "their@localhost"]).args(arguments))
     };
     // It opens its ports before it has loaded its modules.
-    until(START_TIME, || control(&["status"]).ok()).ok_or("ejabberd does not finish its start")?;
+    poll_until(START_TIMEOUT, || control(&["status"]).ok()).ok_or("ejabberd does not finish its start")?;
     if is_new {
         control(&["register", "romeo", domain, "secret"])?;
     }

@@ -1,16 +1,16 @@
 //! Groups of the directory appear on contact lists.
 
-use super::slapd::{Slapd, delete, dn, group, lock, person, person_with};
+use super::slapd::{Slapd, delete, dn, group, lock, user_entry, user_entry_with};
 use super::*;
 
 /// Waits until Juliet has these contacts, each as `localpart/name/groups`.
 #[track_caller]
-fn expect_contacts(juliet: &mut Client, expected: &[&str]) {
+fn expect_contacts(juliet: &mut TestClient, expected: &[&str]) {
     let contacts = || {
         juliet.try_send("<iq type='get' id='contacts'><query xmlns='jabber:iq:roster'/></iq>").unwrap();
         let mut stanzas = std::iter::repeat_with(|| juliet.receive().unwrap());
-        let answer = stanzas.find(|stanza| stanza.attribute("id") == Some("contacts")).unwrap();
-        let items = answer.child("query").unwrap().children.iter().map(|item| {
+        let response = stanzas.find(|stanza| stanza.attribute("id") == Some("contacts")).unwrap();
+        let items = response.child("query").unwrap().children.iter().map(|item| {
             let mut groups: Vec<_> = item.children.iter().map(|group| &*group.text).collect();
             groups.sort_unstable();
             let (local, _) = item.attribute("jid").unwrap().split_once('@').unwrap();
@@ -29,7 +29,7 @@ fn nested_groups_become_contacts() {
     // The inner group is outside the base, and contains the outer one again.
     let (outer, inner) = ("cn=House Capulet,ou=groups,dc=test", "cn=Servants,dc=test");
     let entries = [
-        ["juliet", "nurse", "tybalt", "romeo"].map(person).concat(),
+        ["juliet", "nurse", "tybalt", "romeo"].map(user_entry).concat(),
         group(outer, &[&dn("juliet"), "CN=DEAR  TYBALT, ou=People,dc=test", inner, &dn("nobody")]),
         group(inner, &[&dn("nurse"), outer]),
     ];
@@ -37,7 +37,7 @@ fn nested_groups_become_contacts() {
     let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
     let mut juliet = log_in(&server, "juliet", PASSWORD).unwrap();
     expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet", "tybalt/Dear tybalt/House Capulet"]);
-    eventually(|| ask(&server, "room show house-capulet@rooms.DOMAIN"), Result::is_ok).unwrap();
+    eventually(|| run_command(&server, "room show house-capulet@rooms.DOMAIN"), Result::is_ok).unwrap();
     assert_eq!(sync(&server)["groups_changed"]["count"], 0);
 
     slapd.change(&lock("tybalt", true));
@@ -62,14 +62,14 @@ fn nested_groups_become_contacts() {
 #[ignore = "needs OpenLDAP"]
 fn posix_groups_have_their_primary_members() {
     let account = |(name, group)| {
-        person_with(
+        user_entry_with(
             name,
             &format!("objectClass: posixAccount\nuidNumber: 1\ngidNumber: {group}\nhomeDirectory: /\n"),
         )
     };
     let staff = "dn: cn=staff,ou=groups,dc=test\nobjectClass: posixGroup\ncn: staff\ngidNumber: 7\nmemberUid: Juliet\n\n";
-    let people = [("juliet", 1), ("nurse", 7), ("romeo", 1)].map(account).concat();
-    let slapd = Slapd::start("", &(people + staff));
+    let users = [("juliet", 1), ("nurse", 7), ("romeo", 1)].map(account).concat();
+    let slapd = Slapd::start("", &(users + staff));
     let server =
         start(&settings(&slapd, NO_ROUNDS, "preset = 'posixGroup'\ngroup_base = 'ou=groups,dc=test'"));
     expect_contacts(&mut log_in(&server, "juliet", PASSWORD).unwrap(), &["nurse/Dear nurse/staff"]);
@@ -77,9 +77,9 @@ fn posix_groups_have_their_primary_members() {
 
 /// Waits until the room of a group has only the person with this name.
 #[track_caller]
-fn expect_room(server: &Stentor, id: &str, name: &str) {
+fn expect_room(server: &StandaloneServer, id: &str, name: &str) {
     let expected = serde_json::json!([{ "jid": format!("{name}@{DOMAIN}"), "affiliation": "member" }]);
-    let room = || ask(server, &format!("room show {id}@rooms.DOMAIN"));
+    let room = || run_command(server, &format!("room show {id}@rooms.DOMAIN"));
     eventually(room, |room| room.as_ref().is_ok_and(|room| room["people"] == expected)).unwrap();
 }
 
@@ -87,7 +87,7 @@ fn expect_room(server: &Stentor, id: &str, name: &str) {
 #[ignore = "needs OpenLDAP"]
 fn room_follows_the_entry_not_its_name() {
     let of = |name: &str, member: &str| group(&format!("cn={name},ou=groups,dc=test"), &[&dn(member)]);
-    let entries = ["juliet", "nurse", "romeo"].map(person).concat() + &of("Sales", "juliet");
+    let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat() + &of("Sales", "juliet");
     let slapd = Slapd::start("", &entries);
     let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
     let moves = |from: &str, name: &str, parent: &str| {
@@ -95,7 +95,7 @@ fn room_follows_the_entry_not_its_name() {
             "dn: {from},dc=test\nchangetype: modrdn\nnewrdn: cn={name}\ndeleteoldrdn: 1\nnewsuperior: {parent}\n\n"
         ));
     };
-    ask(&server, "room create hr@rooms.DOMAIN --owner romeo@DOMAIN").unwrap();
+    run_command(&server, "room create hr@rooms.DOMAIN --owner romeo@DOMAIN").unwrap();
     moves("cn=Sales,ou=groups", "Trade", "ou=groups,dc=test");
     slapd.change(&[of("Sales", "romeo"), of("HR", "nurse"), of("HR!", "juliet")].concat());
     assert_eq!(names(&sync(&server), "problems"), [""; 0]);
@@ -104,7 +104,7 @@ fn room_follows_the_entry_not_its_name() {
     }
     assert_eq!(sync(&server)["groups_changed"]["count"], 0);
 
-    ask(&server, "room destroy sales@rooms.DOMAIN").unwrap();
+    run_command(&server, "room destroy sales@rooms.DOMAIN").unwrap();
     expect_room(&server, "sales", "juliet");
 
     // An entry that was out of sight for a round gets its room back.

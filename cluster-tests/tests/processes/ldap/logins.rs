@@ -1,15 +1,16 @@
 //! Search and bind, TLS, and servers that fail.
 
-use super::slapd::{Slapd, person, person_with};
+use super::slapd::{Slapd, user_entry, user_entry_with};
 use super::*;
 
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn only_the_right_password_logs_in() {
-    let twin = person("twin").replace("Dear", "Other");
-    let locked = person_with("tybalt", "pwdAccountLockedTime: 000001010000Z\n");
-    let people = [person("Juliet"), person("(x)"), person("o'brien"), person("twin"), twin, locked];
-    let slapd = Slapd::start("", &people.concat());
+    let twin = user_entry("twin").replace("Dear", "Other");
+    let locked = user_entry_with("tybalt", "pwdAccountLockedTime: 000001010000Z\n");
+    let users =
+        [user_entry("Juliet"), user_entry("(x)"), user_entry("o'brien"), user_entry("twin"), twin, locked];
+    let slapd = Slapd::start("", &users.concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     for (name, password, expected) in [
         ("juliet", PASSWORD, "success"),
@@ -23,7 +24,7 @@ fn only_the_right_password_logs_in() {
         assert_eq!(outcome(&server, name, password), expected, "{name} {password}");
     }
     assert!(log_in(&server, "juliet", "").is_err());
-    slapd.change(&person("*"));
+    slapd.change(&user_entry("*"));
     assert_eq!(outcome(&server, "*", PASSWORD), "success");
 
     let problems = names(&sync(&server), "problems");
@@ -31,7 +32,7 @@ fn only_the_right_password_logs_in() {
         problems[0].ends_with("have the name twin") && problems[1].contains("\"o'brien\" cannot"),
         "{problems:?}"
     );
-    let steps = server.operate(&["check", "login", &format!("juliet@{DOMAIN}")]).unwrap();
+    let steps = server.run_command(&["check", "login", &format!("juliet@{DOMAIN}")]).unwrap();
     assert!(steps.contains("(uid=juliet)") && steps.contains("found cn=Dear Juliet,ou=people"), "{steps}");
     let log = std::fs::read_to_string(server.log()).unwrap();
     assert!(!log.contains(PASSWORD) && !log.contains("searcher"), "{log}");
@@ -40,8 +41,8 @@ fn only_the_right_password_logs_in() {
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn wrong_settings_are_never_a_wrong_password() {
-    let slapd = Slapd::start("security tls=1\n", &person("juliet"));
-    let other = Slapd::start("", &person("juliet"));
+    let slapd = Slapd::start("security tls=1\n", &user_entry("juliet"));
+    let other = Slapd::start("", &user_entry("juliet"));
     let (plain, port) = (slapd.plain, slapd.secure.port());
     for (ldap, expected) in [
         (format!("servers = ['ldap://{plain}']\nstarttls = 'always'"), None),
@@ -57,16 +58,18 @@ fn wrong_settings_are_never_a_wrong_password() {
         let server = start(&settings(&slapd, NO_ROUNDS, &ldap));
         let outcome = outcome(&server, "juliet", PASSWORD);
         assert_eq!(outcome, if expected.is_none() { "success" } else { "internal-server-error" }, "{ldap}");
-        expected.into_iter().for_each(|expected| assert_fails(ask(&server, "ldap sync DOMAIN"), expected));
+        expected
+            .into_iter()
+            .for_each(|expected| assert_fails(run_command(&server, "ldap sync DOMAIN"), expected));
     }
 }
 
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn logins_pass_stopped_and_hanging_servers() {
-    let people = person("juliet") + &person("romeo");
-    let mut first = Slapd::start("", &people);
-    let mut second = Slapd::start("", &people);
+    let users = user_entry("juliet") + &user_entry("romeo");
+    let mut first = Slapd::start("", &users);
+    let mut second = Slapd::start("", &users);
     // These two are no replicas, so their entries have different ids.
     let ldap = format!("servers = ['ldap://{}', 'ldap://{}']\nid_attribute = ''", first.plain, second.plain);
     let server = start(&settings(&first, &format!("{NO_ROUNDS}\ntimeout_seconds = 5"), &ldap));
@@ -87,7 +90,7 @@ fn logins_pass_stopped_and_hanging_servers() {
     receive(&mut romeo, "still here");
 
     first.stop();
-    assert_fails(ask(&server, "ldap sync DOMAIN"), "Connection refused");
+    assert_fails(run_command(&server, "ldap sync DOMAIN"), "Connection refused");
     assert!(!is_disabled(&server, "romeo"));
     second.run();
     online("juliet");

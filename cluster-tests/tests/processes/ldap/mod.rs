@@ -10,14 +10,14 @@ mod slapd;
 use serde_json::Value;
 use std::fmt::Debug;
 use std::time::Duration;
-use stentor_testkit::client::Client;
-use stentor_testkit::process::until;
-use stentor_testkit::server::{DOMAIN, Server, Stentor, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::process::poll_until;
+use stentor_testkit::server::{DOMAIN, StandaloneServer, TestServer, TlsMode};
 
 use slapd::Slapd;
 
 const PASSWORD: &str = "pencil-8f3a1c";
-const DEADLINE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// After the first round, only the test starts one.
 const NO_ROUNDS: &str = "recheck_seconds = 3600";
 
@@ -31,30 +31,30 @@ fn settings(slapd: &Slapd, login: &str, ldap: &str) -> String {
     ];
     let is_missing = |line: &String| !ldap.lines().any(|own| own.split(' ').next() == line.split(' ').next());
     let defaults: Vec<_> = defaults.into_iter().filter(is_missing).collect();
-    let authority = slapd.file("authority.crt");
+    let ca_cert = slapd.file("authority.crt");
     format!(
-        "[host.login]\nprovider = 'ldap'\nauthority = {authority:?}\n{login}\n[host.login.ldap]\n{ldap}\n{}\n",
+        "[host.login]\nprovider = 'ldap'\nauthority = {ca_cert:?}\n{login}\n[host.login.ldap]\n{ldap}\n{}\n",
         defaults.join("\n")
     )
 }
 
 /// Starts a server, and waits for the end of its first round.
-fn start(settings: &str) -> Stentor {
-    let server = Stentor::with_host(settings).unwrap();
-    eventually(|| ask(&server, "ldap status DOMAIN"), Result::is_ok).unwrap();
+fn start(settings: &str) -> StandaloneServer {
+    let server = StandaloneServer::with_host(settings).unwrap();
+    eventually(|| run_command(&server, "ldap status DOMAIN"), Result::is_ok).unwrap();
     server
 }
 
 /// Runs a command, in which `DOMAIN` stands for the domain.
-fn ask(server: &Stentor, command: &str) -> Result<Value, String> {
+fn run_command(server: &StandaloneServer, command: &str) -> Result<Value, String> {
     let command = format!("--json {}", command.replace("DOMAIN", DOMAIN));
-    let printed = server.operate(&command.split(' ').collect::<Vec<_>>())?;
+    let printed = server.run_command(&command.split(' ').collect::<Vec<_>>())?;
     // Progress follows the answer.
     Ok(serde_json::Deserializer::from_str(&printed).into_iter().next().unwrap().unwrap())
 }
 
-fn sync(server: &Stentor) -> Value {
-    ask(server, "ldap sync DOMAIN").unwrap()
+fn sync(server: &StandaloneServer) -> Value {
+    run_command(server, "ldap sync DOMAIN").unwrap()
 }
 
 /// The entries of a list in a report, without the domain.
@@ -63,32 +63,32 @@ fn names(report: &Value, list: &str) -> Vec<String> {
     names.map(|name| name.as_str().unwrap().replace(&format!("@{DOMAIN}"), "")).collect()
 }
 
-fn is_disabled(server: &Stentor, name: &str) -> bool {
-    ask(server, &format!("user show {name}@DOMAIN")).unwrap().get("disabled").is_some()
+fn is_disabled(server: &StandaloneServer, name: &str) -> bool {
+    run_command(server, &format!("user show {name}@DOMAIN")).unwrap().get("disabled").is_some()
 }
 
-fn log_in(server: &dyn Server, name: &str, password: &str) -> Result<Client, String> {
-    Client::log_in(server.address(Tls::Direct), server.authority(), name, password, "r")
+fn log_in(server: &dyn TestServer, name: &str, password: &str) -> Result<TestClient, String> {
+    TestClient::log_in(server.address(TlsMode::Direct), server.ca_file(), name, password, "r")
 }
 
 /// `success`, or the condition of the failure.
-fn outcome(server: &dyn Server, name: &str, password: &str) -> String {
+fn outcome(server: &dyn TestServer, name: &str, password: &str) -> String {
     let Err(error) = log_in(server, name, password) else { return "success".to_owned() };
     let conditions = ["not-authorized", "internal-server-error", "account-disabled"];
     conditions.into_iter().find(|condition| error.contains(condition)).map_or(error.clone(), str::to_owned)
 }
 
 /// Reads until a stanza contains this text.
-fn receive(client: &mut Client, text: &str) {
-    let mut next = || format!("{:?}", client.receive_within(DEADLINE).unwrap().expect(text));
+fn receive(client: &mut TestClient, text: &str) {
+    let mut next = || format!("{:?}", client.receive_within(TIMEOUT).unwrap().expect(text));
     while !next().contains(text) {}
 }
 
-/// Repeats `look` until its result is as wanted.
+/// Repeats `poll` until its result is as wanted.
 #[track_caller]
-fn eventually<T: Debug>(mut look: impl FnMut() -> T, is_wanted: impl Fn(&T) -> bool) -> T {
-    let found = until(DEADLINE, || Some(look()).filter(&is_wanted));
-    found.unwrap_or_else(|| panic!("it stays {:?}", look()))
+fn eventually<T: Debug>(mut poll: impl FnMut() -> T, is_wanted: impl Fn(&T) -> bool) -> T {
+    let found = poll_until(TIMEOUT, || Some(poll()).filter(&is_wanted));
+    found.unwrap_or_else(|| panic!("it stays {:?}", poll()))
 }
 
 #[track_caller]

@@ -2,30 +2,37 @@
 
 use stentor_testkit::server;
 
-use super::slapd::{Slapd, delete, dn, lock, person, person_with};
+use super::slapd::{Slapd, delete, dn, lock, user_entry, user_entry_with};
 use super::*;
 
 #[test]
 #[ignore = "needs PostgreSQL, OpenLDAP"]
 fn cluster_follows_the_directory_through_a_crash() {
-    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat());
+    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(user_entry).concat());
     let mut cluster = server::cluster(&["a", "b"]).unwrap();
     for member in ["a", "b"] {
         cluster.launch(member, &settings(&slapd, "recheck_seconds = 1", "")).unwrap();
     }
-    cluster.settled(&["a", "b"]).unwrap();
-    let online = |cluster: &server::Cluster, member, name| {
+    cluster.wait_until_stable(&["a", "b"]).unwrap();
+    let online = |cluster: &server::TestCluster, member, name| {
         let log_in = || {
-            Client::log_in(cluster.address_of(member, Tls::Direct), cluster.authority(), name, PASSWORD, "r")
+            TestClient::log_in(
+                cluster.client_address(member, TlsMode::Direct),
+                cluster.ca_file(),
+                name,
+                PASSWORD,
+                "r",
+            )
         };
         eventually(log_in, Result::is_ok).unwrap()
     };
-    let disabled = |cluster: &server::Cluster, member| {
+    let disabled = |cluster: &server::TestCluster, member| {
         cluster.metric(member, "stentor_ldap_changes_total{change=\"disabled\"}").unwrap()
     };
 
     // Romeo gets a message before his first login.
-    eventually(|| cluster.ask("a", &["user", "show", &format!("romeo@{DOMAIN}")]), Result::is_ok).unwrap();
+    eventually(|| cluster.run_json("a", &["user", "show", &format!("romeo@{DOMAIN}")]), Result::is_ok)
+        .unwrap();
     let mut juliet = online(&cluster, "a", "juliet");
     juliet
         .try_send(&format!("<message type='chat' to='romeo@{DOMAIN}'><body>welcome</body></message>"))
@@ -41,11 +48,11 @@ fn cluster_follows_the_directory_through_a_crash() {
     let (in_charge, other) = if counts[0] > 0 { ("a", "b") } else { ("b", "a") };
 
     cluster.kill(in_charge);
-    cluster.settled(&[other]).unwrap();
+    cluster.wait_until_stable(&[other]).unwrap();
     let mut tybalt = online(&cluster, other, "tybalt");
     slapd.change(&(delete(&dn("tybalt")) + &lock("romeo", false)));
     receive(&mut tybalt, "no longer admits");
-    let show = || cluster.ask(other, &["user", "show", &format!("romeo@{DOMAIN}")]);
+    let show = || cluster.run_json(other, &["user", "show", &format!("romeo@{DOMAIN}")]);
     eventually(show, |user| user.as_ref().is_ok_and(|user| user.get("disabled").is_none())).unwrap();
 }
 
@@ -56,18 +63,20 @@ fn doubtful_listings_disable_nobody() {
         numbers.map(|number| ldif(&format!("p{number:03}"))).collect()
     };
     let remove = |name: &str| delete(&dn(name));
-    let slapd = Slapd::start("", &each(0..30, person));
+    let slapd = Slapd::start("", &each(0..30, user_entry));
     let server = start(&settings(&slapd, NO_ROUNDS, "bind_dn = 'cn=limited,dc=test'"));
-    let accounts = |server: &Stentor| {
-        let list = ask(server, "user list").unwrap();
+    let accounts = |server: &StandaloneServer| {
+        let list = run_command(server, "user list").unwrap();
         let list = list.as_array().unwrap();
         (list.len(), list.iter().filter(|user| user["is_disabled"] == true).count())
     };
     assert_eq!(accounts(&server), (30, 0));
 
-    slapd.change(&(each(30..521, person) + &remove("p000")));
-    assert_fails(ask(&server, "ldap sync DOMAIN"), "size limit");
-    assert!(ask(&server, "ldap status DOMAIN").unwrap()["error"].as_str().unwrap().contains("result 4"));
+    slapd.change(&(each(30..521, user_entry) + &remove("p000")));
+    assert_fails(run_command(&server, "ldap sync DOMAIN"), "size limit");
+    assert!(
+        run_command(&server, "ldap status DOMAIN").unwrap()["error"].as_str().unwrap().contains("result 4")
+    );
     assert_eq!(accounts(&server), (30, 0));
 
     // With the right to list all, the 520 people come in two pages.
@@ -77,27 +86,27 @@ fn doubtful_listings_disable_nobody() {
     drop(unlimited);
 
     slapd.change(&(each(1..15, remove) + &each(30..521, remove) + &lock("p015", true)));
-    let preview = ask(&server, "ldap sync DOMAIN --dry-run").unwrap();
+    let preview = run_command(&server, "ldap sync DOMAIN --dry-run").unwrap();
     assert_eq!((names(&preview, "disabled").len(), accounts(&server)), (16, (30, 0)));
-    assert_fails(ask(&server, "ldap sync DOMAIN"), "would disable 16 of 30");
+    assert_fails(run_command(&server, "ldap sync DOMAIN"), "would disable 16 of 30");
     assert!(is_disabled(&server, "p015") && accounts(&server) == (30, 1));
-    ask(&server, "ldap sync DOMAIN --force").unwrap();
+    run_command(&server, "ldap sync DOMAIN --force").unwrap();
     assert_eq!(accounts(&server), (30, 16));
 
     slapd.change(&each(15..30, remove));
-    assert_fails(ask(&server, "ldap sync DOMAIN --force"), "nobody below");
+    assert_fails(run_command(&server, "ldap sync DOMAIN --force"), "nobody below");
     assert_eq!(accounts(&server), (30, 16));
 }
 
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn operators_ban_outlasts_the_directory() {
-    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(person).concat());
+    let slapd = Slapd::start("", &["juliet", "romeo", "tybalt"].map(user_entry).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
-    ask(&server, "user disable romeo@DOMAIN").unwrap();
+    run_command(&server, "user disable romeo@DOMAIN").unwrap();
     slapd.change(&["juliet", "romeo", "tybalt"].map(|name| lock(name, true)).concat());
     sync(&server);
-    ask(&server, "user disable tybalt@DOMAIN").unwrap();
+    run_command(&server, "user disable tybalt@DOMAIN").unwrap();
     slapd.change(&["juliet", "romeo", "tybalt"].map(|name| lock(name, false)).concat());
     assert_eq!(names(&sync(&server), "enabled"), ["juliet"]);
     for (name, expected) in
@@ -110,10 +119,10 @@ fn operators_ban_outlasts_the_directory() {
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn reused_name_opens_no_old_account() {
-    let slapd = Slapd::start("", &["juliet", "romeo"].map(person).concat());
+    let slapd = Slapd::start("", &["juliet", "romeo"].map(user_entry).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));
     let mut romeo = log_in(&server, "romeo", PASSWORD).unwrap();
-    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &person(name)).concat());
+    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &user_entry(name)).concat());
     assert!(log_in(&server, "juliet", PASSWORD).is_err());
     let report = sync(&server);
     receive(&mut romeo, "another person");
@@ -121,15 +130,18 @@ fn reused_name_opens_no_old_account() {
     assert!(log_in(&server, "romeo", PASSWORD).is_err());
 
     // Juliet is the same person with a new entry. Romeo is another one, and gets a new account.
-    ask(&server, "ldap relink juliet@DOMAIN").unwrap();
-    ask(&server, "user remove romeo@DOMAIN").unwrap();
-    ask(&server, "user add romeo@DOMAIN --no-password").unwrap();
+    run_command(&server, "ldap relink juliet@DOMAIN").unwrap();
+    run_command(&server, "user remove romeo@DOMAIN").unwrap();
+    run_command(&server, "user add romeo@DOMAIN --no-password").unwrap();
     let report = sync(&server);
     assert_eq!((names(&report, "linked"), names(&report, "problems")), (vec!["romeo".to_owned()], vec![]));
 
     // The directory is built anew.
-    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &person(name)).concat());
-    assert_eq!(names(&ask(&server, "ldap sync DOMAIN --relink").unwrap(), "linked"), ["juliet", "romeo"]);
+    slapd.change(&["juliet", "romeo"].map(|name| delete(&dn(name)) + &user_entry(name)).concat());
+    assert_eq!(
+        names(&run_command(&server, "ldap sync DOMAIN --relink").unwrap(), "linked"),
+        ["juliet", "romeo"]
+    );
     for name in ["juliet", "romeo"] {
         assert_eq!(outcome(&server, name, PASSWORD), "success");
     }
@@ -138,26 +150,27 @@ fn reused_name_opens_no_old_account() {
 #[test]
 #[ignore = "needs OpenLDAP"]
 fn stored_domains_share_a_directory() {
-    let people = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
-    let people = people.map(|(name, mail)| person_with(name, &format!("mail: {mail}\n")));
-    let slapd = Slapd::start("", &people.concat());
+    let users = [("juliet", "JC@s.example"), ("romeo", "rm@t.example")];
+    let users = users.map(|(name, mail)| user_entry_with(name, &format!("mail: {mail}\n")));
+    let slapd = Slapd::start("", &users.concat());
     let settings =
         settings(&slapd, "recheck_seconds = 1", "name_attribute = 'mail'\nname_suffix = '@{domain}'");
     let server =
-        Stentor::with_host(&format!("[[profile]]\n{}", settings.replace("[host.", "[profile."))).unwrap();
-    ask(&server, "domain add s.example t.example").unwrap();
+        StandaloneServer::with_host(&format!("[[profile]]\n{}", settings.replace("[host.", "[profile.")))
+            .unwrap();
+    run_command(&server, "domain add s.example t.example").unwrap();
     for (domain, account) in [("s.example", "jc@s.example"), ("t.example", "rm@t.example")] {
-        let status = || ask(&server, &format!("ldap status {domain}"));
+        let status = || run_command(&server, &format!("ldap status {domain}"));
         eventually(status, |report| report.as_ref().is_ok_and(|report| report["error"].is_null())).unwrap();
-        let accounts = ask(&server, &format!("user list --host {domain}")).unwrap();
+        let accounts = run_command(&server, &format!("user list --host {domain}")).unwrap();
         assert_eq!(Vec::from_iter(accounts.as_array().unwrap().iter().map(|it| &it["jid"])), [account]);
     }
-    assert_fails(ask(&server, "ldap sync DOMAIN"), "has no directory");
+    assert_fails(run_command(&server, "ldap sync DOMAIN"), "has no directory");
 
     // A later domain with this name does not see the report of the removed one.
-    ask(&server, "domain remove s.example --wait").unwrap();
+    run_command(&server, "domain remove s.example --wait").unwrap();
     let backup = slapd.file("backup");
-    server.operate(&["backup", backup.to_str().unwrap()]).unwrap();
+    server.run_command(&["backup", backup.to_str().unwrap()]).unwrap();
     let backup = std::fs::read_to_string(backup).unwrap();
     assert!(backup.contains("ldap t.example") && !backup.contains("ldap s.example"));
 }

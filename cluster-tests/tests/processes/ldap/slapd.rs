@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use stentor_testkit::process::{Process, bound_to_us, free_address, run, run_with_input};
+use stentor_testkit::process::{ChildProcess, child_command, free_address, run, run_with_input};
 use stentor_testkit::tools::require;
 use tempfile::TempDir;
 
-use super::{DEADLINE, PASSWORD};
+use super::{PASSWORD, TIMEOUT};
 
 /// It accepts a name with an empty password, as some real servers do. Only `cn=unlimited` may list more than 500.
 const SETTINGS: &str = "\
@@ -37,7 +37,7 @@ overlay ppolicy
 pub(super) struct Slapd {
     pub(super) plain: SocketAddr,
     pub(super) secure: SocketAddr,
-    process: Option<Process>,
+    process: Option<ChildProcess>,
     folder: TempDir,
 }
 
@@ -48,7 +48,7 @@ impl Slapd {
         require("ldapmodify").unwrap();
         let [plain, secure] = [(); 2].map(|()| free_address().unwrap());
         let mut slapd = Self { plain, secure, process: None, folder: TempDir::new().unwrap() };
-        let (authority, certificate, key) = certificates();
+        let (ca_cert, certificate, key) = certificates();
         let mut all = "dn: dc=test\nobjectClass: domain\ndc: test\n\n".to_owned();
         for unit in ["people", "groups"] {
             all += &format!("dn: ou={unit},dc=test\nobjectClass: organizationalUnit\nou: {unit}\n\n");
@@ -61,7 +61,7 @@ impl Slapd {
         for (name, text) in [
             ("slapd.conf", format!("{more_settings}{SETTINGS}")),
             ("entries.ldif", all + entries),
-            ("authority.crt", authority),
+            ("authority.crt", ca_cert),
             ("server.crt", certificate),
             ("server.key", key),
             ("password", "searcher\n".to_owned()),
@@ -82,11 +82,12 @@ impl Slapd {
 
     pub(super) fn run(&mut self) {
         let urls = format!("ldap://{} ldaps://{}", self.plain, self.secure);
-        let mut command = bound_to_us("/usr/sbin/slapd");
+        let mut command = child_command("/usr/sbin/slapd");
         command.args(["-d", "0", "-f", "slapd.conf", "-h", &urls]).current_dir(&self.folder);
-        let mut process = Process::spawn(command.stderr(File::create(self.file("log")).unwrap())).unwrap();
+        let mut process =
+            ChildProcess::spawn(command.stderr(File::create(self.file("log")).unwrap())).unwrap();
         for address in [self.plain, self.secure] {
-            process.wait_listening(address, DEADLINE).unwrap();
+            process.wait_listening(address, TIMEOUT).unwrap();
         }
         self.process = Some(process);
     }
@@ -120,15 +121,15 @@ impl Slapd {
 
 /// An authority, and its certificate for 127.0.0.1 with the key.
 fn certificates() -> (String, String, String) {
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    authority.distinguished_name.push(DnType::CommonName, "Authority of one directory");
+    let mut ca_cert = CertificateParams::default();
+    ca_cert.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca_cert.distinguished_name.push(DnType::CommonName, "Authority of one directory");
     let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
-    let root = authority.self_signed(&authority_key).unwrap();
+    let root = ca_cert.self_signed(&authority_key).unwrap();
     let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     (
         root.pem(),
-        own.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap().pem(),
+        own.signed_by(&key, &Issuer::new(ca_cert, authority_key)).unwrap().pem(),
         key.serialize_pem(),
     )
 }
@@ -138,11 +139,11 @@ pub(super) fn dn(name: &str) -> String {
     format!("cn=Dear {name},ou=people,dc=test")
 }
 
-pub(super) fn person(name: &str) -> String {
-    person_with(name, "")
+pub(super) fn user_entry(name: &str) -> String {
+    user_entry_with(name, "")
 }
 
-pub(super) fn person_with(name: &str, more: &str) -> String {
+pub(super) fn user_entry_with(name: &str, more: &str) -> String {
     let dn = dn(name);
     format!(
         "dn: {dn}\nobjectClass: inetOrgPerson\n{more}cn: Dear {name}\nsn: x\nuid: {name}\nuserPassword: {PASSWORD}\n\n"

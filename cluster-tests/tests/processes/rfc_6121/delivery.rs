@@ -1,8 +1,8 @@
 //! Section 8: delivery of stanzas to an account.
 
 use super::Result;
-use super::scene::Act::{LogsIn, Sends};
-use super::scene::{Comes, Scene, Step};
+use super::scenario::ClientAction::{LogsIn, Sends};
+use super::scenario::{ClusterScenario, ExchangeStep, ExpectedStanza};
 
 const ROMEO: &[&str] = &["romeo/orchard", "romeo/garden"];
 const ORCHARD: &[&str] = &["romeo/orchard"];
@@ -17,34 +17,36 @@ const TYPES: [&str; 5] = ["normal", "chat", "groupchat", "headline", "error"];
 /// - `O`: stored for later,
 /// - `D`: delivered to the resource,
 /// - `M`: delivered to all resources that take messages. Table 1 of 8.5.4 calls them the most available ones.
-type Row<'a> = (&'a str, &'a str, &'a str);
+type DeliveryCase<'a> = (&'a str, &'a str, &'a str);
 
-const NOBODY: &[Row<'_>] = &[("8.5.2.2.1", "{romeo}", "OOESS"), ("8.5.3.2.1", "{romeo}/none", "EOESS")];
+const NOBODY: &[DeliveryCase<'_>] =
+    &[("8.5.2.2.1", "{romeo}", "OOESS"), ("8.5.3.2.1", "{romeo}/none", "EOESS")];
 
-const CONNECTED: &[Row<'_>] = &[
+const CONNECTED: &[DeliveryCase<'_>] = &[
     ("8.5.2.2.1", "{romeo}", "OOESS"),
     ("8.5.3.1", "{romeo}/orchard", "DDDDD"),
     ("8.5.3.2.1", "{romeo}/none", "EOESS"),
 ];
 
 /// The only resource has a negative priority.
-const NEGATIVE: &[Row<'_>] = CONNECTED;
+const NEGATIVE: &[DeliveryCase<'_>] = CONNECTED;
 
 /// A second resource takes messages.
-const MIXED: &[Row<'_>] = &[("8.5.2.1.1", "{romeo}", "MMEMS"), ("8.5.3.1", "{romeo}/orchard", "DDDDD")];
+const MIXED: &[DeliveryCase<'_>] =
+    &[("8.5.2.1.1", "{romeo}", "MMEMS"), ("8.5.3.1", "{romeo}/orchard", "DDDDD")];
 
 /// Both resources take messages.
-const BOTH: &[Row<'_>] = &[
+const BOTH: &[DeliveryCase<'_>] = &[
     ("8.5.2.1.1", "{romeo}", "MMEMS"),
     ("8.5.3.1", "{romeo}/orchard", "DDDDD"),
     ("8.5.3.2.1", "{romeo}/none", "EMESS"),
 ];
 
-const ABSENT: &[Row<'_>] =
+const ABSENT: &[DeliveryCase<'_>] =
     &[("8.5.1", "nobody@chat.example", "EEESS"), ("8.5.1", "nobody@chat.example/none", "EEESS")];
 
 /// Messages that are not stored.
-const UNKEPT: &[Step<'_>] = &[
+const NOT_STORED: &[ExchangeStep<'_>] = &[
     (
         "8.5.2.2.1, XEP-0334: not to be kept",
         Sends(
@@ -67,7 +69,7 @@ const UNKEPT: &[Step<'_>] = &[
 ];
 
 /// Requests, answers and presence to a person who is offline.
-const OTHERS_NOBODY: &[Step<'_>] = &[
+const OTHERS_NOBODY: &[ExchangeStep<'_>] = &[
     (
         "8.5.2.2.3: the server answers for the account",
         Sends("nurse/hall", "<iq to='{romeo}' type='get' id='1'><query xmlns='jabber:iq:private'/></iq>"),
@@ -111,7 +113,7 @@ const OTHERS_NOBODY: &[Step<'_>] = &[
 ];
 
 /// Requests, answers and presence to a person who is available with two resources.
-const OTHERS: &[Step<'_>] = &[
+const OTHERS: &[ExchangeStep<'_>] = &[
     (
         "8.5.2.1.3: the server answers for the account",
         Sends("nurse/hall", "<iq to='{romeo}' type='get' id='1'><query xmlns='jabber:iq:private'/></iq>"),
@@ -160,12 +162,16 @@ const OTHERS: &[Step<'_>] = &[
     ),
 ];
 
-/// Sends a message of each type to each address. `takers` are the clients that get the messages for all resources.
+/// Sends a message of each type to each address. `recipients` are the clients that get the messages for all resources.
 /// Returns the messages that were stored.
-fn messages(scene: &mut Scene<'_>, rows: &[Row<'_>], takers: &[&str]) -> Result<Vec<String>> {
-    let mut kept = Vec::new();
-    for (section, to, letters) in rows {
-        for (kind, letter) in TYPES.iter().zip(letters.chars()) {
+fn messages(
+    scenario: &mut ClusterScenario<'_>,
+    rows: &[DeliveryCase<'_>],
+    recipients: &[&str],
+) -> Result<Vec<String>> {
+    let mut stored = Vec::new();
+    for (section, to, codes) in rows {
+        for (kind, code) in TYPES.iter().zip(codes.chars()) {
             let body = format!("<body>{kind} to {to}</body>");
             // A message of type `error` needs an error element.
             let error = match *kind {
@@ -181,51 +187,56 @@ fn messages(scene: &mut Scene<'_>, rows: &[Row<'_>], takers: &[&str]) -> Result<
                 "<message to='{{nurse}}/hall' from='{to}' type='error' id='1'><error type='cancel'><service-unavailable/>\
                  </error></message>"
             );
-            let comes: &[Comes<'_>] = match letter {
-                'M' => &[(takers, &delivered)],
+            let stanza: &[ExpectedStanza<'_>] = match code {
+                'M' => &[(recipients, &delivered)],
                 'D' => &[(ORCHARD, &delivered)],
                 'E' => &[(NURSE, &refused)],
                 _ => &[],
             };
             let section = format!("{section}, table 1: {kind} to {to}");
-            scene.step(&(&section, Sends("nurse/hall", &sent), comes))?;
-            if letter == 'O' {
-                kept.push(delivered.replace("</message>", "<delay/></message>"));
+            scenario.run_step(&(&section, Sends("nurse/hall", &sent), stanza))?;
+            if code == 'O' {
+                stored.push(delivered.replace("</message>", "<delay/></message>"));
             }
         }
     }
-    Ok(kept)
+    Ok(stored)
 }
 
 /// The client takes messages again, and gets the stored ones, once and in order.
-fn takes(scene: &mut Scene<'_>, client: &str, others: &[&str], kept: &[String]) -> Result {
+fn expect_offline_messages(
+    scenario: &mut ClusterScenario<'_>,
+    client: &str,
+    others: &[&str],
+    stored: &[String],
+) -> Result {
     let own = "<presence from='{romeo}/orchard'/>";
     let all = [&[client], others].concat();
-    let mut comes: Vec<Comes<'_>> = vec![(&all, own)];
+    let mut stanza: Vec<ExpectedStanza<'_>> = vec![(&all, own)];
     let client = [client];
-    comes.extend(kept.iter().map(|message| (&client[..], &**message)));
-    scene.step(&("8.5.2.2.1, XEP-0160: what was kept", Sends(client[0], "<presence/>"), &comes))
+    stanza.extend(stored.iter().map(|message| (&client[..], &**message)));
+    scenario.run_step(&("8.5.2.2.1, XEP-0160: what was kept", Sends(client[0], "<presence/>"), &stanza))
 }
 
-pub(crate) fn play(scene: &mut Scene<'_>) -> Result {
-    scene.is_given(LogsIn("nurse/hall"))?;
-    messages(scene, ABSENT, &[])?;
-    let mut kept = messages(scene, NOBODY, &[])?;
-    scene.play(UNKEPT)?;
-    scene.play(OTHERS_NOBODY)?;
-    scene.step(&("8.5.2.2.1: not to who is only connected", LogsIn("romeo/orchard"), &[]))?;
-    kept.extend(messages(scene, CONNECTED, &[])?);
-    takes(scene, "romeo/orchard", &[], &kept)?;
+pub(crate) fn run_scenario(scenario: &mut ClusterScenario<'_>) -> Result {
+    scenario.given(LogsIn("nurse/hall"))?;
+    messages(scenario, ABSENT, &[])?;
+    let mut stored = messages(scenario, NOBODY, &[])?;
+    scenario.run_steps(NOT_STORED)?;
+    scenario.run_steps(OTHERS_NOBODY)?;
+    scenario.run_step(&("8.5.2.2.1: not to who is only connected", LogsIn("romeo/orchard"), &[]))?;
+    stored.extend(messages(scenario, CONNECTED, &[])?);
+    expect_offline_messages(scenario, "romeo/orchard", &[], &stored)?;
 
-    scene.is_given(Sends("romeo/orchard", "<presence><priority>-1</priority></presence>"))?;
-    let kept = messages(scene, NEGATIVE, &[])?;
-    takes(scene, "romeo/orchard", &[], &kept)?;
+    scenario.given(Sends("romeo/orchard", "<presence><priority>-1</priority></presence>"))?;
+    let stored = messages(scenario, NEGATIVE, &[])?;
+    expect_offline_messages(scenario, "romeo/orchard", &[], &stored)?;
 
-    scene.is_given(LogsIn("romeo/garden"))?;
-    scene.is_given(Sends("romeo/garden", "<presence><priority>5</priority></presence>"))?;
-    scene.is_given(Sends("romeo/orchard", "<presence><priority>-1</priority></presence>"))?;
-    messages(scene, MIXED, &["romeo/garden"])?;
-    takes(scene, "romeo/orchard", &["romeo/garden"], &[])?;
-    messages(scene, BOTH, ROMEO)?;
-    scene.play(OTHERS)
+    scenario.given(LogsIn("romeo/garden"))?;
+    scenario.given(Sends("romeo/garden", "<presence><priority>5</priority></presence>"))?;
+    scenario.given(Sends("romeo/orchard", "<presence><priority>-1</priority></presence>"))?;
+    messages(scenario, MIXED, &["romeo/garden"])?;
+    expect_offline_messages(scenario, "romeo/orchard", &["romeo/garden"], &[])?;
+    messages(scenario, BOTH, ROMEO)?;
+    scenario.run_steps(OTHERS)
 }

@@ -5,10 +5,10 @@
 mod delivery;
 mod presence;
 mod roster;
-mod scene;
+mod scenario;
 mod subscriptions;
 
-use scene::{Accounts, MEMBERS, Scene};
+use scenario::{AccountPool, ClusterScenario, MEMBERS};
 use stentor_cluster_tests::accounts;
 use stentor_testkit::server;
 
@@ -18,8 +18,8 @@ type Result<T = ()> = std::result::Result<T, String>;
 const ACCOUNTS: u32 = 60;
 
 /// The parts of the test. Each of them uses new accounts.
-const PLAYS: &[fn(&mut Scene<'_>) -> Result] =
-    &[roster::play, subscriptions::play, presence::play, delivery::play];
+const SCENARIOS: &[fn(&mut ClusterScenario<'_>) -> Result] =
+    &[roster::run_scenario, subscriptions::run_scenario, presence::run_scenario, delivery::run_scenario];
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -27,9 +27,10 @@ fn rfc_6121_holds_between_members() -> Result {
     let mut cluster = server::cluster(&MEMBERS)?;
     cluster.restore(&accounts::backup(ACCOUNTS, 1)?)?;
     cluster.start(&MEMBERS)?;
-    let mut accounts = Accounts::of(&cluster, ACCOUNTS)?;
-    for play in PLAYS {
-        play(&mut Scene::new(&cluster, &mut accounts)?).unwrap_or_else(|error| panic!("{error}"));
+    let mut account_pool = AccountPool::new(&cluster, ACCOUNTS)?;
+    for run_scenario in SCENARIOS {
+        run_scenario(&mut ClusterScenario::new(&cluster, &mut account_pool)?)
+            .unwrap_or_else(|error| panic!("{error}"));
     }
     Ok(())
 }

@@ -1,14 +1,14 @@
 //! Section 4: presence.
 
 use super::Result;
-use super::scene::Act::{Leaves, LogsIn, Sends};
-use super::scene::{Scene, Step};
+use super::scenario::ClientAction::{Leaves, LogsIn, Sends};
+use super::scenario::{ClusterScenario, ExchangeStep};
 
 const JULIET: &[&str] = &["juliet/balcony", "juliet/chamber"];
 const ROMEO: &[&str] = &["romeo/orchard", "romeo/garden"];
 
 /// Juliet and Romeo are subscribed to each other. Romeo is offline, and one client of Juliet is available.
-const STORY: &[Step<'_>] = &[
+const STEPS: &[ExchangeStep<'_>] = &[
     ("4.2.2: not before presence", LogsIn("romeo/orchard"), &[]),
     (
         "4.2.2, 4.3: initial presence, and a probe",
@@ -150,15 +150,15 @@ const STORY: &[Step<'_>] = &[
 
 const ROMEO_THERE: &[&str] = &["romeo/orchard"];
 
-pub(crate) fn play(scene: &mut Scene<'_>) -> Result {
-    scene.is_online("juliet/balcony")?;
-    scene.is_online("romeo/orchard")?;
+pub(crate) fn run_scenario(scenario: &mut ClusterScenario<'_>) -> Result {
+    scenario.go_online("juliet/balcony")?;
+    scenario.go_online("romeo/orchard")?;
     for (one, other) in [("juliet/balcony", "{romeo}"), ("romeo/orchard", "{juliet}")] {
-        scene.is_given(Sends(one, &format!("<presence to='{other}' type='subscribed'/>")))?;
+        scenario.given(Sends(one, &format!("<presence to='{other}' type='subscribed'/>")))?;
     }
     for (one, other) in [("juliet/balcony", "{romeo}"), ("romeo/orchard", "{juliet}")] {
-        scene.is_given(Sends(one, &format!("<presence to='{other}' type='subscribe'/>")))?;
+        scenario.given(Sends(one, &format!("<presence to='{other}' type='subscribe'/>")))?;
     }
-    scene.has_left("romeo/orchard")?;
-    scene.play(STORY)
+    scenario.disconnect("romeo/orchard")?;
+    scenario.run_steps(STEPS)
 }

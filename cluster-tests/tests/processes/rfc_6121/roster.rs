@@ -1,13 +1,13 @@
 //! Section 2: the roster.
 
 use super::Result;
-use super::scene::Act::{LogsIn, Sends};
-use super::scene::{Scene, Step};
+use super::scenario::ClientAction::{LogsIn, Sends};
+use super::scenario::{ClusterScenario, ExchangeStep};
 
 const JULIET: &[&str] = &["juliet/balcony", "juliet/chamber"];
 
 /// Two clients that have not sent presence. Only the first one has asked for the roster.
-const STORY: &[Step<'_>] = &[
+const STEPS: &[ExchangeStep<'_>] = &[
     (
         "2.3.2, 2.1.6: a contact is added, and pushed to who asked for the roster",
         Sends(
@@ -107,10 +107,10 @@ const STORY: &[Step<'_>] = &[
     ),
 ];
 
-pub(crate) fn play(scene: &mut Scene<'_>) -> Result {
-    scene.is_given(LogsIn("juliet/balcony"))?;
-    scene
-        .is_given(Sends("juliet/balcony", "<iq type='get' id='0'><query xmlns='jabber:iq:roster'/></iq>"))?;
-    scene.is_given(LogsIn("juliet/chamber"))?;
-    scene.play(STORY)
+pub(crate) fn run_scenario(scenario: &mut ClusterScenario<'_>) -> Result {
+    scenario.given(LogsIn("juliet/balcony"))?;
+    scenario
+        .given(Sends("juliet/balcony", "<iq type='get' id='0'><query xmlns='jabber:iq:roster'/></iq>"))?;
+    scenario.given(LogsIn("juliet/chamber"))?;
+    scenario.run_steps(STEPS)
 }

@@ -1,14 +1,14 @@
 //! Section 3: subscriptions.
 
 use super::Result;
-use super::scene::Act::{LogsIn, Sends};
-use super::scene::{Scene, Step};
+use super::scenario::ClientAction::{LogsIn, Sends};
+use super::scenario::{ClusterScenario, ExchangeStep};
 
 const JULIET: &[&str] = &["juliet/balcony", "juliet/chamber"];
 const ROMEO: &[&str] = &["romeo/orchard", "romeo/garden"];
 
 /// Nobody has a contact.
-const STORY: &[Step<'_>] = &[
+const STEPS: &[ExchangeStep<'_>] = &[
     // A request to a full address goes to the bare address (3.1.2).
     (
         "3.1.2, 3.1.3: a request",
@@ -186,7 +186,7 @@ const STORY: &[Step<'_>] = &[
 ];
 
 /// One of the two is offline when the other sends a request or an answer.
-const ABSENT: &[Step<'_>] = &[
+const ABSENT: &[ExchangeStep<'_>] = &[
     (
         "3.1.3: a request to who is not there",
         Sends(
@@ -210,7 +210,7 @@ const ABSENT: &[Step<'_>] = &[
 ];
 
 /// The person who sent the request has gone offline.
-const ANSWERED: &[Step<'_>] = &[
+const ANSWERED: &[ExchangeStep<'_>] = &[
     (
         "3.1.5: approval of who is not there",
         Sends("romeo/orchard", "<presence to='{juliet}' type='subscribed'/>"),
@@ -235,11 +235,11 @@ const ANSWERED: &[Step<'_>] = &[
     ),
 ];
 
-pub(crate) fn play(scene: &mut Scene<'_>) -> Result {
-    JULIET.iter().chain(ROMEO).try_for_each(|client| scene.is_online(client))?;
-    scene.play(STORY)?;
-    ROMEO.iter().try_for_each(|client| scene.has_left(client))?;
-    scene.play(ABSENT)?;
-    JULIET.iter().try_for_each(|client| scene.has_left(client))?;
-    scene.play(ANSWERED)
+pub(crate) fn run_scenario(scenario: &mut ClusterScenario<'_>) -> Result {
+    JULIET.iter().chain(ROMEO).try_for_each(|client| scenario.go_online(client))?;
+    scenario.run_steps(STEPS)?;
+    ROMEO.iter().try_for_each(|client| scenario.disconnect(client))?;
+    scenario.run_steps(ABSENT)?;
+    JULIET.iter().try_for_each(|client| scenario.disconnect(client))?;
+    scenario.run_steps(ANSWERED)
 }

@@ -1,64 +1,64 @@
 //! Gajim, a desktop client, is in a room together with two libraries and a client for the terminal. It reads what was
 //! said before it came, and what it missed.
 
-use super::{PEOPLE, Person, Result, alone, room, show_log, talk};
+use super::{Result, RoomParticipant, USERS, lock_serial, room, show_log, talk};
 use serde_json::json;
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{Mechanisms, Server, Stentor, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
 
 const GAJIM: &str = "gajim";
 
 #[test]
 #[ignore = "needs slixmpp, xmpp.js, Profanity, Gajim, namespaces"]
 fn desktop_client_talks_and_reads_missed_messages() -> Result {
-    let _alone = alone();
+    let _alone = lock_serial();
     // The bookmark is stored by a client that only supports PLAIN.
-    let server = Stentor::start(Mechanisms::PlainToo)?;
-    let told = play(&server);
+    let server = StandaloneServer::start(OfferedMechanisms::PlainToo)?;
+    let told = run_scenario(&server);
     if told.is_err() {
         show_log(&server);
     }
     told
 }
 
-fn play(server: &Stentor) -> Result {
-    let [first, second, third] = PEOPLE;
-    let mut people = Vec::new();
-    for nick in PEOPLE {
-        let mut person = Person::log_in(nick, server)?;
-        person.joins()?;
-        people.push(person);
+fn run_scenario(server: &StandaloneServer) -> Result {
+    let [first, second, third] = USERS;
+    let mut users = Vec::new();
+    for nick in USERS {
+        let mut user = RoomParticipant::log_in(nick, server)?;
+        user.join()?;
+        users.push(user);
     }
-    talk(&mut people, first, "who else will come?")?;
+    talk(&mut users, first, "who else will come?")?;
 
     let program = stentor_cluster_tests::clients::program(GAJIM)?;
-    let password = Person::register(GAJIM, server)?;
+    let password = RoomParticipant::register(GAJIM, server)?;
     bookmark(server, GAJIM, &password)?;
-    let mut gajim = Person::start(GAJIM, &program, &password, server)?;
+    let mut gajim = RoomParticipant::start(GAJIM, &program, &password, server)?;
     gajim.expect(json!({"event": "joined", "room": room()}))?;
-    gajim.hears(&[(first, "who else will come?")])?;
-    people.push(gajim);
+    gajim.expect_messages(&[(first, "who else will come?")])?;
+    users.push(gajim);
     for (speaker, text) in [(GAJIM, "hello"), (first, "welcome"), (second, "hi"), (third, "good morning")] {
-        talk(&mut people, speaker, text)?;
+        talk(&mut users, speaker, text)?;
     }
 
-    let mut gajim = people.pop().ok_or("four people")?;
-    gajim.driver.tell(json!({"do": "go offline"}))?;
+    let mut gajim = users.pop().ok_or("four people")?;
+    gajim.driver.send_command(json!({"do": "go offline"}))?;
     gajim.expect(json!({"event": "disconnected"}))?;
-    talk(&mut people, second, "where did he go?")?;
-    talk(&mut people, third, "he will be back")?;
-    gajim.driver.tell(json!({"do": "go online"}))?;
+    talk(&mut users, second, "where did he go?")?;
+    talk(&mut users, third, "he will be back")?;
+    gajim.driver.send_command(json!({"do": "go online"}))?;
     gajim.expect(json!({"event": "joined", "room": room()}))?;
-    gajim.hears(&[(second, "where did he go?"), (third, "he will be back")])?;
-    people.push(gajim);
-    talk(&mut people, GAJIM, "here I am")?;
-    people.iter_mut().try_for_each(|person| person.driver.quit())
+    gajim.expect_messages(&[(second, "where did he go?"), (third, "he will be back")])?;
+    users.push(gajim);
+    talk(&mut users, GAJIM, "here I am")?;
+    users.iter_mut().try_for_each(|user| user.driver.quit())
 }
 
 /// Bookmarks the room, as another client of the account would (XEP-0402). Gajim enters such rooms when it logs in.
-fn bookmark(server: &Stentor, nick: &str, password: &str) -> Result {
+fn bookmark(server: &StandaloneServer, nick: &str, password: &str) -> Result {
     let mut client =
-        Client::log_in(server.address(Tls::Direct), server.authority(), nick, password, "phone")?;
+        TestClient::log_in(server.address(TlsMode::Direct), server.ca_file(), nick, password, "phone")?;
     let conference =
         format!("<conference xmlns='urn:xmpp:bookmarks:1' autojoin='true'><nick>{nick}</nick></conference>");
     client.try_send(&format!(
@@ -66,9 +66,9 @@ fn bookmark(server: &Stentor, nick: &str, password: &str) -> Result {
          <item id='{}'>{conference}</item></publish></pubsub></iq>",
         room()
     ))?;
-    let answer = client.receive()?;
-    if answer.attribute("type") != Some("result") {
-        return Err(format!("no bookmark: {answer}"));
+    let response = client.receive()?;
+    if response.attribute("type") != Some("result") {
+        return Err(format!("no bookmark: {response}"));
     }
     client.leave()
 }

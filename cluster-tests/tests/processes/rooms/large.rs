@@ -1,26 +1,26 @@
 //! A room whose list of occupants needs several portions. A client that enters gets the whole list, and its own
 //! presence last.
 
-use super::{Result, alone, room};
+use super::{Result, lock_serial, room};
 use std::collections::BTreeSet;
-use stentor_testkit::client::Client;
-use stentor_testkit::server::{self, Mechanisms, Tls};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::server::{self, OfferedMechanisms, TlsMode};
 
 /// The number of accounts, and the number of clients of each. Each client has its own nickname.
-const PEOPLE: (usize, usize) = (8, 15);
+const USERS: (usize, usize) = (8, 15);
 
 #[test]
 fn who_enters_a_large_room_sees_everybody() -> Result {
-    let _alone = alone();
-    let server = server::start("stentor", Mechanisms::PlainToo)?;
-    let mut there: Vec<Client> = Vec::new();
+    let _alone = lock_serial();
+    let server = server::start("stentor", OfferedMechanisms::PlainToo)?;
+    let mut there: Vec<TestClient> = Vec::new();
     let mut nicks = BTreeSet::new();
-    for account in 0..PEOPLE.0 {
+    for account in 0..USERS.0 {
         let localpart = format!("person{account}");
         server.add_user(&localpart, "secret")?;
-        for number in 0..PEOPLE.1 {
-            let (address, resource) = (server.address(Tls::Direct), format!("x{number}"));
-            let mut client = Client::log_in(address, server.authority(), &localpart, "secret", &resource)?;
+        for number in 0..USERS.1 {
+            let (address, resource) = (server.address(TlsMode::Direct), format!("x{number}"));
+            let mut client = TestClient::log_in(address, server.ca_file(), &localpart, "secret", &resource)?;
             let nick = format!("{localpart}-{number}");
             let shown = enter(&mut client, &nick)?;
             if shown != nicks {
@@ -41,7 +41,7 @@ fn who_enters_a_large_room_sees_everybody() -> Result {
 }
 
 /// Enters a room. Returns the occupants that the room shows before the client's own presence.
-fn enter(client: &mut Client, nick: &str) -> Result<BTreeSet<String>> {
+fn enter(client: &mut TestClient, nick: &str) -> Result<BTreeSet<String>> {
     let x = "<x xmlns='http://jabber.org/protocol/muc'/>";
     client.try_send(&format!("<presence to='{}/{nick}'>{x}</presence>", room()))?;
     let mut shown = BTreeSet::new();

@@ -2,61 +2,61 @@
 //! has to enter again, and no dead occupant stays in the list. The archive and the history have exactly the messages that
 //! each occupant received.
 
-use super::{Result, alone};
+use super::{Result, lock_serial};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use stentor_testkit::client::Client;
-use stentor_testkit::element::Element;
-use stentor_testkit::server::{Cluster, DOMAIN, Server, Tls, cluster};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::element::TestElement;
+use stentor_testkit::server::{DOMAIN, TestCluster, TestServer, TlsMode, cluster};
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 /// The number of occupants. The room is on the last of [`MEMBERS`]. The occupants are spread evenly over the members.
-const PEOPLE: usize = 50;
+const USERS: usize = 50;
 /// Occupants who only listen. They are connected to the first of [`MEMBERS`], and another one serves their accounts.
 const LISTENERS: [&str; 4] = ["b", "b", "c", "c"];
 /// Number of names to try until a room belongs to the wanted member.
-const TRIES: u32 = 64;
+const ATTEMPTS_MAX: u32 = 64;
 
 /// A message: the id that the room gave it, and its text.
-type Said = (String, String);
+type RoomMessage = (String, String);
 
-struct Person {
+struct OccupantClient {
     nick: String,
     member: &'static str,
-    client: Client,
-    writes: bool,
-    heard: Vec<Said>,
+    client: TestClient,
+    is_writer: bool,
+    received: Vec<RoomMessage>,
     /// The occupants who have left, as seen by this person.
-    gone: Vec<String>,
+    departed: Vec<String>,
 }
 
-impl Person {
+impl OccupantClient {
     /// Creates an account, connects to a member, and enters the room. Who writes has the account at the same member: if
     /// only the account's member died, a client without stream management could lose messages that it sends.
     fn enter(
-        cluster: &Cluster,
+        cluster: &TestCluster,
         room: &str,
         number: usize,
         (member, home): (&'static str, &str),
         history: usize,
     ) -> Result<Self> {
-        let mut names = (0..TRIES).map(|count| format!("person{number}-{count}"));
+        let mut names = (0..ATTEMPTS_MAX).map(|count| format!("person{number}-{count}"));
         let nick = names.find(|name| cluster.locate("a", name).is_ok_and(|found| found == home));
         let nick = nick.ok_or("no account is served by that member")?;
         cluster.add_user(&nick, "secret")?;
-        let address = cluster.address_of(member, Tls::Direct);
-        let client = Client::log_in(address, cluster.authority(), &nick, "secret", "x")?;
-        let writes = member == home;
-        let mut person = Self { nick, member, client, writes, heard: Vec::new(), gone: Vec::new() };
+        let address = cluster.client_address(member, TlsMode::Direct);
+        let client = TestClient::log_in(address, cluster.ca_file(), &nick, "secret", "x")?;
+        let is_writer = member == home;
+        let mut user = Self { nick, member, client, is_writer, received: Vec::new(), departed: Vec::new() };
         let history = format!("<history maxstanzas='{history}'/>");
         let x = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
-        person.client.try_send(&format!("<presence to='{room}/{}'>{x}</presence>", person.nick))?;
-        person.reads(|_, stanza| stanza.child("subject").is_some())?;
-        Ok(person)
+        user.client.try_send(&format!("<presence to='{room}/{}'>{x}</presence>", user.nick))?;
+        user.read_until(|_, stanza| stanza.child("subject").is_some())?;
+        Ok(user)
     }
 
     /// Writes the next message.
-    fn says(&mut self, room: &str, count: &mut usize) -> Result {
+    fn send_next(&mut self, room: &str, count: &mut usize) -> Result {
         let message =
             format!("<message to='{room}' type='groupchat' id='{count}'><body>{count}</body></message>");
         *count += 1;
@@ -64,19 +64,19 @@ impl Person {
     }
 
     /// Reads until the condition holds. Stores the messages, and the occupants who have left.
-    fn reads(&mut self, holds: impl Fn(&Self, &Element) -> bool) -> Result {
+    fn read_until(&mut self, holds: impl Fn(&Self, &TestElement) -> bool) -> Result {
         loop {
             let stanza = self.client.receive().map_err(|error| format!("{}: {error}", self.nick))?;
             let from = stanza.attribute("from").unwrap_or_default();
             let nick = from.split_once('/').map(|(_, nick)| nick.to_owned()).unwrap_or_default();
             match (&*stanza.name, stanza.attribute("type")) {
                 ("message", Some("groupchat")) => {
-                    self.heard.extend(said(&stanza, stanza.child("stanza-id")));
+                    self.received.extend(room_message(&stanza, stanza.child("stanza-id")));
                 }
                 ("presence", Some("unavailable")) if nick == self.nick => {
                     return Err(format!("{} was taken out: {stanza}", self.nick));
                 }
-                ("presence", Some("unavailable")) => self.gone.push(nick),
+                ("presence", Some("unavailable")) => self.departed.push(nick),
                 _ => {}
             }
             if holds(self, &stanza) {
@@ -87,84 +87,83 @@ impl Person {
 }
 
 /// The id and text of a message, if it has a text. `named` is the element that has the id.
-fn said(message: &Element, named: Option<&Element>) -> Option<Said> {
+fn room_message(message: &TestElement, named: Option<&TestElement>) -> Option<RoomMessage> {
     Some((named?.attribute("id")?.to_owned(), message.child("body")?.text.clone()))
 }
 
 /// Creates a room that this member owns, by an operator's command.
-fn room_at(cluster: &Cluster, member: &str) -> Result<String> {
-    for number in 0..TRIES {
+fn room_at(cluster: &TestCluster, member: &str) -> Result<String> {
+    for number in 0..ATTEMPTS_MAX {
         let room = format!("lounge{number}@rooms.{DOMAIN}");
-        let location = cluster.ask("a", &["cluster", "locate", &room])?;
+        let location = cluster.run_json("a", &["cluster", "locate", &room])?;
         if location.get("member").and_then(Value::as_str) == Some(member) {
-            cluster.ask("a", &["room", "create", &room, "--owner", &format!("operator@{DOMAIN}")])?;
-            cluster.ask("a", &["room", "config", &room, "maxhistoryfetch=200"])?;
+            cluster.run_json("a", &["room", "create", &room, "--owner", &format!("operator@{DOMAIN}")])?;
+            cluster.run_json("a", &["room", "config", &room, "maxhistoryfetch=200"])?;
             return Ok(room);
         }
     }
-    Err(format!("none of {TRIES} rooms is served by {member}"))
+    Err(format!("none of {ATTEMPTS_MAX} rooms is served by {member}"))
 }
 
 /// Each occupant who writes sends a message. Everybody must receive all messages, in the same order and with the same
 /// ids.
-fn talk(people: &mut [Person], room: &str, count: &mut usize) -> Result {
-    for speaker in 0..people.len() {
-        let person = people.get_mut(speaker).ok_or("nobody")?;
-        if person.writes {
-            person.says(room, count)?;
-            people
-                .iter_mut()
-                .try_for_each(|person| person.reads(|person, _| person.heard.len() == *count))?;
+fn talk(users: &mut [OccupantClient], room: &str, count: &mut usize) -> Result {
+    for speaker in 0..users.len() {
+        let user = users.get_mut(speaker).ok_or("nobody")?;
+        if user.is_writer {
+            user.send_next(room, count)?;
+            users.iter_mut().try_for_each(|user| user.read_until(|user, _| user.received.len() == *count))?;
         }
     }
-    agree(people, *count)
+    check_same_messages(users, *count)
 }
 
 /// Checks that everybody has received so many messages, in the same order and with the same ids.
-fn agree(people: &[Person], count: usize) -> Result {
-    let first = people.first().ok_or("nobody")?;
-    let texts: BTreeSet<&str> = first.heard.iter().map(|(_, text)| text.as_str()).collect();
-    if (first.heard.len(), texts.len()) != (count, count) {
-        return Err(format!("{} heard {:?}", first.nick, first.heard));
+fn check_same_messages(users: &[OccupantClient], count: usize) -> Result {
+    let first = users.first().ok_or("nobody")?;
+    let texts: BTreeSet<&str> = first.received.iter().map(|(_, text)| text.as_str()).collect();
+    if (first.received.len(), texts.len()) != (count, count) {
+        return Err(format!("{} heard {:?}", first.nick, first.received));
     }
-    match people.iter().find(|person| person.heard != first.heard) {
-        Some(other) => Err(format!("{} heard {:?}, not {:?}", other.nick, other.heard, first.heard)),
+    match users.iter().find(|user| user.received != first.received) {
+        Some(other) => Err(format!("{} heard {:?}, not {:?}", other.nick, other.received, first.received)),
         None => Ok(()),
     }
 }
 
 /// Kills a member while the occupants at the others write. The clients of the dead member are lost. The others see that
 /// they have left, and receive all messages.
-fn lose(
-    cluster: &mut Cluster,
-    people: &mut Vec<Person>,
+fn kill_member(
+    cluster: &mut TestCluster,
+    users: &mut Vec<OccupantClient>,
     member: &str,
     room: &str,
     count: &mut usize,
 ) -> Result {
-    let gone: Vec<String> = people.extract_if(.., |one| one.member == member).map(|one| one.nick).collect();
+    let departed: Vec<String> =
+        users.extract_if(.., |one| one.member == member).map(|one| one.nick).collect();
     for round in 0..3 {
         if round == 1 {
             cluster.kill(member);
         }
-        let mut writers = people.iter_mut().filter(|person| person.writes).step_by(3);
-        writers.try_for_each(|person| person.says(room, count))?;
+        let mut writers = users.iter_mut().filter(|user| user.is_writer).step_by(3);
+        writers.try_for_each(|user| user.send_next(room, count))?;
     }
-    people.iter_mut().try_for_each(|person| {
-        let has_all = |person: &Person| {
-            person.heard.len() >= *count && gone.iter().all(|nick| person.gone.contains(nick))
+    users.iter_mut().try_for_each(|user| {
+        let has_all = |user: &OccupantClient| {
+            user.received.len() >= *count && departed.iter().all(|nick| user.departed.contains(nick))
         };
-        if has_all(person) { Ok(()) } else { person.reads(|person, _| has_all(person)) }
+        if has_all(user) { Ok(()) } else { user.read_until(|user, _| has_all(user)) }
     })?;
-    agree(people, *count)
+    check_same_messages(users, *count)
 }
 
 /// Waits until the cluster lists exactly these people as occupants.
-fn are_in(cluster: &Cluster, people: &[Person], room: &str) -> Result {
-    let mut there: Vec<String> = people.iter().map(|one| format!("{}@{DOMAIN}/x", one.nick)).collect();
+fn wait_for_occupants(cluster: &TestCluster, users: &[OccupantClient], room: &str) -> Result {
+    let mut there: Vec<String> = users.iter().map(|one| format!("{}@{DOMAIN}/x", one.nick)).collect();
     there.sort_unstable();
-    cluster.until("the room has exactly who is there", |cluster| {
-        let shown = cluster.ask("a", &["room", "show", room])?;
+    cluster.wait_until("the room has exactly who is there", |cluster| {
+        let shown = cluster.run_json("a", &["room", "show", room])?;
         let occupants = shown.get("occupants").and_then(Value::as_array);
         let mut occupants: Vec<&str> = occupants.into_iter().flatten().filter_map(Value::as_str).collect();
         occupants.sort_unstable();
@@ -175,50 +174,50 @@ fn are_in(cluster: &Cluster, people: &[Person], room: &str) -> Result {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn room_and_occupants_survive_killed_members() -> Result {
-    let _alone = alone();
+    let _alone = lock_serial();
     let mut cluster = cluster(&MEMBERS)?;
-    let told = play(&mut cluster);
+    let told = run_scenario(&mut cluster);
     if told.is_err() {
-        MEMBERS.iter().for_each(|name| println!("--- log of {name}:\n{}", cluster.log_of(name)));
+        MEMBERS.iter().for_each(|name| println!("--- log of {name}:\n{}", cluster.log_tail(name)));
     }
     told
 }
 
-fn play(cluster: &mut Cluster) -> Result {
+fn run_scenario(cluster: &mut TestCluster) -> Result {
     cluster.start(&MEMBERS)?;
     let room = room_at(cluster, "c")?;
-    let members = MEMBERS.into_iter().cycle().take(PEOPLE).enumerate();
-    let listeners = (PEOPLE..).zip(LISTENERS).map(|(number, home)| (number, ("a", home)));
+    let members = MEMBERS.into_iter().cycle().take(USERS).enumerate();
+    let listeners = (USERS..).zip(LISTENERS).map(|(number, home)| (number, ("a", home)));
     let everybody = members.map(|(number, member)| (number, (member, member))).chain(listeners);
-    let enter = |(number, place)| Person::enter(cluster, &room, number, place, 0);
-    let mut people = everybody.map(enter).collect::<Result<Vec<Person>>>()?;
+    let enter = |(number, place)| OccupantClient::enter(cluster, &room, number, place, 0);
+    let mut users = everybody.map(enter).collect::<Result<Vec<OccupantClient>>>()?;
     let mut count = 0;
-    talk(&mut people, &room, &mut count)?;
+    talk(&mut users, &room, &mut count)?;
     // Kills the member that has the room and some of the occupants.
-    lose(cluster, &mut people, "c", &room, &mut count)?;
-    talk(&mut people, &room, &mut count)?;
-    are_in(cluster, &people, &room)?;
+    kill_member(cluster, &mut users, "c", &room, &mut count)?;
+    talk(&mut users, &room, &mut count)?;
+    wait_for_occupants(cluster, &users, &room)?;
     // Kills a member that has only occupants.
-    lose(cluster, &mut people, "b", &room, &mut count)?;
-    talk(&mut people, &room, &mut count)?;
-    are_in(cluster, &people, &room)?;
+    kill_member(cluster, &mut users, "b", &room, &mut count)?;
+    talk(&mut users, &room, &mut count)?;
+    wait_for_occupants(cluster, &users, &room)?;
 
-    let newcomer = Person::enter(cluster, &room, PEOPLE + LISTENERS.len(), ("a", "a"), 200)?;
-    let first = people.first_mut().ok_or("nobody is left")?;
+    let newcomer = OccupantClient::enter(cluster, &room, USERS + LISTENERS.len(), ("a", "a"), 200)?;
+    let first = users.first_mut().ok_or("nobody is left")?;
     let archived = archive(&mut first.client, &room)?;
-    if newcomer.heard != first.heard {
-        return Err(format!("history: {:?}, heard: {:?}", newcomer.heard, first.heard));
+    if newcomer.received != first.received {
+        return Err(format!("history: {:?}, heard: {:?}", newcomer.received, first.received));
     }
-    if archived == first.heard {
+    if archived == first.received {
         Ok(())
     } else {
-        Err(format!("archived: {archived:?}, heard: {:?}", first.heard))
+        Err(format!("archived: {archived:?}, heard: {:?}", first.received))
     }
 }
 
 /// Reads the room's whole archive, page by page.
-fn archive(client: &mut Client, room: &str) -> Result<Vec<Said>> {
-    let mut archived: Vec<Said> = Vec::new();
+fn archive(client: &mut TestClient, room: &str) -> Result<Vec<RoomMessage>> {
+    let mut archived: Vec<RoomMessage> = Vec::new();
     loop {
         let after = archived.last().map(|(id, _)| format!("<after>{id}</after>")).unwrap_or_default();
         let set = format!("<set xmlns='http://jabber.org/protocol/rsm'><max>50</max>{after}</set>");
@@ -231,7 +230,7 @@ fn archive(client: &mut Client, room: &str) -> Result<Vec<Said>> {
             }
             let result = stanza.child("result");
             let message = result.and_then(|result| result.child("forwarded")?.child("message"));
-            archived.extend(message.and_then(|message| said(message, result)));
+            archived.extend(message.and_then(|message| room_message(message, result)));
         };
         let fin = fin.child("fin").ok_or_else(|| format!("no page: {fin}"))?;
         if fin.attribute("complete") == Some("true") {

@@ -1,26 +1,28 @@
 //! The command of an operation: its fields as a data form, and its answer as the command line prints it.
 
 use stentor_entities::user::OPERATION_NODES;
-use stentor_entities::xep_0004_forms::{self as forms, Submitted};
+use stentor_entities::xep_0004_forms::{self as forms, SubmittedForm};
 use stentor_xml::Element;
 
-use crate::{Answer, Caller, Context, Effect, Entry, Field, FieldKind, OPERATIONS};
+use crate::{
+    AdminContext, Caller, FieldKind, InputField, OPERATIONS, OperationEffect, OperationEntry, OperationResult,
+};
 
 /// The operations that have such a command. Exports do not fit into a stanza. A client cannot choose the member that
 /// it would stop.
-pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
-    OPERATIONS.iter().filter(|Entry { about, .. }| {
-        !about.is_local
-            && about.part_of.is_none()
-            && !matches!(about.effect, Effect::Discloses | Effect::Stops)
+pub(super) fn exposed_operations() -> impl Iterator<Item = &'static OperationEntry> {
+    OPERATIONS.iter().filter(|OperationEntry { metadata, .. }| {
+        !metadata.is_local
+            && metadata.part_of.is_none()
+            && !matches!(metadata.effect, OperationEffect::Discloses | OperationEffect::Stops)
     })
 }
 
-pub(super) fn form(entry: &Entry) -> Element {
+pub(super) fn form(entry: &OperationEntry) -> Element {
     // A client would send each flag back, and so turn off what the person has not touched.
     let fields: Vec<_> = entry.fields().into_iter().filter(|field| !field.is_setting).collect();
     let choices: Vec<Vec<&str>> = fields.iter().map(choices).collect();
-    let shown = fields.iter().zip(&choices).map(|(field, options)| forms::Field {
+    let shown = fields.iter().zip(&choices).map(|(field, options)| forms::FormField {
         name: &field.name,
         kind: kind(field),
         label: &field.description,
@@ -29,16 +31,20 @@ pub(super) fn form(entry: &Entry) -> Element {
         values: field.default.as_deref().into_iter().collect(),
     });
     let summary = entry.summary();
-    let help =
-        forms::Field { name: "help", kind: "fixed", values: vec![&summary], ..forms::Field::default() };
+    let help = forms::FormField {
+        name: "help",
+        kind: "fixed",
+        values: vec![&summary],
+        ..forms::FormField::default()
+    };
     forms::write("form", &form_type(entry), [help].into_iter().chain(shown))
 }
 
-fn form_type(entry: &Entry) -> String {
-    format!("{OPERATION_NODES}{}", entry.about.name)
+fn form_type(entry: &OperationEntry) -> String {
+    format!("{OPERATION_NODES}{}", entry.metadata.name)
 }
 
-fn choices(field: &Field) -> Vec<&str> {
+fn choices(field: &InputField) -> Vec<&str> {
     match &field.kind {
         FieldKind::Choice(choices) => choices.iter().map(String::as_str).collect(),
         _ => Vec::new(),
@@ -46,7 +52,7 @@ fn choices(field: &Field) -> Vec<&str> {
 }
 
 /// XEP-0004 3.3
-fn kind(field: &Field) -> &'static str {
+fn kind(field: &InputField) -> &'static str {
     match (&field.kind, field.is_list) {
         (FieldKind::Address, false) => "jid-single",
         (FieldKind::Address, true) => "jid-multi",
@@ -60,17 +66,23 @@ fn kind(field: &Field) -> &'static str {
 }
 
 pub(super) async fn run(
-    entry: &Entry,
-    context: &Context,
+    entry: &OperationEntry,
+    context: &AdminContext,
     caller: &Caller,
-    form: &Submitted,
-) -> Answer<Element> {
+    form: &SubmittedForm,
+) -> OperationResult<Element> {
     let texts: Vec<_> = form.fields().map(|(name, values)| (name.to_owned(), values.join("\n"))).collect();
-    let input = entry.input_of(&texts)?;
-    let output = context.dispatch(caller, entry.about.name, input.clone()).await?;
-    let lines = entry.lines(&input, &output);
-    let values = super::fitting(&lines, output.get("has_more").is_some_and(|has_more| has_more == true));
-    let result =
-        forms::Field { name: "result", kind: "text-multi", label: "Result", values, ..Default::default() };
+    let input = entry.parse_form(&texts)?;
+    let output = context.dispatch(caller, entry.metadata.name, input.clone()).await?;
+    let lines = entry.format_output(&input, &output);
+    let values =
+        super::truncate_lines(&lines, output.get("has_more").is_some_and(|has_more| has_more == true));
+    let result = forms::FormField {
+        name: "result",
+        kind: "text-multi",
+        label: "Result",
+        values,
+        ..Default::default()
+    };
     Ok(forms::write("result", &form_type(entry), [result]))
 }

@@ -9,24 +9,24 @@ mod xep_0133;
 use std::sync::Arc;
 
 use stentor_entities::user::{OPERATION_NODES, STANDARD_NODES};
-use stentor_entities::xep_0004_forms::Submitted;
-use stentor_runtime::OnCall;
+use stentor_entities::xep_0004_forms::SubmittedForm;
+use stentor_runtime::CallHandler;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, ns};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::limits::{AD_HOC_ARRIVING_MAX, AD_HOC_RESULT_BYTES_MAX};
-use crate::{Answer, Caller, Context, ControlError, ControlErrorKind, Entry};
-use xep_0133::{STANDARD, Standard};
+use crate::limits::{AD_HOC_RESULT_BYTES_MAX, AD_HOC_ROLE_LOOKUPS_MAX};
+use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult};
+use xep_0133::{STANDARD_COMMANDS, StandardCommand};
 
 /// The receiver of the requests that accounts pass on. They run on the caller's thread.
-pub(crate) fn receiver(context: &Context) -> OnCall {
+pub(crate) fn request_handler(context: &AdminContext) -> CallHandler {
     let (context, thread, arriving) =
-        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_ARRIVING_MAX)));
+        (context.clone(), Handle::current(), Arc::new(Semaphore::new(AD_HOC_ROLE_LOOKUPS_MAX)));
     Box::new(move |request| {
         let Ok(arriving) = Arc::clone(&arriving).try_acquire_owned() else {
-            return reply(&context, &request, Err(Condition::ResourceConstraint.into()));
+            return reply(&context, &request, Err(StanzaCondition::ResourceConstraint.into()));
         };
         let context = context.clone();
         thread.spawn(async move {
@@ -35,19 +35,19 @@ pub(crate) fn receiver(context: &Context) -> OnCall {
     })
 }
 
-fn reply(context: &Context, request: &Stanza, answer: Result<Element, StanzaError>) {
+fn reply(context: &AdminContext, request: &Stanza, answer: Result<Element, StanzaError>) {
     let reply = match answer {
         Ok(payload) => Some(request.result_reply(Some(&payload))),
         Err(error) => request.error_reply(error).map(|mut reply| {
-            session_of(request).iter().for_each(|session| reply.push(session));
+            command_without_form(request).iter().for_each(|session| reply.push(session));
             reply
         }),
     };
-    reply.into_iter().for_each(|reply| context.administration.answer_call(reply));
+    reply.into_iter().for_each(|reply| context.administration.respond_to_call(reply));
 }
 
 /// The command of a request without its form. Clients such as slixmpp find the session of an error by it.
-fn session_of(request: &Stanza) -> Option<Element> {
+fn command_without_form(request: &Stanza) -> Option<Element> {
     let command = request.child("command", ns::COMMANDS)?;
     let session = ElementBuilder::new("command", ns::COMMANDS).attr("node", command.attribute("node")?);
     Some(session.attr("sessionid", command.attribute("sessionid")?).build())
@@ -55,40 +55,40 @@ fn session_of(request: &Stanza) -> Option<Element> {
 
 /// A command in the menu.
 #[derive(Clone, Copy)]
-enum Command {
-    Standard(&'static Standard),
-    Derived(&'static Entry),
+enum AdHocCommand {
+    Standard(&'static StandardCommand),
+    Derived(&'static OperationEntry),
 }
 
-impl Command {
+impl AdHocCommand {
     fn all() -> impl Iterator<Item = Self> {
-        STANDARD.iter().map(Self::Standard).chain(derived::entries().map(Self::Derived))
+        STANDARD_COMMANDS.iter().map(Self::Standard).chain(derived::exposed_operations().map(Self::Derived))
     }
 
     fn node(self) -> String {
         match self {
             Self::Standard(command) => format!("{STANDARD_NODES}{}", command.node),
-            Self::Derived(entry) => format!("{OPERATION_NODES}{}", entry.about.name),
+            Self::Derived(entry) => format!("{OPERATION_NODES}{}", entry.metadata.name),
         }
     }
 
     fn name(self) -> String {
         match self {
             Self::Standard(command) => command.name.to_owned(),
-            Self::Derived(entry) => format!("{}: {}", entry.about.command(), entry.summary()),
+            Self::Derived(entry) => format!("{}: {}", entry.metadata.command(), entry.summary()),
         }
     }
 
-    fn is_for(self, caller: &Caller) -> bool {
+    fn is_allowed_for(self, caller: &Caller) -> bool {
         match self {
             Self::Standard(command) => {
-                Entry::named(command.operation).is_ok_and(|it| caller.may_call(&it.about))
+                OperationEntry::find(command.operation).is_ok_and(|it| caller.may_call(&it.metadata))
             }
-            Self::Derived(entry) => caller.may_call(&entry.about),
+            Self::Derived(entry) => caller.may_call(&entry.metadata),
         }
     }
 
-    async fn form(self, context: &Context, caller: &Caller, domain: &str) -> Answer<Element> {
+    async fn form(self, context: &AdminContext, caller: &Caller, domain: &str) -> OperationResult<Element> {
         match self {
             Self::Standard(command) => command.form(context, caller, domain).await,
             Self::Derived(entry) => Ok(derived::form(entry)),
@@ -97,11 +97,11 @@ impl Command {
 
     async fn run(
         self,
-        context: &Context,
+        context: &AdminContext,
         caller: &Caller,
         domain: &str,
-        form: &Submitted,
-    ) -> Answer<Element> {
+        form: &SubmittedForm,
+    ) -> OperationResult<Element> {
         match self {
             Self::Standard(command) => command.run(context, caller, domain, form).await,
             Self::Derived(entry) => derived::run(entry, context, caller, form).await,
@@ -110,35 +110,37 @@ impl Command {
 }
 
 async fn answer(
-    context: &Context,
+    context: &AdminContext,
     request: &Stanza,
     arriving: OwnedSemaphorePermit,
 ) -> Result<Element, StanzaError> {
-    let (payload, from) = request.payload().zip(request.from()).ok_or(Condition::BadRequest)?;
-    let caller = context.caller_of_account(&from.to_bare()).await.map_err(refusal)?;
+    let (payload, from) = request.payload().zip(request.from()).ok_or(StanzaCondition::BadRequest)?;
+    let caller = context.caller_for_account(&from.to_bare()).await.map_err(to_stanza_error)?;
     // A chat app has shown only the password.
-    let has_factor = context.second_factor_since(&from.to_bare()).await.map_err(refusal)?.is_some();
+    let has_factor = context.second_factor_since(&from.to_bare()).await.map_err(to_stanza_error)?.is_some();
     let caller = caller.filter(|_| !has_factor && !context.config().admin.second_factor_required);
-    let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(refusal)?;
+    let caller = caller.map(|caller| context.admit(caller)).transpose().map_err(to_stanza_error)?;
     drop(arriving);
     if payload.namespace() == ns::DISCO_ITEMS {
         return Ok(menu(request, from.domain(), caller.as_ref()));
     }
-    let (caller, node) = (caller.ok_or(Condition::Forbidden)?, payload.attribute("node").unwrap_or_default());
+    let (caller, node) =
+        (caller.ok_or(StanzaCondition::Forbidden)?, payload.attribute("node").unwrap_or_default());
     // XEP-0133 5
-    let command =
-        Command::all().find(|command| command.node() == node).ok_or(Condition::FeatureNotImplemented)?;
-    if !command.is_for(&caller) {
-        return Err(Condition::Forbidden.into());
+    let command = AdHocCommand::all()
+        .find(|command| command.node() == node)
+        .ok_or(StanzaCondition::FeatureNotImplemented)?;
+    if !command.is_allowed_for(&caller) {
+        return Err(StanzaCondition::Forbidden.into());
     }
     if payload.namespace() == ns::DISCO_INFO {
         return if request.iq_type() == IqType::Get {
             Ok(info(command))
         } else {
-            Err(Condition::NotAllowed.into())
+            Err(StanzaCondition::NotAllowed.into())
         };
     }
-    let session = &context.hosts().session_of(Some(&payload));
+    let session = &context.hosts().command_session_id(Some(&payload));
     let stage = |status| {
         ElementBuilder::new("command", ns::COMMANDS)
             .attr("node", node)
@@ -146,21 +148,21 @@ async fn answer(
             .attr("status", status)
     };
     let invalid = |what| {
-        StanzaError::new(Condition::BadRequest)
+        StanzaError::new(StanzaCondition::BadRequest)
             .with_application(format!("<{what} xmlns='{}'/>", ns::COMMANDS))
     };
     let domain = request.to().unwrap_or(from).domain();
-    let is_complete = matches!(command, Command::Standard(command) if !command.has_form());
-    let form = Submitted::within(payload.root()).or_else(|| is_complete.then(Submitted::default));
+    let is_complete = matches!(command, AdHocCommand::Standard(command) if !command.has_form());
+    let form = SubmittedForm::find_in(payload.root()).or_else(|| is_complete.then(SubmittedForm::default));
     match (payload.attribute("action").unwrap_or("execute"), form) {
         ("cancel", _) => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) if form.is_cancelled() => Ok(stage("canceled").build()),
         ("execute" | "next" | "complete", Some(form)) => {
-            let result = command.run(context, &caller, domain, &form).await.map_err(refusal)?;
+            let result = command.run(context, &caller, domain, &form).await.map_err(to_stanza_error)?;
             Ok(stage("completed").child(result.root()).build())
         }
         ("execute" | "next" | "complete", None) => {
-            let form = command.form(context, &caller, domain).await.map_err(refusal)?;
+            let form = command.form(context, &caller, domain).await.map_err(to_stanza_error)?;
             let actions = stage("executing").open("actions", ns::COMMANDS).attr("execute", "complete");
             Ok(actions.open("complete", ns::COMMANDS).close().close().child(form.root()).build())
         }
@@ -174,8 +176,9 @@ fn menu(request: &Stanza, domain: &str, caller: Option<&Caller>) -> Element {
     let own = request.children().last().map(|menu| request.element(menu));
     let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
     let query = own.iter().flat_map(Element::children).fold(query, ElementBuilder::child);
-    let commands = Command::all().filter(|command| caller.is_some_and(|caller| command.is_for(caller)));
-    let item = |query: ElementBuilder, command: Command| {
+    let commands =
+        AdHocCommand::all().filter(|command| caller.is_some_and(|caller| command.is_allowed_for(caller)));
+    let item = |query: ElementBuilder, command: AdHocCommand| {
         let item = query.open("item", ns::DISCO_ITEMS).attr("jid", domain);
         item.attr("node", command.node()).attr("name", command.name()).close()
     };
@@ -183,7 +186,7 @@ fn menu(request: &Stanza, domain: &str, caller: Option<&Caller>) -> Element {
 }
 
 /// XEP-0050 2.3
-fn info(command: Command) -> Element {
+fn info(command: AdHocCommand) -> Element {
     let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", command.node());
     let identity =
         query.open("identity", ns::DISCO_INFO).attr("category", "automation").attr("type", "command-node");
@@ -196,7 +199,7 @@ fn info(command: Command) -> Element {
 }
 
 /// The first lines of an answer that fit into a stanza. A last one says if there are more.
-fn fitting(lines: &[String], has_more: bool) -> Vec<&str> {
+fn truncate_lines(lines: &[String], has_more: bool) -> Vec<&str> {
     let mut bytes = 0;
     let fits = |line: &&String| {
         // Each may be in an element of its own.
@@ -215,16 +218,18 @@ fn note(text: &str) -> Element {
     ElementBuilder::new("note", ns::COMMANDS).attr("type", "info").text(text).build()
 }
 
-fn refusal(error: ControlError) -> StanzaError {
+fn to_stanza_error(error: ControlError) -> StanzaError {
     let condition = match error.kind {
-        ControlErrorKind::BadRequest => Condition::BadRequest,
-        ControlErrorKind::Forbidden => Condition::Forbidden,
-        ControlErrorKind::NotFound => Condition::ItemNotFound,
-        ControlErrorKind::Conflict => Condition::Conflict,
-        ControlErrorKind::Refused => Condition::NotAcceptable,
-        ControlErrorKind::Unavailable if error.is_lasting => Condition::NotAllowed,
-        ControlErrorKind::Unavailable | ControlErrorKind::TooManyRequests => Condition::ResourceConstraint,
-        ControlErrorKind::TimedOut | ControlErrorKind::Fault => Condition::InternalServerError,
+        ControlErrorKind::BadRequest => StanzaCondition::BadRequest,
+        ControlErrorKind::Forbidden => StanzaCondition::Forbidden,
+        ControlErrorKind::NotFound => StanzaCondition::ItemNotFound,
+        ControlErrorKind::Conflict => StanzaCondition::Conflict,
+        ControlErrorKind::Refused => StanzaCondition::NotAcceptable,
+        ControlErrorKind::Unavailable if error.is_permanent => StanzaCondition::NotAllowed,
+        ControlErrorKind::Unavailable | ControlErrorKind::TooManyRequests => {
+            StanzaCondition::ResourceConstraint
+        }
+        ControlErrorKind::TimedOut | ControlErrorKind::Fault => StanzaCondition::InternalServerError,
     };
     StanzaError::new(condition).with_text(error.message)
 }

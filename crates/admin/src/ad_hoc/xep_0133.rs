@@ -4,41 +4,41 @@
 //! No operation serves the message of the day, idle users, a list of allowed addresses, a restart or a shutdown.
 
 use serde_json::{Value, json};
-use stentor_entities::xep_0004_forms::{self as forms, Field, Submitted};
+use stentor_entities::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Jid, ns};
 
-use super::{fitting, note};
+use super::{note, truncate_lines};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{Answer, Caller, Context, ControlError, Entry};
+use crate::{AdminContext, Caller, ControlError, OperationEntry, OperationResult};
 
 const FORM_TYPE: &str = "http://jabber.org/protocol/admin";
 const ROSTER: &str = "get-user-roster";
 
 /// A command of the specification.
-pub(super) struct Standard {
+pub(super) struct StandardCommand {
     pub(super) node: &'static str,
     pub(super) name: &'static str,
     pub(super) operation: &'static str,
-    inputs: &'static [Input],
+    inputs: &'static [CommandField],
     /// The operation's fields that always have the same value, as a form would send it.
-    fixed: &'static [(&'static str, &'static str)],
+    fixed_fields: &'static [(&'static str, &'static str)],
     /// The fields of the result. Without any, the answer is a note.
-    results: &'static [Shown],
+    results: &'static [ResultField],
     /// Set if its form begins with the values in force.
-    current: Option<Current>,
+    current_values: Option<CurrentValues>,
 }
 
 /// The values in force of a command's only field.
-struct Current {
+struct CurrentValues {
     /// The operation that shows them, and their place in its answer.
-    shown_by: (&'static str, fn(&Value) -> Vec<String>),
+    source: (&'static str, fn(&Value) -> Vec<String>),
     /// For a list: the operation for each value that the form has dropped. The command's own runs for each new one.
-    removed_by: Option<&'static str>,
+    remove_operation: Option<&'static str>,
 }
 
 /// A field of a command's form.
-struct Input {
+struct CommandField {
     name: &'static str,
     kind: &'static str,
     label: &'static str,
@@ -47,43 +47,43 @@ struct Input {
 }
 
 /// A field of a result: its name, its kind, its label, and its values in the operation's answer.
-type Shown = (&'static str, &'static str, &'static str, fn(&Value) -> Vec<String>);
+type ResultField = (&'static str, &'static str, &'static str, fn(&Value) -> Vec<String>);
 
-const ACCOUNT: Input =
-    Input { name: "accountjid", kind: "jid-single", label: "The account's address", field: "jid" };
+const ACCOUNT: CommandField =
+    CommandField { name: "accountjid", kind: "jid-single", label: "The account's address", field: "jid" };
 /// The operation runs for each of them.
-const ACCOUNTS: Input =
-    Input { name: "accountjids", kind: "jid-multi", label: "The accounts' addresses", field: "jid" };
-const PASSWORD: Input =
-    Input { name: "password", kind: "text-private", label: "The password", field: "password" };
-const REPEATED: Input =
-    Input { name: "password-verify", kind: "text-private", label: "The password again", field: "" };
-const TEXT: Input =
-    Input { name: "announcement", kind: "text-multi", label: "The announcement", field: "text" };
+const ACCOUNTS: CommandField =
+    CommandField { name: "accountjids", kind: "jid-multi", label: "The accounts' addresses", field: "jid" };
+const PASSWORD: CommandField =
+    CommandField { name: "password", kind: "text-private", label: "The password", field: "password" };
+const PASSWORD_VERIFY: CommandField =
+    CommandField { name: "password-verify", kind: "text-private", label: "The password again", field: "" };
+const TEXT: CommandField =
+    CommandField { name: "announcement", kind: "text-multi", label: "The announcement", field: "text" };
 /// Only whole servers. A ban of one address deletes its messages, which nobody expects of a list.
-const SERVERS: Input =
-    Input { name: "blacklistjids", kind: "jid-multi", label: "The blocked servers", field: "domain" };
+const SERVERS: CommandField =
+    CommandField { name: "blacklistjids", kind: "jid-multi", label: "The blocked servers", field: "domain" };
 /// It cuts the lists of the result.
-const ITEMS_MAX: Input =
-    Input { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
+const ITEMS_MAX: CommandField =
+    CommandField { name: "max_items", kind: "list-single", label: "The most addresses to show", field: "" };
 
 const fn command(
     node: &'static str,
     name: &'static str,
     operation: &'static str,
-    inputs: &'static [Input],
-) -> Standard {
-    Standard { node, name, operation, inputs, fixed: &[], results: &[], current: None }
+    inputs: &'static [CommandField],
+) -> StandardCommand {
+    StandardCommand { node, name, operation, inputs, fixed_fields: &[], results: &[], current_values: None }
 }
 
-pub(super) static STANDARD: &[Standard] = &[
-    command("add-user", "Add User", "user.add", &[ACCOUNT, PASSWORD, REPEATED]),
+pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
+    command("add-user", "Add User", "user.add", &[ACCOUNT, PASSWORD, PASSWORD_VERIFY]),
     command("delete-user", "Delete User", "user.remove", &[ACCOUNTS]),
     command("disable-user", "Disable User", "user.disable", &[ACCOUNTS]),
     command("reenable-user", "Re-Enable User", "user.enable", &[ACCOUNTS]),
     command("end-user-session", "End User Session", "session.kick", &[ACCOUNTS]),
     command("change-user-password", "Change User Password", "user.passwd", &[ACCOUNT, PASSWORD]),
-    Standard {
+    StandardCommand {
         results: &[
             ("ipaddresses", "text-multi", "IP addresses", |user| column(user, "sessions", "peer")),
             ("rostersize", "text-single", "Contacts", |user| number(user, "contacts")),
@@ -91,24 +91,24 @@ pub(super) static STANDARD: &[Standard] = &[
         ],
         ..command("user-stats", "Get User Statistics", "user.show", &[ACCOUNT])
     },
-    Standard {
+    StandardCommand {
         results: &[("registereduserjids", "jid-multi", "Accounts", |page| column(page, "entries", "jid"))],
         ..command("get-registered-users-list", "Get List of Registered Users", "user.list", &[ITEMS_MAX])
     },
-    Standard {
+    StandardCommand {
         results: &[("onlineuserjids", "jid-multi", "Accounts that are online", online)],
         ..command("get-online-users-list", "Get List of Online Users", "session.list", &[ITEMS_MAX])
     },
-    Standard {
-        fixed: &[("online", "true")],
+    StandardCommand {
+        fixed_fields: &[("online", "true")],
         ..command("announce", "Send Announcement to Online Users", "announce", &[TEXT])
     },
-    Standard {
+    StandardCommand {
         results: &[("accountjids", "jid-multi", "Account", |_| Vec::new())],
         ..command(ROSTER, "Get User Roster", "contact.list", &[ACCOUNTS])
     },
-    Standard {
-        fixed: &[("limit", "1")],
+    StandardCommand {
+        fixed_fields: &[("limit", "1")],
         results: &[
             ("accountjids", "jid-multi", "Account", |page| column(page, "entries", "jid")),
             ("lastlogin", "text-single", "Last login or logout", last_seen),
@@ -117,51 +117,54 @@ pub(super) static STANDARD: &[Standard] = &[
             "get-user-lastlogin",
             "Get User Last Login Time",
             "user.list",
-            &[Input { field: "prefix", ..ACCOUNTS }],
+            &[CommandField { field: "prefix", ..ACCOUNTS }],
         )
     },
-    Standard {
+    StandardCommand {
         results: &[("registeredusersnum", "text-single", "Accounts", |it| number(it, "accounts"))],
         ..command("get-registered-users-num", "Get Number of Registered Users", "user.count", &[])
     },
-    Standard {
+    StandardCommand {
         results: &[("disabledusersnum", "text-single", "Disabled accounts", |it| number(it, "disabled"))],
         ..command("get-disabled-users-num", "Get Number of Disabled Users", "user.count", &[])
     },
-    Standard {
+    StandardCommand {
         results: &[("onlineusersnum", "text-single", "Accounts that are online", |it| number(it, "online"))],
         ..command("get-online-users-num", "Get Number of Online Users", "user.count", &[])
     },
-    Standard {
+    StandardCommand {
         results: &[("disableduserjids", "jid-multi", "Disabled accounts", |it| {
             texts(it, "disabled_accounts")
         })],
         ..command("get-disabled-users-list", "Get List of Disabled Users", "user.count", &[ITEMS_MAX])
     },
-    Standard {
-        current: Some(Current { shown_by: ("welcome.show", welcome), removed_by: None }),
+    StandardCommand {
+        current_values: Some(CurrentValues { source: ("welcome.show", welcome), remove_operation: None }),
         ..command(
             "set-welcome",
             "Set Welcome Message",
             "welcome.change",
-            &[Input { name: "welcome", label: "The welcome message", ..TEXT }],
+            &[CommandField { name: "welcome", label: "The welcome message", ..TEXT }],
         )
     },
     command("delete-welcome", "Delete Welcome Message", "welcome.change", &[]),
-    Standard {
-        fixed: &[("role", "administer")],
-        current: Some(Current { shown_by: ("admin.list", administrators), removed_by: Some("admin.revoke") }),
+    StandardCommand {
+        fixed_fields: &[("role", "administer")],
+        current_values: Some(CurrentValues {
+            source: ("admin.list", administrators),
+            remove_operation: Some("admin.revoke"),
+        }),
         ..command(
             "edit-admin",
             "Edit Admin List",
             "admin.grant",
-            &[Input { name: "adminjids", label: "The domain's administrators", ..ACCOUNTS }],
+            &[CommandField { name: "adminjids", label: "The domain's administrators", ..ACCOUNTS }],
         )
     },
-    Standard {
-        current: Some(Current {
-            shown_by: ("s2s.blocked", |it| texts(it, "servers")),
-            removed_by: Some("s2s.unblock"),
+    StandardCommand {
+        current_values: Some(CurrentValues {
+            source: ("s2s.blocked", |it| texts(it, "servers")),
+            remove_operation: Some("s2s.unblock"),
         }),
         ..command("edit-blacklist", "Edit Blacklist", "s2s.block", &[SERVERS])
     },
@@ -191,7 +194,7 @@ fn administrators(page: &Value) -> Vec<String> {
 
 fn last_seen(page: &Value) -> Vec<String> {
     let ages = list(page, "entries").filter_map(|entry| entry.get("seen_seconds")?.as_u64());
-    ages.map(|seconds| Context::timestamp(Context::now().saturating_sub(seconds * 1_000))).collect()
+    ages.map(|seconds| AdminContext::timestamp(AdminContext::now().saturating_sub(seconds * 1_000))).collect()
 }
 
 /// The result of `get-user-roster` has the roster behind its fields.
@@ -226,7 +229,7 @@ fn online(page: &Value) -> Vec<String> {
     accounts
 }
 
-impl Standard {
+impl StandardCommand {
     /// False if it runs at once.
     pub(super) fn has_form(&self) -> bool {
         !self.inputs.is_empty()
@@ -235,56 +238,63 @@ impl Standard {
     /// The caller of a command that was sent to `domain`. Unless the command acts on accounts that it names, or on other
     /// servers, it is about that domain alone.
     fn caller(&self, caller: &Caller, domain: &str) -> Caller {
-        let is_named = |input: &Input| {
-            input.field == ACCOUNT.field && self.current.is_none() || input.name == SERVERS.name
+        let is_named = |command_field: &CommandField| {
+            command_field.field == ACCOUNT.field && self.current_values.is_none()
+                || command_field.name == SERVERS.name
         };
         let own = (!self.inputs.iter().any(is_named)).then(|| domain.to_owned());
         Caller { domain: caller.domain.clone().or(own), ..caller.clone() }
     }
 
-    async fn current(&self, context: &Context, caller: &Caller) -> Answer<Vec<String>> {
-        let Some(Current { shown_by: (operation, values), .. }) = &self.current else {
+    async fn current_values(&self, context: &AdminContext, caller: &Caller) -> OperationResult<Vec<String>> {
+        let Some(CurrentValues { source: (operation, values), .. }) = &self.current_values else {
             return Ok(Vec::new());
         };
         Ok(values(&context.dispatch(caller, operation, json!({})).await?))
     }
 
-    pub(super) async fn form(&self, context: &Context, caller: &Caller, domain: &str) -> Answer<Element> {
-        let current = self.current(context, &self.caller(caller, domain)).await?;
-        let field = |input: &Input| {
-            let is_limit = input.name == ITEMS_MAX.name;
-            Field {
-                name: input.name,
-                kind: input.kind,
-                label: input.label,
+    pub(super) async fn form(
+        &self,
+        context: &AdminContext,
+        caller: &Caller,
+        domain: &str,
+    ) -> OperationResult<Element> {
+        let current = self.current_values(context, &self.caller(caller, domain)).await?;
+        let field = |command_field: &CommandField| {
+            let is_limit = command_field.name == ITEMS_MAX.name;
+            FormField {
+                name: command_field.name,
+                kind: command_field.kind,
+                label: command_field.label,
                 options: if is_limit { &["25", "50", "75", "100", "150", "200", "500"] } else { &[] },
-                is_required: !input.field.is_empty() && self.removed_by().is_none(),
+                is_required: !command_field.field.is_empty() && self.remove_operation().is_none(),
                 values: current.iter().map(String::as_str).chain(is_limit.then_some("100")).collect(),
             }
         };
         Ok(forms::write("form", FORM_TYPE, self.inputs.iter().map(field)))
     }
 
-    fn removed_by(&self) -> Option<&'static str> {
-        self.current.as_ref()?.removed_by
+    fn remove_operation(&self) -> Option<&'static str> {
+        self.current_values.as_ref()?.remove_operation
     }
 
     /// The fields that each call has.
-    fn fixed(&self) -> Answer<serde_json::Map<String, Value>> {
+    fn fixed_fields(&self) -> OperationResult<serde_json::Map<String, Value>> {
         let form: Vec<_> =
-            self.fixed.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
-        serde_json::from_value(Entry::named(self.operation)?.input_of(&form)?).map_err(ControlError::fault)
+            self.fixed_fields.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
+        serde_json::from_value(OperationEntry::find(self.operation)?.parse_form(&form)?)
+            .map_err(ControlError::internal)
     }
 
     /// The operation's input for each call.
-    fn calls(&self, form: &Submitted) -> Answer<Vec<Value>> {
+    fn operation_inputs(&self, form: &SubmittedForm) -> OperationResult<Vec<Value>> {
         if form
-            .value(REPEATED.name)
+            .value(PASSWORD_VERIFY.name)
             .is_some_and(|again| !again.is_empty() && Some(again) != form.value(PASSWORD.name))
         {
             return Err(ControlError::refused("the two passwords differ"));
         }
-        let mut calls = vec![self.fixed()?];
+        let mut calls = vec![self.fixed_fields()?];
         for input in self.inputs.iter().filter(|input| !input.field.is_empty()) {
             let values = form.values(input.name).unwrap_or_default();
             let text = [values.join("\n")];
@@ -307,10 +317,14 @@ impl Standard {
 
     /// The calls that turn the current list into that of the form. Those that remove come last, since they may take
     /// the caller's own role.
-    fn edits(&self, form: &Submitted, current: &[String]) -> Answer<Option<Vec<(&'static str, Value)>>> {
-        let (Some(removed_by), [input]) = (self.removed_by(), self.inputs) else { return Ok(None) };
+    fn diff_calls(
+        &self,
+        form: &SubmittedForm,
+        current: &[String],
+    ) -> OperationResult<Option<Vec<(&'static str, Value)>>> {
+        let (Some(removed_by), [input]) = (self.remove_operation(), self.inputs) else { return Ok(None) };
         let missing = || ControlError::bad_request(format!("the form needs the field {}", input.name));
-        let (wanted, fixed) = (form.values(input.name).ok_or_else(missing)?, self.fixed()?);
+        let (wanted, fixed) = (form.values(input.name).ok_or_else(missing)?, self.fixed_fields()?);
         // Another spelling of a listed address would add it, and then remove it.
         let prepared = |it: &String| Jid::parse(it.trim()).map_or_else(|_| it.clone(), |jid| jid.to_string());
         let wanted: Vec<_> = wanted.iter().map(prepared).collect();
@@ -329,25 +343,27 @@ impl Standard {
     /// Runs the command, which was sent to `domain`.
     pub(super) async fn run(
         &self,
-        context: &Context,
+        context: &AdminContext,
         caller: &Caller,
         domain: &str,
-        form: &Submitted,
-    ) -> Answer<Element> {
+        form: &SubmittedForm,
+    ) -> OperationResult<Element> {
         let (caller, mut failures) = (self.caller(caller, domain), Vec::new());
         let (mut lines, mut output) = (Vec::new(), Value::Null);
-        let calls = match self.edits(form, &self.current(context, &caller).await?)? {
+        let calls = match self.diff_calls(form, &self.current_values(context, &caller).await?)? {
             Some(edits) => edits,
-            None => self.calls(form)?.into_iter().map(|input| (self.operation, input)).collect(),
+            None => self.operation_inputs(form)?.into_iter().map(|input| (self.operation, input)).collect(),
         };
         let is_single = calls.len() == 1;
         for (operation, input) in calls {
-            let entry = Entry::named(operation)?;
+            let entry = OperationEntry::find(operation)?;
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
             match context.dispatch(&caller, operation, input.clone()).await {
                 Ok(answer) => {
-                    lines.extend(entry.lines(&input, &answer).iter().map(|line| format!("{subject}{line}")));
+                    lines.extend(
+                        entry.format_output(&input, &answer).iter().map(|line| format!("{subject}{line}")),
+                    );
                     output = answer;
                 }
                 Err(error) if is_single => return Err(error),
@@ -356,25 +372,30 @@ impl Standard {
         }
         if let Some(first) = failures.first() {
             let lines: Vec<_> = failures.iter().map(ToString::to_string).chain(lines).collect();
-            return Err(ControlError { message: fitting(&lines, false).join("; "), ..first.clone() });
+            return Err(ControlError { message: truncate_lines(&lines, false).join("; "), ..first.clone() });
         }
         if self.results.is_empty() {
-            return Ok(note(&fitting(&lines, false).join("\n")));
+            return Ok(note(&truncate_lines(&lines, false).join("\n")));
         }
         let items_max =
             form.value(ITEMS_MAX.name).and_then(|it| it.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
-        let values_of = |(name, .., values): &Shown| match self.node {
+        let values_of = |(name, .., values): &ResultField| match self.node {
             ROSTER => form.values(name).unwrap_or_default().to_vec(),
             _ => values(&output),
         };
         let values: Vec<_> = self.results.iter().map(values_of).collect();
         let is_cut = values.iter().any(|it| it.len() > items_max)
-            || self.fixed.is_empty() && output.get("has_more").is_some_and(|it| it == true);
+            || self.fixed_fields.is_empty() && output.get("has_more").is_some_and(|it| it == true);
         let fields = self.results.iter().zip(&values).map(|((name, kind, label, _), values)| {
             let values = values.iter().take(items_max).map(String::as_str).collect();
-            Field { name, kind, label, values, ..Field::default() }
+            FormField { name, kind, label, values, ..FormField::default() }
         });
-        let more = Field { name: "more", kind: "fixed", values: vec!["There are more."], ..Field::default() };
+        let more = FormField {
+            name: "more",
+            kind: "fixed",
+            values: vec!["There are more."],
+            ..FormField::default()
+        };
         let result = forms::write("result", FORM_TYPE, fields.chain(is_cut.then_some(more)));
         Ok(if self.node == ROSTER { with_roster(&result, &output) } else { result })
     }
@@ -390,11 +411,11 @@ mod tests {
             let form = forms::write(
                 "submit",
                 FORM_TYPE,
-                [Field { name, values: values.to_vec(), ..Field::default() }],
+                [FormField { name, values: values.to_vec(), ..FormField::default() }],
             );
-            let command = STANDARD.iter().find(|command| command.node == node).unwrap();
+            let command = STANDARD_COMMANDS.iter().find(|command| command.node == node).unwrap();
             assert_eq!(
-                command.calls(&Submitted::read(form.root()).unwrap()).ok().map(Value::from),
+                command.operation_inputs(&SubmittedForm::parse(form.root()).unwrap()).ok().map(Value::from),
                 expected,
                 "{node}"
             );

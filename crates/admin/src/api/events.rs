@@ -88,13 +88,13 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use stentor_entities::webhooks::Kind;
+    use stentor_entities::webhooks::WebhookEventKind;
 
     use super::*;
 
     #[test]
     fn each_kind_of_event_is_described() {
-        for (kind, _) in Kind::NAMED {
+        for (kind, _) in WebhookEventKind::NAMED {
             assert!(EVENTS.iter().any(|(_, types, _)| types.contains(kind)), "{kind}");
         }
     }

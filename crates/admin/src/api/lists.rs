@@ -3,36 +3,36 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::Entry;
+use crate::OperationEntry;
 
 /// The end of that second route.
-pub(super) const PAGE: &str = ".page";
+pub(super) const PAGE_SUFFIX: &str = ".page";
 /// The keys under which an answer has its list.
-const LISTS: [&str; 3] = ["entries", "webhooks", "scripts"];
+const LIST_KEYS: [&str; 3] = ["entries", "webhooks", "scripts"];
 /// The keys by which an entry is `after` for the next page. The first that it has counts.
-const POSITIONS: [&str; 5] = ["id", "jid", "group", "domain", "name"];
+const CURSOR_KEYS: [&str; 5] = ["id", "jid", "group", "domain", "name"];
 
-impl Entry {
+impl OperationEntry {
     /// True if its answer is a bare array.
-    pub(super) fn answers_array(&self) -> bool {
+    pub(super) fn returns_array(&self) -> bool {
         self.output_schema().get("items").is_some()
     }
 }
 
 /// The value of `after` that continues a list. `None` if the list is complete, or the answer is none.
-pub fn next_of(answer: &Value) -> Option<&Value> {
+pub fn next_cursor(output: &Value) -> Option<&Value> {
     let of_last = || {
-        answer.get("has_more").filter(|has_more| **has_more == true)?;
-        let last = answer.get("entries")?.as_array()?.last()?;
-        POSITIONS.into_iter().find_map(|key| last.get(key))
+        output.get("has_more").filter(|has_more| **has_more == true)?;
+        let last = output.get("entries")?.as_array()?.last()?;
+        CURSOR_KEYS.into_iter().find_map(|key| last.get(key))
     };
-    answer.get("next").or_else(of_last).filter(|next| !next.is_null())
+    output.get("next").or_else(of_last).filter(|next| !next.is_null())
 }
 
 /// Adds the missing keys to an answer, if it is a list.
-pub(super) fn complete(answer: &mut Value) {
-    let next = next_of(answer).cloned();
-    let Some((object, list)) = answer.as_object_mut().and_then(with_list) else { return };
+pub(super) fn add_paging_keys(output: &mut Value) {
+    let next = next_cursor(output).cloned();
+    let Some((object, list)) = output.as_object_mut().and_then(with_list) else { return };
     object.entry("has_more").or_insert(next.is_some().into());
     object.insert("next".to_owned(), next.into());
     if let Some(list) = list {
@@ -41,7 +41,7 @@ pub(super) fn complete(answer: &mut Value) {
 }
 
 /// The same for the schema of an answer.
-pub(super) fn complete_schema(schema: &mut Value) {
+pub(super) fn add_paging_schema(schema: &mut Value) {
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
     let Some((properties, list)) = properties.and_then(with_list) else { return };
     properties.extend(list.map(|list| ("entries".to_owned(), list)));
@@ -57,7 +57,7 @@ pub(super) fn complete_schema(schema: &mut Value) {
 
 /// The object if it has a list, and a copy of that list if its key is not `entries`.
 fn with_list(object: &mut Map<String, Value>) -> Option<(&mut Map<String, Value>, Option<Value>)> {
-    let key = LISTS.into_iter().find(|key| object.contains_key(*key))?;
+    let key = LIST_KEYS.into_iter().find(|key| object.contains_key(*key))?;
     let list = object.get(key).filter(|_| key != "entries").cloned();
     Some((object, list))
 }

@@ -16,30 +16,30 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-pub use lists::next_of;
+pub use lists::next_cursor;
 
-use crate::limits::HTTP_BODY_TIME;
+use crate::limits::HTTP_BODY_TIMEOUT;
 use crate::listener::client_address;
-use crate::{Caller, Context, ControlError, Entry, json, read_body};
+use crate::{AdminContext, Caller, ControlError, OperationEntry, json, read_body};
 
 /// The header that stands for the field [`IDEMPOTENCY_FIELD`].
 const IDEMPOTENCY_HEADER: &str = "Idempotency-Key";
 const IDEMPOTENCY_FIELD: &str = "idempotency_key";
 
 /// An answer that is no output.
-struct Refusal {
+struct ApiError {
     status: u16,
     kind: Value,
     message: String,
 }
 
-impl Refusal {
+impl ApiError {
     fn new(status: u16, kind: &str, message: impl Into<String>) -> Self {
         Self { status, kind: kind.into(), message: message.into() }
     }
 
-    fn response(self) -> HttpResponse {
-        let mut response = respond(self.status);
+    fn into_response(self) -> HttpResponse {
+        let mut response = response_builder(self.status);
         match self.status {
             401 => response.insert_header((WWW_AUTHENTICATE, "Bearer")),
             429 | 503 => response.insert_header((RETRY_AFTER, "1")),
@@ -49,13 +49,13 @@ impl Refusal {
     }
 }
 
-impl From<ControlError> for Refusal {
+impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
-        Self { status: error.status(), kind: json!(error.kind), message: error.message }
+        Self { status: error.http_status(), kind: json!(error.kind), message: error.message }
     }
 }
 
-fn respond(status: u16) -> HttpResponseBuilder {
+fn response_builder(status: u16) -> HttpResponseBuilder {
     let mut response =
         HttpResponse::build(StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR));
     response.insert_header((CACHE_CONTROL, "no-store")).insert_header(("X-Content-Type-Options", "nosniff"));
@@ -69,82 +69,95 @@ pub(crate) fn routes(routes: &mut web::ServiceConfig) {
 }
 
 /// The answer for a path that the port does not have.
-pub(crate) async fn no_route() -> HttpResponse {
-    Refusal::new(404, "not-found", "there is nothing at this path").response()
+pub(crate) async fn handle_not_found() -> HttpResponse {
+    ApiError::new(404, "not-found", "there is nothing at this path").into_response()
 }
 
-fn wrong_method(allowed: &'static str) -> HttpResponse {
+fn method_not_allowed(allowed: &'static str) -> HttpResponse {
     let message = format!("this path takes only {allowed}");
-    respond(405).insert_header((ALLOW, allowed)).json(json!({ "error": message, "kind": "bad-request" }))
+    response_builder(405)
+        .insert_header((ALLOW, allowed))
+        .json(json!({ "error": message, "kind": "bad-request" }))
 }
 
 /// It says nothing about this server, so it needs no token.
 async fn description(request: HttpRequest) -> HttpResponse {
     static TEXT: LazyLock<String> = LazyLock::new(|| openapi::description().to_string());
     match *request.method() {
-        Method::GET | Method::HEAD => respond(200).content_type("application/json").body(TEXT.as_str()),
-        _ => wrong_method("GET, HEAD"),
+        Method::GET | Method::HEAD => {
+            response_builder(200).content_type("application/json").body(TEXT.as_str())
+        }
+        _ => method_not_allowed("GET, HEAD"),
     }
 }
 
-async fn operation(request: HttpRequest, body: web::Payload, context: web::Data<Context>) -> HttpResponse {
+async fn operation(
+    request: HttpRequest,
+    body: web::Payload,
+    context: web::Data<AdminContext>,
+) -> HttpResponse {
     if request.method() != Method::POST {
-        return wrong_method("POST");
+        return method_not_allowed("POST");
     }
     match answer(&request, body, &context).await {
-        Ok(output) => respond(200).json(output),
-        Err(refusal) => refusal.response(),
+        Ok(output) => response_builder(200).json(output),
+        Err(refusal) => refusal.into_response(),
     }
 }
 
-async fn answer(request: &HttpRequest, body: web::Payload, context: &Context) -> Result<Value, Refusal> {
+async fn answer(
+    request: &HttpRequest,
+    body: web::Payload,
+    context: &AdminContext,
+) -> Result<Value, ApiError> {
     let caller = authenticate(request, context).await?;
     let name = request.match_info().query("operation");
-    let paged = name.strip_suffix(lists::PAGE).and_then(|name| Entry::named(name).ok());
-    let paged = paged.filter(|entry| entry.answers_array());
-    let entry = paged.map_or_else(|| Entry::named(name), Ok)?;
-    caller.expect_role(&entry.about)?;
+    let paged = name.strip_suffix(lists::PAGE_SUFFIX).and_then(|name| OperationEntry::find(name).ok());
+    let paged = paged.filter(|entry| entry.returns_array());
+    let entry = paged.map_or_else(|| OperationEntry::find(name), Ok)?;
+    caller.require_role(&entry.metadata)?;
     let caller = context.admit(caller)?;
     let input = input(request, body, entry, &caller).await?;
     let context = context.clone();
     // The operation goes on if the client leaves.
-    let answer = tokio::spawn(async move { context.dispatch(&caller, entry.about.name, input).await });
+    let answer = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
     let answer = answer.await.map_err(|_| ControlError::failed())??;
     let mut answer = if paged.is_some() { json!({ "entries": answer }) } else { answer };
-    lists::complete(&mut answer);
+    lists::add_paging_keys(&mut answer);
     Ok(answer)
 }
 
-async fn authenticate(request: &HttpRequest, context: &Context) -> Result<Caller, Refusal> {
+async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<Caller, ApiError> {
     let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer =
         header.and_then(|it| it.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
     let Some((_, text)) = bearer else {
         let message = "send a token in the header `Authorization: Bearer`; `stentor token create` makes one";
-        return Err(Refusal::new(401, "unauthorized", message));
+        return Err(ApiError::new(401, "unauthorized", message));
     };
-    let caller = context.caller_of_secret(text.trim(), client_address(request, context)).await?;
-    caller.ok_or_else(|| Refusal::new(401, "unauthorized", "the token is wrong, has expired, or was revoked"))
+    let caller = context.authenticate_token(text.trim(), client_address(request, context)).await?;
+    caller
+        .ok_or_else(|| ApiError::new(401, "unauthorized", "the token is wrong, has expired, or was revoked"))
 }
 
 async fn input(
     request: &HttpRequest,
     body: web::Payload,
-    entry: &Entry,
+    entry: &OperationEntry,
     caller: &Caller,
-) -> Result<Value, Refusal> {
-    let (header, bytes_max) = (|name| request.headers().get(name), entry.about.input_bytes_max);
+) -> Result<Value, ApiError> {
+    let (header, bytes_max) = (|name| request.headers().get(name), entry.metadata.input_bytes_max);
     let too_large = || {
-        Refusal::new(413, "too-large", format!("the body of this operation has at most {bytes_max} bytes"))
+        ApiError::new(413, "too-large", format!("the body of this operation has at most {bytes_max} bytes"))
     };
     let length = header(CONTENT_LENGTH.as_str()).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     if length.is_some_and(|length| length > bytes_max as u64) {
         return Err(too_large());
     }
-    let bytes = timeout(HTTP_BODY_TIME, read_body(body, bytes_max, Some(caller))).await;
-    let bytes = bytes.map_err(|_| Refusal::new(408, "timed-out", "the body did not arrive in time"))?;
+    let bytes = timeout(HTTP_BODY_TIMEOUT, read_body(body, bytes_max, Some(caller))).await;
+    let bytes = bytes.map_err(|_| ApiError::new(408, "timed-out", "the body did not arrive in time"))?;
     let mut fields = json::read(&bytes?.ok_or_else(too_large)?)?;
-    if let Some(key) = header(IDEMPOTENCY_HEADER).filter(|_| takes_key(entry)) {
+    if let Some(key) = header(IDEMPOTENCY_HEADER).filter(|_| accepts_idempotency_key(entry)) {
         let key = key
             .to_str()
             .map_err(|_| ControlError::bad_request("an idempotency key in a header must be ASCII"))?;
@@ -153,7 +166,7 @@ async fn input(
     Ok(fields.into())
 }
 
-fn takes_key(entry: &Entry) -> bool {
+fn accepts_idempotency_key(entry: &OperationEntry) -> bool {
     (entry.arguments)(clap::Command::new(""))
         .get_arguments()
         .any(|argument| argument.get_id() == IDEMPOTENCY_FIELD)

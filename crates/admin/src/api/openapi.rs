@@ -3,11 +3,11 @@
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{IDEMPOTENCY_HEADER, events, lists, takes_key};
-use crate::{Effect, Entry, OPERATIONS};
+use super::{IDEMPOTENCY_HEADER, accepts_idempotency_key, events, lists};
+use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 /// The statuses of refusals, with their meanings.
-const REFUSALS: [(&str, &str); 12] = [
+const ERROR_STATUSES: [(&str, &str); 12] = [
     ("400", "The input cannot be understood."),
     ("401", "There is no token, or it is not valid."),
     ("403", "The token's role or domain does not allow this."),
@@ -23,24 +23,24 @@ const REFUSALS: [(&str, &str); 12] = [
 ];
 
 pub(super) fn description() -> Value {
-    let offered = OPERATIONS.iter().filter(|entry| !entry.about.is_local);
+    let offered = OPERATIONS.iter().filter(|entry| !entry.metadata.is_local);
     let settings =
         SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     let mut named = settings.for_serialize().into_generator();
     let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
     let (mut schemas, mut paths) = (named.take_definitions(true), Map::new());
     for (entry, output) in outputs {
-        let name = entry.about.name;
-        if let Some(own) = name_in(&output).and_then(|name| schemas.get_mut(name)) {
-            lists::complete_schema(own);
+        let name = entry.metadata.name;
+        if let Some(own) = referenced_name(&output).and_then(|name| schemas.get_mut(name)) {
+            lists::add_paging_schema(own);
         }
         paths.insert(format!("/api/v1/{name}"), path(entry, name, &output));
-        if let Some(page) = output.get("items").and_then(name_in).map(|item| format!("{item}Page")) {
+        if let Some(page) = output.get("items").and_then(referenced_name).map(|item| format!("{item}Page")) {
             let reference = json!({ "$ref": format!("#/components/schemas/{page}") });
             let mut schema = json!({ "type": "object", "required": [], "properties": { "entries": output } });
-            lists::complete_schema(&mut schema);
+            lists::add_paging_schema(&mut schema);
             schemas.insert(page, schema);
-            let name = format!("{name}{}", lists::PAGE);
+            let name = format!("{name}{}", lists::PAGE_SUFFIX);
             paths.insert(format!("/api/v1/{name}"), path(entry, &name, &reference));
         }
     }
@@ -58,7 +58,7 @@ pub(super) fn description() -> Value {
     );
     let error = json!({ "$ref": "#/components/schemas/Error" });
     let refusals: Map<_, _> =
-        REFUSALS.iter().map(|(status, text)| ((*status).into(), response(text, &error))).collect();
+        ERROR_STATUSES.iter().map(|(status, text)| ((*status).into(), response(text, &error))).collect();
     let mut description = json!({
         "openapi": "3.1.0",
         "info": {
@@ -111,15 +111,15 @@ fn response(text: &str, schema: &Value) -> Value {
 }
 
 /// The name of the schema to which this one refers.
-fn name_in(schema: &Value) -> Option<&str> {
+fn referenced_name(schema: &Value) -> Option<&str> {
     schema.get("$ref")?.as_str()?.rsplit('/').next()
 }
 
-fn path(entry: &Entry, name: &str, output: &Value) -> Value {
-    let (about, input) = (&entry.about, entry.input_schema());
+fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
+    let (metadata, input) = (&entry.metadata, entry.input_schema());
     let refusal =
         |status: &str| (status.to_owned(), json!({ "$ref": format!("#/components/responses/{status}") }));
-    let mut responses: Map<_, _> = REFUSALS.iter().map(|(status, _)| refusal(status)).collect();
+    let mut responses: Map<_, _> = ERROR_STATUSES.iter().map(|(status, _)| refusal(status)).collect();
     responses.insert("200".to_owned(), response("Done. All changes are on disk.", output));
     let key = json!({
         "name": IDEMPOTENCY_HEADER,
@@ -127,23 +127,23 @@ fn path(entry: &Entry, name: &str, output: &Value) -> Value {
         "description": "The same as the field idempotency_key.",
         "schema": { "type": "string" },
     });
-    let effect = match about.effect {
-        Effect::Reads => "reads",
-        Effect::Discloses => "discloses",
-        Effect::Changes => "changes",
-        Effect::Destroys => "destroys",
-        Effect::Stops => "stops",
+    let effect = match metadata.effect {
+        OperationEffect::Reads => "reads",
+        OperationEffect::Discloses => "discloses",
+        OperationEffect::Changes => "changes",
+        OperationEffect::Destroys => "destroys",
+        OperationEffect::Stops => "stops",
     };
     let help = input.get("description").and_then(Value::as_str).unwrap_or_default();
     json!({
         "post": {
             "operationId": name,
-            "tags": [about.name.split('.').next()],
+            "tags": [metadata.name.split('.').next()],
             "summary": entry.summary(),
-            "description": format!("{help}\n\nIt needs the role `{}`.", about.role),
-            "x-role": about.role,
+            "description": format!("{help}\n\nIt needs the role `{}`.", metadata.role),
+            "x-role": metadata.role,
             "x-effect": effect,
-            "parameters": Vec::from_iter(takes_key(entry).then_some(key)),
+            "parameters": Vec::from_iter(accepts_idempotency_key(entry).then_some(key)),
             "requestBody": {
                 "required": input.get("required").is_some(),
                 "content": { "application/json": { "schema": input } },
@@ -179,12 +179,12 @@ mod tests {
         let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and a command: `user.add` \
             is `stentor user create`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the answers.\n"
             .to_owned();
-        for entry in OPERATIONS.iter().filter(|entry| !entry.about.is_local) {
+        for entry in OPERATIONS.iter().filter(|entry| !entry.metadata.is_local) {
             page += &format!(
                 "\n## `{}`\n\n{}. It needs the role `{}`.\n",
-                entry.about.name,
+                entry.metadata.name,
                 entry.summary(),
-                entry.about.role
+                entry.metadata.role
             );
             let (settings, fields): (Vec<_>, Vec<_>) =
                 entry.fields().into_iter().partition(|it| it.is_setting);

@@ -5,31 +5,33 @@ use std::io::{self, IsTerminal as _, Write as _};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use rustix::process::{getpgrp, getpid};
 
-use super::words::{EXAMPLES, RENAMED};
-use super::{Failure, Terminal};
+use super::aliases::{EXAMPLES, RENAMED};
+use super::{CliError, CliSession};
 use crate::operations::GROUPS;
-use crate::{ControlErrorKind, Effect, Entry, OPERATIONS};
+use crate::{ControlErrorKind, OPERATIONS, OperationEffect, OperationEntry};
 
 const YES: &str = "yes";
 
 /// Adds the commands of the table to the program's own. A group that the program has already is extended.
 pub fn add_commands(program: Command) -> Command {
-    let entries = OPERATIONS.iter().filter(|entry| entry.about.part_of.is_none());
-    entries.fold(program, |program, entry| match RENAMED.iter().find(|(old, _)| *old == entry.about.name) {
-        Some((old, new)) => add(add(program, entry, new, 0), entry, old, 0),
-        None => add(program, entry, entry.about.name, 0),
+    let entries = OPERATIONS.iter().filter(|entry| entry.metadata.part_of.is_none());
+    entries.fold(program, |program, entry| {
+        match RENAMED.iter().find(|(old, _)| *old == entry.metadata.name) {
+            Some((old, new)) => add(add(program, entry, new, 0), entry, old, 0),
+            None => add(program, entry, entry.metadata.name, 0),
+        }
     })
 }
 
-fn is_old(name: &str) -> bool {
+fn is_deprecated(name: &str) -> bool {
     RENAMED.iter().any(|(old, _)| *old == name)
 }
 
 /// Adds the words of `name` from the byte `from` on.
-fn add(mut parent: Command, entry: &'static Entry, name: &'static str, from: usize) -> Command {
+fn add(mut parent: Command, entry: &'static OperationEntry, name: &'static str, from: usize) -> Command {
     let rest = name.get(from..).unwrap_or_default();
     let Some((word, _)) = rest.split_once('.') else {
-        return parent.subcommand(with_examples(command(entry, rest), name).hide(is_old(name)));
+        return parent.subcommand(with_examples(command(entry, rest), name).hide(is_deprecated(name)));
     };
     let path = name.get(..from + word.len()).unwrap_or_default();
     if parent.find_subcommand(word).is_none() {
@@ -44,13 +46,13 @@ fn add(mut parent: Command, entry: &'static Entry, name: &'static str, from: usi
     parent
 }
 
-fn command(entry: &Entry, word: &'static str) -> Command {
+fn command(entry: &OperationEntry, word: &'static str) -> Command {
     let command = (entry.arguments)(Command::new(word)).mut_args(|argument| match argument.get_long() {
         Some("host") => argument.long("domain").alias("host").value_name("DOMAIN"),
         _ => argument,
     });
     let yes = Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask first");
-    command.args((entry.about.effect == Effect::Destroys).then_some(yes))
+    command.args((entry.metadata.effect == OperationEffect::Destroys).then_some(yes))
 }
 
 fn with_examples(command: Command, name: &str) -> Command {
@@ -62,14 +64,14 @@ fn with_examples(command: Command, name: &str) -> Command {
 
 /// The operation that a command line names, with its arguments.
 #[derive(Debug)]
-pub struct Chosen<'a> {
-    entry: &'static Entry,
+pub struct ParsedCommand<'a> {
+    entry: &'static OperationEntry,
     matches: &'a ArgMatches,
     /// The words of the command, with dots between them.
     name: String,
 }
 
-impl<'a> Chosen<'a> {
+impl<'a> ParsedCommand<'a> {
     /// `None` if the command is one of the program's own.
     pub fn find(mut matches: &'a ArgMatches) -> Option<Self> {
         let mut words = Vec::new();
@@ -79,7 +81,7 @@ impl<'a> Chosen<'a> {
         }
         let name = words.join(".");
         let operation = RENAMED.iter().find(|(_, new)| *new == name).map_or(&*name, |(old, _)| old);
-        let entry = Entry::named(operation).ok().filter(|entry| entry.about.part_of.is_none())?;
+        let entry = OperationEntry::find(operation).ok().filter(|entry| entry.metadata.part_of.is_none())?;
         Some(Self { entry, matches, name })
     }
 
@@ -87,29 +89,34 @@ impl<'a> Chosen<'a> {
     ///
     /// # Errors
     /// It has failed.
-    pub fn run(self, terminal: &mut Terminal) -> Result<(), Failure> {
+    pub fn run(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let is_set = |flag| matches!(self.matches.try_get_one(flag), Ok(Some(true)));
-        let is_final = self.entry.about.effect == Effect::Destroys && !is_set("dry_run");
-        if is_final && !is_set(YES) && !is_old(&self.name) && !terminal.output.is_json && is_typed() {
-            terminal.connect()?;
+        let is_final = self.entry.metadata.effect == OperationEffect::Destroys && !is_set("dry_run");
+        if is_final
+            && !is_set(YES)
+            && !is_deprecated(&self.name)
+            && !cli_session.output.is_json
+            && is_interactive()
+        {
+            cli_session.connect()?;
             confirm(&self.entry.summary())?;
         }
-        (self.entry.command)(self.matches, terminal)
+        (self.entry.command)(self.matches, cli_session)
     }
 }
 
 /// True if a person has typed the command. A script may have a terminal too, but its commands lead no process group.
-fn is_typed() -> bool {
+fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal() && getpgrp() == getpid()
 }
 
-fn confirm(summary: &str) -> Result<(), Failure> {
+fn confirm(summary: &str) -> Result<(), CliError> {
     const FINAL: &str = ". This cannot be undone";
     write!(io::stderr(), "{}{FINAL}. Go on? [y/N] ", summary.trim_end_matches(FINAL))?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-    is_agreed.then_some(()).ok_or_else(|| Failure::new(ControlErrorKind::Refused, "nothing was done"))
+    is_agreed.then_some(()).ok_or_else(|| CliError::new(ControlErrorKind::Refused, "nothing was done"))
 }
 
 #[cfg(test)]
@@ -120,8 +127,8 @@ mod tests {
     fn each_operation_has_one_name_and_a_help() {
         add_commands(Command::new("stentor")).debug_assert();
         for entry in OPERATIONS {
-            let name = entry.about.name;
-            assert_eq!(OPERATIONS.iter().filter(|other| other.about.name == name).count(), 1, "{name}");
+            let name = entry.metadata.name;
+            assert_eq!(OPERATIONS.iter().filter(|other| other.metadata.name == name).count(), 1, "{name}");
             assert!(!entry.summary().is_empty(), "{name}");
             assert!(entry.fields().iter().all(|field| !field.description.is_empty()), "{name}");
         }

@@ -13,14 +13,14 @@ pub fn is_hidden(character: char) -> bool {
 pub fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     // Writing to a String never fails.
-    let _ = Escaping(&mut escaped).write_str(text);
+    let _ = ControlCharEscaper(&mut escaped).write_str(text);
     escaped
 }
 
 /// Writes hidden characters as JSON's escapes, `\u001b`, which people read as well.
-pub struct Escaping<W>(pub W);
+pub struct ControlCharEscaper<W>(pub W);
 
-impl<W: fmt::Write> fmt::Write for Escaping<W> {
+impl<W: fmt::Write> fmt::Write for ControlCharEscaper<W> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let mut rest = text;
         while let Some((at, character)) = rest.char_indices().find(|(_, character)| is_hidden(*character)) {

@@ -4,16 +4,16 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use std::process::ExitCode;
 
 use serde::Serialize;
-use stentor_config::{ConfigError, Mistakes};
+use stentor_config::{ConfigDiagnostics, ConfigError};
 
 use super::escaped;
-use crate::socket::ClientError;
+use crate::socket::ControlClientError;
 use crate::{ControlError, ControlErrorKind};
 
 /// The kind of a failure, for programs. It decides the exit code, which `--help` lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum FailureKind {
+pub enum CliErrorKind {
     /// The command line cannot be understood.
     Usage,
     /// The configuration is missing or has mistakes.
@@ -25,7 +25,7 @@ pub enum FailureKind {
     Refused(ControlErrorKind),
 }
 
-impl FailureKind {
+impl CliErrorKind {
     fn exit_code(self) -> u8 {
         match self {
             Self::Refused(_) => 1,
@@ -38,138 +38,144 @@ impl FailureKind {
 
 /// Why a command failed.
 #[derive(Clone, Debug)]
-pub struct Failure {
+pub struct CliError {
     /// The kind, for programs.
-    pub kind: FailureKind,
+    pub kind: CliErrorKind,
     /// The reason, for people.
     pub message: String,
     /// Mistakes of the configuration, as objects.
-    pub mistakes: Vec<serde_json::Value>,
+    pub diagnostics: Vec<serde_json::Value>,
 }
 
-impl Failure {
+impl CliError {
     /// A failure of this kind.
-    pub fn of(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), mistakes: Vec::new() }
+    pub fn with_kind(kind: CliErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), diagnostics: Vec::new() }
     }
 
     /// A refusal by the server or the system.
     pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
-        Self::of(FailureKind::Refused(kind), message)
+        Self::with_kind(CliErrorKind::Refused(kind), message)
     }
 }
 
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
+impl From<ControlClientError> for CliError {
+    fn from(error: ControlClientError) -> Self {
         let message = error.to_string();
         match error {
-            ClientError::NotRunning { .. } => Self::of(FailureKind::NotRunning, message),
-            ClientError::Forbidden { .. } => Self::new(ControlErrorKind::Forbidden, message),
+            ControlClientError::NotRunning { .. } => Self::with_kind(CliErrorKind::NotRunning, message),
+            ControlClientError::Forbidden { .. } => Self::new(ControlErrorKind::Forbidden, message),
             // The request may have been carried out or not.
-            ClientError::Broken(_) | ClientError::Silent(_) => Self::new(ControlErrorKind::TimedOut, message),
-            ClientError::Refused(refused) => refused.into(),
+            ControlClientError::ConnectionLost(_) | ControlClientError::TimedOut(_) => {
+                Self::new(ControlErrorKind::TimedOut, message)
+            }
+            ControlClientError::Rejected(refused) => refused.into(),
         }
     }
 }
 
-impl From<ControlError> for Failure {
+impl From<ControlError> for CliError {
     fn from(error: ControlError) -> Self {
-        Self { mistakes: error.mistakes, ..Self::new(error.kind, error.message) }
+        Self { diagnostics: error.diagnostics, ..Self::new(error.kind, error.message) }
     }
 }
 
-impl From<ConfigError> for Failure {
+impl From<ConfigError> for CliError {
     fn from(error: ConfigError) -> Self {
-        let mistakes = match &error {
+        let diagnostics = match &error {
             ConfigError::Unreadable { .. } => Vec::new(),
-            ConfigError::Mistakes(mistakes) => mistakes.to_json(),
+            ConfigError::Invalid(diagnostics) => diagnostics.to_json(),
         };
-        Self { mistakes, ..Self::of(FailureKind::Configuration, error.to_string()) }
+        Self { diagnostics, ..Self::with_kind(CliErrorKind::Configuration, error.to_string()) }
     }
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for CliError {
     fn from(error: io::Error) -> Self {
-        Self::new(ControlErrorKind::of(&error), error.to_string())
+        Self::new(ControlErrorKind::from_io_error(&error), error.to_string())
     }
 }
 
 /// The output of a command.
 #[derive(Clone, Copy, Debug)]
-pub struct Output {
+pub struct CliOutput {
     /// Whether it is JSON.
     pub is_json: bool,
 }
 
-impl Output {
-    /// Prints `data` as JSON, or the lines that `people` makes of it.
+impl CliOutput {
+    /// Prints `data` as JSON, or the lines that `format_text` makes of it.
     pub fn print<T: Serialize>(
         &self,
         data: &T,
-        people: impl FnOnce(&T) -> Vec<String>,
-    ) -> Result<(), Failure> {
+        format_text: impl FnOnce(&T) -> Vec<String>,
+    ) -> Result<(), CliError> {
         // This function is compiled for each operation, so it leaves the work to others.
-        if self.is_json { write_json(serde_json::to_string_pretty(data)) } else { write_lines(&people(data)) }
+        if self.is_json {
+            write_json(serde_json::to_string_pretty(data))
+        } else {
+            write_lines(&format_text(data))
+        }
     }
 
     /// Prints a warning, after the mistakes that caused it.
-    pub fn warning(&self, text: &str, mistakes: Option<&Mistakes>) {
+    pub fn print_warning(&self, text: &str, diagnostics: Option<&ConfigDiagnostics>) {
         if self.is_json {
-            let mistakes = mistakes.map(Mistakes::to_json).unwrap_or_default();
-            return tell([object(serde_json::json!({ "warning": text }), &mistakes).to_string()]);
+            let diagnostics = diagnostics.map(ConfigDiagnostics::to_json).unwrap_or_default();
+            return write_stderr([object(serde_json::json!({ "warning": text }), &diagnostics).to_string()]);
         }
-        let lines = mistakes.map(Mistakes::lines).unwrap_or_default();
-        tell(
+        let lines = diagnostics.map(ConfigDiagnostics::lines).unwrap_or_default();
+        write_stderr(
             lines.iter().map(String::as_str).chain([text]).map(|line| format!("stentor: {}", escaped(line))),
         );
     }
 
     /// Prints how far a long command is.
-    pub fn progress(&self, text: &str) {
+    pub fn print_progress(&self, text: &str) {
         match self.is_json {
-            true => tell([serde_json::json!({ "progress": text }).to_string()]),
-            false => tell([format!("stentor: {text}")]),
+            true => write_stderr([serde_json::json!({ "progress": text }).to_string()]),
+            false => write_stderr([format!("stentor: {text}")]),
         }
     }
 
     /// Prints why a command failed, and returns the exit code.
-    pub fn failure(&self, failure: &Failure) -> ExitCode {
+    pub fn print_error(&self, cli_error: &CliError) -> ExitCode {
         if self.is_json {
-            let told = serde_json::json!({ "error": failure.message, "kind": failure.kind });
-            tell([object(told, &failure.mistakes).to_string()]);
+            let report = serde_json::json!({ "error": cli_error.message, "kind": cli_error.kind });
+            write_stderr([object(report, &cli_error.diagnostics).to_string()]);
         } else {
-            tell(failure.message.lines().map(|line| format!("stentor: {}", escaped(line))));
+            write_stderr(cli_error.message.lines().map(|line| format!("stentor: {}", escaped(line))));
         }
-        ExitCode::from(failure.kind.exit_code())
+        ExitCode::from(cli_error.kind.exit_code())
     }
 }
 
-/// Adds the mistakes to the object `told`, if there are any.
-fn object(mut told: serde_json::Value, mistakes: &[serde_json::Value]) -> serde_json::Value {
-    if let Some(object) = told.as_object_mut().filter(|_| !mistakes.is_empty()) {
-        object.insert("mistakes".to_owned(), mistakes.into());
+/// Adds the mistakes to the object `report`, if there are any.
+fn object(mut report: serde_json::Value, diagnostics: &[serde_json::Value]) -> serde_json::Value {
+    if let Some(object) = report.as_object_mut().filter(|_| !diagnostics.is_empty()) {
+        object.insert("mistakes".to_owned(), diagnostics.into());
     }
-    told
+    report
 }
 
 /// Writes to the standard error output. Errors are ignored, since there is no other place to report them.
-fn tell(lines: impl IntoIterator<Item = String>) {
+fn write_stderr(lines: impl IntoIterator<Item = String>) {
     let mut error = io::stderr().lock();
     let _ = lines.into_iter().try_for_each(|line| writeln!(error, "{line}"));
 }
 
-fn write_json(text: serde_json::Result<String>) -> Result<(), Failure> {
-    let text = text.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?;
+fn write_json(text: serde_json::Result<String>) -> Result<(), CliError> {
+    let text = text.map_err(|error| CliError::new(ControlErrorKind::Fault, error.to_string()))?;
     write([text.as_bytes(), b"\n"].into_iter())
 }
 
-fn write_lines(lines: &[String]) -> Result<(), Failure> {
+fn write_lines(lines: &[String]) -> Result<(), CliError> {
     let lines: Vec<_> = lines.iter().map(|line| format!("{}\n", escaped(line))).collect();
     write(lines.iter().map(String::as_bytes))
 }
 
 /// Writes to the standard output. It is no failure if the reader has closed it, as `head` does.
-pub fn write<'a>(mut parts: impl Iterator<Item = &'a [u8]>) -> Result<(), Failure> {
+pub fn write<'a>(mut parts: impl Iterator<Item = &'a [u8]>) -> Result<(), CliError> {
     let mut out = BufWriter::new(io::stdout().lock());
     let written = parts.try_for_each(|part| out.write_all(part)).and_then(|()| out.flush());
     match written {

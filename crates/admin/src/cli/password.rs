@@ -4,12 +4,12 @@ use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use stentor_files::TextReader;
-use stentor_runtime::PASSWORD_LENGTH_ADVISED;
+use stentor_runtime::PASSWORD_LENGTH_RECOMMENDED;
 use stentor_xmpp::{BareJid, prepare_password};
 
-use super::output::{Failure, Output};
+use super::output::{CliError, CliOutput};
 use crate::ControlErrorKind;
-use crate::inputs::Password;
+use crate::inputs::PasswordInput;
 
 /// The longest line that is read. A password has at most 4,096 bytes and a token 16,384, so one that was cut here is refused anyway.
 const LINE_BYTES_MAX: u64 = 32_768;
@@ -18,10 +18,14 @@ const LINE_BYTES_MAX: u64 = 32_768;
 const INTERRUPT: u8 = 3;
 
 /// The password for `jid`.
-pub(super) fn read(arguments: &Password, jid: &BareJid, output: &Output) -> Result<Password, Failure> {
+pub(super) fn read(
+    arguments: &PasswordInput,
+    jid: &BareJid,
+    output: &CliOutput,
+) -> Result<PasswordInput, CliError> {
     let stdin = io::stdin();
     let password = if let Some(password) = &arguments.password {
-        output.warning(
+        output.print_warning(
             "other users can see --password in the list of processes, and the shell's history keeps it; leave \
              it out to type the password",
             None,
@@ -30,62 +34,63 @@ pub(super) fn read(arguments: &Password, jid: &BareJid, output: &Output) -> Resu
     } else if arguments.password_stdin || !stdin.is_terminal() {
         line(&mut BufReader::new(TextReader::new(stdin.lock())))?
     } else {
-        ask_twice(jid)?
+        prompt_twice(jid)?
     };
     prepare_password(&password).map_err(|error| refused(error.to_string()))?;
-    if password.chars().count() < PASSWORD_LENGTH_ADVISED {
-        let text = format!("a password of fewer than {PASSWORD_LENGTH_ADVISED} characters is easy to guess");
-        output.warning(&text, None);
+    if password.chars().count() < PASSWORD_LENGTH_RECOMMENDED {
+        let text =
+            format!("a password of fewer than {PASSWORD_LENGTH_RECOMMENDED} characters is easy to guess");
+        output.print_warning(&text, None);
     }
-    Ok(Password::new(password))
+    Ok(PasswordInput::new(password))
 }
 
 /// A password or token that is only tried, so it may break the rules for new ones. It may be missing.
-pub(super) fn read_to_try(arguments: &Password, jid: &BareJid) -> Result<Password, Failure> {
+pub(super) fn read_unvalidated(arguments: &PasswordInput, jid: &BareJid) -> Result<PasswordInput, CliError> {
     let stdin = io::stdin();
     let password = if arguments.password_stdin {
         Some(line(&mut BufReader::new(TextReader::new(stdin.lock())))?)
     } else if arguments.is_missing() && stdin.is_terminal() {
-        Some(ask(&format!("Password or token of {jid}, or nothing: "), line_or_nothing)?)
+        Some(prompt_hidden(&format!("Password or token of {jid}, or nothing: "), read_optional_line)?)
             .filter(|it| !it.is_empty())
     } else {
         arguments.password.clone()
     };
-    Ok(Password { password, password_stdin: false })
+    Ok(PasswordInput { password, password_stdin: false })
 }
 
-fn refused(why: impl Into<String>) -> Failure {
-    Failure::new(ControlErrorKind::Refused, why)
+fn refused(why: impl Into<String>) -> CliError {
+    CliError::new(ControlErrorKind::Refused, why)
 }
 
-fn ask_twice(jid: &BareJid) -> Result<String, Failure> {
-    let first = ask(&format!("Password for {jid}: "), line)?;
-    let second = ask("Repeat it: ", line)?;
+fn prompt_twice(jid: &BareJid) -> Result<String, CliError> {
+    let first = prompt_hidden(&format!("Password for {jid}: "), line)?;
+    let second = prompt_hidden("Repeat it: ", line)?;
     if first == second { Ok(first) } else { Err(refused("the two passwords differ")) }
 }
 
-fn ask(
+fn prompt_hidden(
     prompt: &str,
-    read: fn(&mut io::StdinLock<'static>) -> Result<String, Failure>,
-) -> Result<String, Failure> {
+    read: fn(&mut io::StdinLock<'static>) -> Result<String, CliError>,
+) -> Result<String, CliError> {
     // This comes before the prompt, since it discards everything that was typed so far.
-    let silence = Silence::begin();
+    let echo_guard = NoEchoGuard::new();
     eprint!("{prompt}");
     io::stderr().flush()?;
     let password = read(&mut io::stdin().lock());
-    drop(silence);
+    drop(echo_guard);
     eprintln!();
     password
 }
 
 /// The first line, which must not be empty.
-fn line(input: &mut impl BufRead) -> Result<String, Failure> {
+fn line(input: &mut impl BufRead) -> Result<String, CliError> {
     let text = "no password was given: type one, or pass it on standard input with --password-stdin";
-    Some(line_or_nothing(input)?).filter(|line| !line.is_empty()).ok_or_else(|| refused(text))
+    Some(read_optional_line(input)?).filter(|line| !line.is_empty()).ok_or_else(|| refused(text))
 }
 
 /// The first line, without its end.
-fn line_or_nothing(input: &mut impl BufRead) -> Result<String, Failure> {
+fn read_optional_line(input: &mut impl BufRead) -> Result<String, CliError> {
     let mut input = input.take(LINE_BYTES_MAX);
     let mut line = Vec::new();
     loop {
@@ -110,29 +115,29 @@ fn line_or_nothing(input: &mut impl BufRead) -> Result<String, Failure> {
 
 /// The terminal without echo. Signals are off too, since a program that Ctrl-C kills would leave the terminal without
 /// echo. Ctrl-C ends the line instead, as Enter does.
-struct Silence {
-    before: Option<Termios>,
+struct NoEchoGuard {
+    saved_termios: Option<Termios>,
 }
 
-impl Silence {
-    fn begin() -> Self {
-        let before = tcgetattr(io::stdin()).ok();
-        if let Some(before) = &before {
-            let mut silent = before.clone();
+impl NoEchoGuard {
+    fn new() -> Self {
+        let saved_termios = tcgetattr(io::stdin()).ok();
+        if let Some(saved_termios) = &saved_termios {
+            let mut silent = saved_termios.clone();
             silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
             silent.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
             // If echo cannot be switched off, the password is visible, but the prompt still works.
             let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &silent);
         }
-        Self { before }
+        Self { saved_termios }
     }
 }
 
-impl Drop for Silence {
+impl Drop for NoEchoGuard {
     fn drop(&mut self) {
-        if let Some(before) = &self.before {
+        if let Some(saved_termios) = &self.saved_termios {
             // If this fails, echo was not switched off either.
-            let _ = tcsetattr(io::stdin(), OptionalActions::Flush, before);
+            let _ = tcsetattr(io::stdin(), OptionalActions::Flush, saved_termios);
         }
     }
 }

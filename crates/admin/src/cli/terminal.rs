@@ -5,23 +5,23 @@ use std::path::PathBuf;
 use serde_json::Value;
 use stentor_xmpp::BareJid;
 
-use super::{Failure, Output, password};
-use crate::inputs::Password;
+use super::{CliError, CliOutput, password};
+use crate::inputs::PasswordInput;
 use crate::socket::ControlClient;
 use crate::socket::ServerProcess;
-use crate::{About, ControlErrorKind, Operation, Page};
+use crate::{ControlErrorKind, Operation, OperationMetadata, ResultPage};
 
 /// A command's connection to the running server, and its output.
 #[derive(Debug)]
-pub struct Terminal {
+pub struct CliSession {
     /// Prints answers and warnings.
-    pub output: Output,
+    pub output: CliOutput,
     socket: PathBuf,
 }
 
-impl Terminal {
+impl CliSession {
     /// For the server that listens on this socket.
-    pub fn new(socket: PathBuf, output: Output) -> Self {
+    pub fn new(socket: PathBuf, output: CliOutput) -> Self {
         Self { output, socket }
     }
 
@@ -30,7 +30,7 @@ impl Terminal {
     ///
     /// # Errors
     /// No server is running.
-    pub fn connect(&self) -> Result<ControlClient, Failure> {
+    pub fn connect(&self) -> Result<ControlClient, CliError> {
         Ok(ControlClient::connect(&self.socket)?)
     }
 
@@ -38,22 +38,23 @@ impl Terminal {
     ///
     /// # Errors
     /// No server is running, or the operation has failed.
-    pub fn call<O: Operation>(&mut self, operation: &O) -> Result<O::Output, Failure> {
-        let output = self.call_by_name(&O::ABOUT, serde_json::to_value(operation).map_err(unexpected)?)?;
-        serde_json::from_value(output).map_err(unexpected)
+    pub fn call<O: Operation>(&mut self, operation: &O) -> Result<O::Output, CliError> {
+        let output =
+            self.call_by_name(&O::METADATA, serde_json::to_value(operation).map_err(unexpected_response)?)?;
+        serde_json::from_value(output).map_err(unexpected_response)
     }
 
-    fn call_by_name(&self, about: &About, input: Value) -> Result<Value, Failure> {
-        Ok(self.connect()?.ask(about, input, &|text| self.output.progress(text))?)
+    fn call_by_name(&self, metadata: &OperationMetadata, input: Value) -> Result<Value, CliError> {
+        Ok(self.connect()?.call(metadata, input, &|text| self.output.print_progress(text))?)
     }
 
     /// Calls an operation, and prints its answer.
     ///
     /// # Errors
     /// The same.
-    pub fn show<O: Operation>(&mut self, operation: &O) -> Result<O::Output, Failure> {
+    pub fn call_and_print<O: Operation>(&mut self, operation: &O) -> Result<O::Output, CliError> {
         let output = self.call(operation)?;
-        self.output.print(&output, |output| operation.lines(output))?;
+        self.output.print(&output, |output| operation.format_output(output))?;
         Ok(output)
     }
 
@@ -61,11 +62,11 @@ impl Terminal {
     ///
     /// # Errors
     /// The same.
-    pub fn pages<T, O: Operation<Output = Page<T>>>(
+    pub fn fetch_all_pages<T, O: Operation<Output = ResultPage<T>>>(
         &mut self,
         operation: &mut O,
         advance: fn(&mut O, &T),
-    ) -> Result<Vec<T>, Failure> {
+    ) -> Result<Vec<T>, CliError> {
         let mut entries = Vec::new();
         loop {
             let page = self.call(operation)?;
@@ -82,43 +83,43 @@ impl Terminal {
     ///
     /// # Errors
     /// The same.
-    pub fn show_pages<T: serde::Serialize, O: Operation<Output = Page<T>>>(
+    pub fn print_all_pages<T: serde::Serialize, O: Operation<Output = ResultPage<T>>>(
         &mut self,
         mut operation: O,
         advance: fn(&mut O, &T),
-    ) -> Result<(), Failure> {
-        let all = Page::new(self.pages(&mut operation, advance)?, false);
-        self.output.print(&all.entries, |_| operation.lines(&all))
+    ) -> Result<(), CliError> {
+        let all = ResultPage::new(self.fetch_all_pages(&mut operation, advance)?, false);
+        self.output.print(&all.entries, |_| operation.format_output(&all))
     }
 
     /// Fills in a new password for this account: from its option, the standard input, or the terminal.
     ///
     /// # Errors
     /// No server is running, so that nobody types in vain. Or the text cannot be a password.
-    pub fn read_password(&self, password: &mut Password, account: &BareJid) -> Result<(), Failure> {
+    pub fn read_password(&self, password: &mut PasswordInput, account: &BareJid) -> Result<(), CliError> {
         self.connect()?;
         *password = password::read(password, account, &self.output)?;
         Ok(())
     }
 
     /// Fills in a password or token that is only tried. It stays missing if none is given.
-    pub(crate) fn read_password_to_try(
+    pub(crate) fn read_unvalidated_password(
         &self,
-        password: &mut Password,
+        password: &mut PasswordInput,
         account: &BareJid,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         self.connect()?;
-        *password = password::read_to_try(password, account)?;
+        *password = password::read_unvalidated(password, account)?;
         Ok(())
     }
 
     /// The server's process, if the system knows it.
-    pub(crate) fn server_process(&self) -> Result<Option<ServerProcess>, Failure> {
+    pub(crate) fn server_process(&self) -> Result<Option<ServerProcess>, CliError> {
         Ok(self.connect()?.server_process())
     }
 }
 
 /// The failure for an answer that cannot be read, which a server of another build may send.
-fn unexpected(error: serde_json::Error) -> Failure {
-    Failure::new(ControlErrorKind::Fault, format!("the server's version does not fit this command: {error}"))
+fn unexpected_response(error: serde_json::Error) -> CliError {
+    CliError::new(ControlErrorKind::Fault, format!("the server's version does not fit this command: {error}"))
 }

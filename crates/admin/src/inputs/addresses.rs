@@ -9,7 +9,7 @@ use stentor_xmpp::{BareJid, Jid};
 use super::text_input;
 
 macro_rules! address {
-    ($(#[$doc:meta])* $name:ident($inner:ty), $parse:expr, $format:literal, $example:literal) => {
+    ($(#[$doc:meta])* $name:ident($inner:ty), $parse:expr, $schema:literal, $format:literal, $example:literal) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct $name(pub $inner);
@@ -36,37 +36,37 @@ macro_rules! address {
             }
         }
 
-        text_input!($name, $format, $example);
+        text_input!($name, $schema, $format, $example);
     };
 }
 
 address! {
     /// The address of an account: `name@domain`.
-    Account(BareJid), account, "account", "juliet@example.org"
+    AccountJid(BareJid), account, "Account", "account", "juliet@example.org"
 }
 address! {
     /// The id and the domain of a group.
-    Group(BareJid), group, "group", "sales@example.org"
+    GroupJid(BareJid), group, "Group", "group", "sales@example.org"
 }
 address! {
     /// The address of a room.
-    Room(BareJid), account, "room", "lounge@rooms.example.org"
+    RoomJid(BareJid), account, "Room", "room", "lounge@rooms.example.org"
 }
 address! {
     /// The address of an account, or a domain for all its users.
-    Person(BareJid), person, "address", "romeo@example.org"
+    AccountOrDomainJid(BareJid), person, "Person", "address", "romeo@example.org"
 }
 address! {
     /// The address of one session, or of an account for all its sessions.
-    Session(Jid), session, "session", "juliet@example.org/phone"
+    SessionJid(Jid), session, "Session", "session", "juliet@example.org/phone"
 }
 address! {
     /// Any address.
-    Address(Jid), any, "address", "romeo@example.org"
+    AnyJid(Jid), any, "Address", "address", "romeo@example.org"
 }
 address! {
     /// A domain.
-    Domain(String), domain, "domain", "example.org"
+    DomainInput(String), domain, "Domain", "domain", "example.org"
 }
 
 fn any(text: &str) -> Result<Jid, String> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use stentor_files::TextReader;
 
 use crate::ControlErrorKind;
-use crate::cli::Failure;
+use crate::cli::CliError;
 use crate::limits::LARGE_INPUT_BYTES_MAX;
 
 /// A file's text. In JSON it is a string. On the command line it is a path, or `-` for the standard input, and the
@@ -33,10 +33,10 @@ impl TextFile {
     ///
     /// # Errors
     /// It cannot be read, is too large, or is no text.
-    pub fn read(&mut self) -> Result<(), Failure> {
-        let failure =
-            |kind, why: &dyn fmt::Display| Failure::new(kind, format!("{}: {why}", self.path.display()));
-        let unreadable = |error: io::Error| failure(ControlErrorKind::of(&error), &error);
+    pub fn read(&mut self) -> Result<(), CliError> {
+        let cli_error =
+            |kind, why: &dyn fmt::Display| CliError::new(kind, format!("{}: {why}", self.path.display()));
+        let unreadable = |error: io::Error| cli_error(ControlErrorKind::from_io_error(&error), &error);
         let file: Box<dyn Read> = match self.path.as_os_str() == "-" {
             true => Box::new(io::stdin()),
             false => Box::new(File::open(&self.path).map_err(unreadable)?),
@@ -48,10 +48,10 @@ impl TextFile {
             .map_err(unreadable)?;
         if bytes.len() > LARGE_INPUT_BYTES_MAX {
             let why = format!("is larger than {} MiB: split it", LARGE_INPUT_BYTES_MAX >> 20);
-            return Err(failure(ControlErrorKind::Refused, &why));
+            return Err(cli_error(ControlErrorKind::Refused, &why));
         }
         let no_text =
-            |_| failure(ControlErrorKind::Refused, &"is no text in UTF-8 or UTF-16: save it as UTF-8");
+            |_| cli_error(ControlErrorKind::Refused, &"is no text in UTF-8 or UTF-16: save it as UTF-8");
         self.text = String::from_utf8(bytes).map_err(no_text)?;
         Ok(())
     }

@@ -6,15 +6,16 @@ mod password;
 mod room_values;
 mod time;
 
-pub use addresses::{Account, Address, Domain, Group, Person, Room, Session};
+pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
 pub use file::TextFile;
-pub use password::Password;
+pub use password::PasswordInput;
 pub use room_values::RoomValues;
-pub use time::Time;
+pub use time::TimeInput;
 
-/// Makes a type a string in JSON, by its `FromStr` and `Display`. The schema has this `format` and example.
+/// Makes a type a string in JSON, by its `FromStr` and `Display`. `$schema` is its name in the API's description,
+/// which generated clients use. The schema also has the given `format` and example.
 macro_rules! text_input {
-    ($name:ident, $format:literal, $example:literal) => {
+    ($name:ident, $schema:literal, $format:literal, $example:literal) => {
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.collect_str(self)
@@ -30,7 +31,7 @@ macro_rules! text_input {
 
         impl schemars::JsonSchema for $name {
             fn schema_name() -> std::borrow::Cow<'static, str> {
-                stringify!($name).into()
+                $schema.into()
             }
 
             fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {

@@ -7,9 +7,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A password. In JSON it is a string. On the command line it is two options, and
-/// [`Terminal::read_password`](crate::cli::Terminal::read_password) fills it in.
+/// [`CliSession::read_password`](crate::cli::CliSession::read_password) fills it in.
 #[derive(Clone, Default, clap::Args)]
-pub struct Password {
+pub struct PasswordInput {
     /// The password. Other users can see it in the list of processes, and the shell's history keeps it
     #[arg(long, conflicts_with = "password_stdin")]
     pub(crate) password: Option<String>,
@@ -18,7 +18,7 @@ pub struct Password {
     pub(crate) password_stdin: bool,
 }
 
-impl Password {
+impl PasswordInput {
     /// This text as a password.
     pub fn new(text: String) -> Self {
         Self { password: Some(text), password_stdin: false }
@@ -35,19 +35,19 @@ impl Password {
     }
 }
 
-impl fmt::Debug for Password {
+impl fmt::Debug for PasswordInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Password(..)")
     }
 }
 
-impl Serialize for Password {
+impl Serialize for PasswordInput {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.password.as_deref().unwrap_or_default())
     }
 }
 
-impl<'de> Deserialize<'de> for Password {
+impl<'de> Deserialize<'de> for PasswordInput {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The usual error would quote a password that was sent as a number.
         let text = String::deserialize(deserializer);
@@ -55,7 +55,7 @@ impl<'de> Deserialize<'de> for Password {
     }
 }
 
-impl JsonSchema for Password {
+impl JsonSchema for PasswordInput {
     fn schema_name() -> Cow<'static, str> {
         "Password".into()
     }
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn passwords_are_not_shown() {
-        assert!(!format!("{:?}", Password::new("secret".to_owned())).contains("secret"));
-        assert!(!serde_json::from_str::<Password>("12345").unwrap_err().to_string().contains("12345"));
+        assert!(!format!("{:?}", PasswordInput::new("secret".to_owned())).contains("secret"));
+        assert!(!serde_json::from_str::<PasswordInput>("12345").unwrap_err().to_string().contains("12345"));
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 #[derive(Clone, Copy)]
-enum Kind {
+enum RoomSettingKind {
     Text,
     Secret,
     Flag,
@@ -20,48 +20,48 @@ enum Kind {
 }
 
 /// In the order in which a room writes them.
-const ROLES: Kind = Kind::Choices(&["visitor", "participant", "moderator"]);
+const ROLES: RoomSettingKind = RoomSettingKind::Choices(&["visitor", "participant", "moderator"]);
 
 /// The name, the label and the kind of each, in the order of forms. A test compares this with a room's own form.
-const SETTINGS: &[(&str, &str, Kind)] = &[
-    ("roomname", "Name", Kind::Text),
-    ("roomdesc", "Description", Kind::Text),
-    ("passwordprotectedroom", "A password is needed to enter", Kind::Flag),
-    ("roomsecret", "New password", Kind::Secret),
-    ("membersonly", "Only members may enter", Kind::Flag),
-    ("publicroom", "Listed for everybody", Kind::Flag),
-    ("allowinvites", "Members may invite others", Kind::Flag),
-    ("moderatedroom", "Only people with voice may speak", Kind::Flag),
-    ("changesubject", "Participants may change the subject", Kind::Flag),
-    ("persistentroom", "Stays when everybody has left", Kind::Flag),
-    ("enablearchiving", "Messages are archived", Kind::Flag),
+const SETTINGS: &[(&str, &str, RoomSettingKind)] = &[
+    ("roomname", "Name", RoomSettingKind::Text),
+    ("roomdesc", "Description", RoomSettingKind::Text),
+    ("passwordprotectedroom", "A password is needed to enter", RoomSettingKind::Flag),
+    ("roomsecret", "New password", RoomSettingKind::Secret),
+    ("membersonly", "Only members may enter", RoomSettingKind::Flag),
+    ("publicroom", "Listed for everybody", RoomSettingKind::Flag),
+    ("allowinvites", "Members may invite others", RoomSettingKind::Flag),
+    ("moderatedroom", "Only people with voice may speak", RoomSettingKind::Flag),
+    ("changesubject", "Participants may change the subject", RoomSettingKind::Flag),
+    ("persistentroom", "Stays when everybody has left", RoomSettingKind::Flag),
+    ("enablearchiving", "Messages are archived", RoomSettingKind::Flag),
     (
         "archivedays",
         "Days for which messages are archived (0: as long as the server keeps them)",
-        Kind::Number,
+        RoomSettingKind::Number,
     ),
-    ("maxhistoryfetch", "Earlier messages shown on entering", Kind::Number),
-    ("whois", "Who sees the addresses of occupants", Kind::Choice(&["moderators", "anyone"])),
+    ("maxhistoryfetch", "Earlier messages shown on entering", RoomSettingKind::Number),
+    ("whois", "Who sees the addresses of occupants", RoomSettingKind::Choice(&["moderators", "anyone"])),
     (
         "allowpm",
         "Who may send private messages",
-        Kind::Choice(&["anyone", "participants", "moderators", "none"]),
+        RoomSettingKind::Choice(&["anyone", "participants", "moderators", "none"]),
     ),
-    ("maxusers", "Occupants at most (0: no limit)", Kind::Limit),
-    ("presencemax", "Occupants whom others see, beside moderators (0: all)", Kind::Number),
+    ("maxusers", "Occupants at most (0: no limit)", RoomSettingKind::Limit),
+    ("presencemax", "Occupants whom others see, beside moderators (0: all)", RoomSettingKind::Number),
     ("presencebroadcast", "Roles whose presence others see", ROLES),
     ("getmemberlist", "Roles that may read the list of members", ROLES),
-    ("lang", "Language of the discussion", Kind::Text),
-    ("forwardmentions", "Absent members get the messages that mention them", Kind::Flag),
-    ("subscribemembers", "Members get the messages without being in the room", Kind::Flag),
-    ("findnickname", "A nickname that is taken is replaced by a similar one", Kind::Flag),
-    ("avatarpresence", "The room's picture is also announced by presence", Kind::Flag),
+    ("lang", "Language of the discussion", RoomSettingKind::Text),
+    ("forwardmentions", "Absent members get the messages that mention them", RoomSettingKind::Flag),
+    ("subscribemembers", "Members get the messages without being in the room", RoomSettingKind::Flag),
+    ("findnickname", "A nickname that is taken is replaced by a similar one", RoomSettingKind::Flag),
+    ("avatarpresence", "The room's picture is also announced by presence", RoomSettingKind::Flag),
 ];
 
 /// The first so many settings have no default.
-const OF_ONE_ROOM: usize = 4;
+const SETTINGS_WITHOUT_DEFAULT: usize = 4;
 
-impl Kind {
+impl RoomSettingKind {
     fn schema(self) -> Value {
         match self {
             Self::Text => json!({ "type": "string" }),
@@ -84,7 +84,7 @@ impl Kind {
     }
 
     /// The value as `NAME=VALUE` has it. `None` if it has another type.
-    fn text(self, value: &Value) -> Option<String> {
+    fn format_value(self, value: &Value) -> Option<String> {
         Some(match self {
             Self::Text | Self::Secret => value.as_str()?.to_owned(),
             Self::Flag => u8::from(value.as_bool()?).to_string(),
@@ -92,13 +92,13 @@ impl Kind {
             Self::Number | Self::Limit => value.as_u64()?.to_string(),
             Self::Choice(words) => value.as_str().filter(|word| words.contains(word))?.to_owned(),
             Self::Choices(words) => {
-                let chosen = value.as_array()?.iter().map(|word| Self::Choice(words).text(word));
+                let chosen = value.as_array()?.iter().map(|word| Self::Choice(words).format_value(word));
                 chosen.collect::<Option<Vec<_>>>()?.join(",")
             }
         })
     }
 
-    fn value(self, text: &str) -> Value {
+    fn parse_value(self, text: &str) -> Value {
         match self {
             Self::Text | Self::Secret | Self::Choice(_) => text.into(),
             Self::Flag => (text == "1").into(),
@@ -115,19 +115,22 @@ impl Kind {
 pub struct RoomValues<const IS_DEFAULT: bool = false>(Map<String, Value>);
 
 impl<const IS_DEFAULT: bool> RoomValues<IS_DEFAULT> {
-    fn known() -> impl Iterator<Item = (&'static str, &'static str, Kind)> {
-        SETTINGS.iter().copied().skip(if IS_DEFAULT { OF_ONE_ROOM } else { 0 })
+    fn known_settings() -> impl Iterator<Item = (&'static str, &'static str, RoomSettingKind)> {
+        SETTINGS.iter().copied().skip(if IS_DEFAULT { SETTINGS_WITHOUT_DEFAULT } else { 0 })
     }
 
     /// The settings that have these texts.
-    pub(crate) fn of(texts: &BTreeMap<String, String>) -> Self {
-        let value = |(name, _, kind): (&str, _, Kind)| Some((name.to_owned(), kind.value(texts.get(name)?)));
-        Self(Self::known().filter_map(value).collect())
+    pub(crate) fn from_texts(texts: &BTreeMap<String, String>) -> Self {
+        let value = |(name, _, kind): (&str, _, RoomSettingKind)| {
+            Some((name.to_owned(), kind.parse_value(texts.get(name)?)))
+        };
+        Self(Self::known_settings().filter_map(value).collect())
     }
 
     /// Each name with its value as text.
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&'static str, String)> {
-        Self::known().filter_map(|(name, _, kind)| Some((name, kind.text(self.0.get(name)?)?)))
+        Self::known_settings()
+            .filter_map(|(name, _, kind)| Some((name, kind.format_value(self.0.get(name)?)?)))
     }
 }
 
@@ -136,9 +139,9 @@ impl<const IS_DEFAULT: bool> TryFrom<Map<String, Value>> for RoomValues<IS_DEFAU
 
     fn try_from(values: Map<String, Value>) -> Result<Self, String> {
         for (name, value) in &values {
-            let known = Self::known().find(|(known, ..)| known == name);
+            let known = Self::known_settings().find(|(known, ..)| known == name);
             let (.., kind) = known.ok_or_else(|| format!("unknown field `{name:.64}`"))?;
-            kind.text(value).ok_or_else(|| format!("{name}: expected {}", kind.expected()))?;
+            kind.format_value(value).ok_or_else(|| format!("{name}: expected {}", kind.expected()))?;
         }
         Ok(Self(values))
     }
@@ -150,7 +153,7 @@ impl<const IS_DEFAULT: bool> JsonSchema for RoomValues<IS_DEFAULT> {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let property = |(place, (name, label, kind)): (usize, (&str, &str, Kind))| {
+        let property = |(place, (name, label, kind)): (usize, (&str, &str, RoomSettingKind))| {
             let mut schema = kind.schema();
             if let Value::Object(schema) = &mut schema {
                 schema.extend([
@@ -160,7 +163,7 @@ impl<const IS_DEFAULT: bool> JsonSchema for RoomValues<IS_DEFAULT> {
             }
             (name.to_owned(), schema)
         };
-        let properties: Map<_, _> = Self::known().enumerate().map(property).collect();
+        let properties: Map<_, _> = Self::known_settings().enumerate().map(property).collect();
         json_schema!({ "type": "object", "properties": properties })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An address of loopback speaks plain HTTP. Every other one speaks only TLS, with the certificates of the hosts.
 
-mod places;
+mod connections;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -16,23 +16,23 @@ use actix_service::{
 use actix_web::dev::AppConfig;
 use actix_web::rt::{System, spawn};
 use actix_web::{App, HttpRequest, web};
-use stentor_net::Proxy;
+use stentor_net::TrustedProxy;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::limits::{ACCEPT_PAUSE, HTTP_HEAD_TIME, HTTP_IDLE, HTTP_LINGER};
-use crate::{Context, api};
-use places::Places;
+use crate::limits::{ACCEPT_RETRY_DELAY, HTTP_HEAD_TIMEOUT, HTTP_IDLE_TIMEOUT, HTTP_LINGER_TIMEOUT};
+use crate::{AdminContext, api};
+use connections::AdminConnections;
 
-/// Adds routes to the port. They get `web::Data<Context>`, and [`Security`] by `app_data`. They must check their
+/// Adds routes to the port. They get `web::Data<Context>`, and [`TransportSecurity`] by `app_data`. They must check their
 /// callers themselves.
-pub type Routes = Arc<dyn Fn(&mut web::ServiceConfig) + Send + Sync>;
+pub type RouteInstaller = Arc<dyn Fn(&mut web::ServiceConfig) + Send + Sync>;
 
 /// How a request has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Security {
+pub enum TransportSecurity {
     /// By plain HTTP, to an address of loopback.
     Loopback,
     /// By TLS.
@@ -40,16 +40,20 @@ pub enum Security {
 }
 
 /// The address against which a request's wrong passwords and tokens count.
-pub fn client_address(request: &HttpRequest, context: &Context) -> IpAddr {
+pub fn client_address(request: &HttpRequest, context: &AdminContext) -> IpAddr {
     let config = context.config();
     let proxies = if config.admin.proxies.is_empty() { &config.web.proxies } else { &config.admin.proxies };
     let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
-    Proxy::client(proxies, peer, request.headers().get_all("x-forwarded-for").map(|value| value.as_bytes()))
+    TrustedProxy::client_address(
+        proxies,
+        peer,
+        request.headers().get_all("x-forwarded-for").map(|value| value.as_bytes()),
+    )
 }
 
-trait Connection: AsyncRead + AsyncWrite + Unpin {}
+trait AdminStream: AsyncRead + AsyncWrite + Unpin {}
 
-impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
+impl<C: AsyncRead + AsyncWrite + Unpin> AdminStream for C {}
 
 /// Serves the API, if the settings have it, and these routes, until the process ends.
 ///
@@ -57,20 +61,20 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 /// The thread could not be started.
 pub fn start(
     ports: Vec<std::net::TcpListener>,
-    context: &Context,
-    mut routes: Vec<Routes>,
+    context: &AdminContext,
+    mut installer: Vec<RouteInstaller>,
 ) -> io::Result<()> {
     if ports.is_empty() {
         return Ok(());
     }
     if context.config().admin.api {
-        routes.push(Arc::new(api::routes));
+        installer.push(Arc::new(api::routes));
     }
     let context = context.clone();
     let serve = move || async move {
-        let places = Places::default();
+        let permits = AdminConnections::default();
         for port in ports {
-            let accepting = accept(port, context.clone(), routes.clone(), places.clone());
+            let accepting = accept(port, context.clone(), installer.clone(), permits.clone());
             spawn(async move {
                 if let Err(error) = accepting.await {
                     tracing::error!(%error, "the port for administration failed");
@@ -84,61 +88,66 @@ pub fn start(
 
 async fn accept(
     port: std::net::TcpListener,
-    context: Context,
-    routes: Vec<Routes>,
-    places: Places,
+    context: AdminContext,
+    installer: Vec<RouteInstaller>,
+    permits: AdminConnections,
 ) -> io::Result<()> {
     let local = port.local_addr()?;
-    let security = if local.ip().is_loopback() { Security::Loopback } else { Security::Tls };
+    let security =
+        if local.ip().is_loopback() { TransportSecurity::Loopback } else { TransportSecurity::Tls };
     port.set_nonblocking(true)?;
     let port = TcpListener::from_std(port)?;
     let app = App::new().app_data(web::Data::new(context.clone())).app_data(security);
-    let app = app.configure(|config| routes.iter().for_each(|routes| routes(config)));
-    let app = app.default_service(web::to(api::no_route));
-    let watched = places.clone();
+    let app = app.configure(|config| installer.iter().for_each(|installer| installer(config)));
+    let app = app.default_service(web::to(api::handle_not_found));
+    let watched = permits.clone();
     let app = app.wrap_fn(move |request, service| {
-        let (places, ends) = (watched.clone(), (local, request.peer_addr().unwrap_or(local)));
-        places.set_busy(ends, true);
+        let (permits, ends) = (watched.clone(), (local, request.peer_addr().unwrap_or(local)));
+        permits.set_busy(ends, true);
         let answer = service.call(request);
         async move {
             let answer = answer.await;
-            places.set_busy(ends, false);
+            permits.set_busy(ends, false);
             answer
         }
     });
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
-    let service = HttpService::<Box<dyn Connection>, _, _>::build()
-        .keep_alive(KeepAlive::Timeout(HTTP_IDLE))
-        .client_request_timeout(HTTP_HEAD_TIME)
-        .client_disconnect_timeout(HTTP_LINGER)
+    let service = HttpService::<Box<dyn AdminStream>, _, _>::build()
+        .keep_alive(KeepAlive::Timeout(HTTP_IDLE_TIMEOUT))
+        .client_request_timeout(HTTP_HEAD_TIMEOUT)
+        .client_disconnect_timeout(HTTP_LINGER_TIMEOUT)
         .h1(map_config(app, |()| AppConfig::default()));
     let service =
         Rc::new(service.new_service(()).await.map_err(|()| io::Error::other("a route is not valid"))?);
     loop {
         let Ok((stream, peer)) = port.accept().await else {
-            sleep(ACCEPT_PAUSE).await;
+            sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let Some(place) = places.take((local, peer)) else { continue };
+        let Some(permit) = permits.try_acquire((local, peer)) else { continue };
         let (service, context) = (Rc::clone(&service), context.clone());
         spawn(async move {
-            let Some(connection) = secure(stream, security, &context).await else { return };
+            let Some(admin_stream) = secure(stream, security, &context).await else { return };
             tokio::select! {
-                served = service.call((connection, Some(peer))) => if let Err(error) = served {
+                served = service.call((admin_stream, Some(peer))) => if let Err(error) = served {
                     tracing::debug!(%peer, ?error, "a connection for administration failed");
                 },
-                () = place.stalled() => {}
+                () = permit.wait_until_stalled() => {}
             }
         });
     }
 }
 
-async fn secure(stream: TcpStream, security: Security, context: &Context) -> Option<Box<dyn Connection>> {
+async fn secure(
+    stream: TcpStream,
+    security: TransportSecurity,
+    context: &AdminContext,
+) -> Option<Box<dyn AdminStream>> {
     stream.set_nodelay(true).ok()?;
-    if security == Security::Loopback {
+    if security == TransportSecurity::Loopback {
         return Some(Box::new(stream));
     }
     let handshake = TlsAcceptor::from(context.services.certificates.web()).accept(stream);
-    Some(Box::new(timeout(HTTP_HEAD_TIME, handshake).await.ok()?.ok()?))
+    Some(Box::new(timeout(HTTP_HEAD_TIMEOUT, handshake).await.ok()?.ok()?))
 }

@@ -3,9 +3,9 @@
 //! Each member records only itself, and only in memory. The member that is asked for the overview adds up the reports
 //! of all.
 
-mod concerns;
+mod alerts;
 mod sampler;
-mod shared;
+mod store_alerts;
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,125 +14,129 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_jobs::Status;
-use stentor_runtime::Administration;
+use stentor_jobs::JobStatus;
+use stentor_runtime::RuntimeHandle;
 use tokio::sync::Notify;
 
-pub use concerns::{Concern, Subject, UnreachableServer};
-pub(crate) use sampler::{Sample, percentile, slots_by_name};
+pub use alerts::{AlertSubject, HealthAlert, UnreachableServer};
+pub(crate) use sampler::{MetricsSample, percentile, slots_by_name};
 
-use crate::Context;
-use crate::limits::{CONCERN_STEPS, HISTORY_STEP, HISTORY_STEPS};
+use crate::AdminContext;
+use crate::limits::{SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
 use crate::operations::scripts::ScriptEntry;
 
 /// The record of this process. It begins when it is first wanted, so a server without a console does no such work.
-pub struct Monitor {
+pub struct HealthMonitor {
     started: Instant,
-    jobs: stentor_jobs::Context,
-    wanted: Notify,
-    state: Mutex<State>,
+    jobs: stentor_jobs::JobContext,
+    start_signal: Notify,
+    state: Mutex<MonitorState>,
 }
 
 #[derive(Default)]
-struct State {
-    samples: VecDeque<Sample>,
+struct MonitorState {
+    samples: VecDeque<MetricsSample>,
     /// The slots of each member at each step, by this member's routing table.
     slots: VecDeque<BTreeMap<String, u64>>,
-    concerns: Vec<Concern>,
+    alerts: Vec<HealthAlert>,
     /// Those of them that the counters show.
-    work: Vec<Concern>,
-    /// The result of the last [`Context::concerns`], with its time.
-    seen: Option<(Instant, Vec<Concern>)>,
+    load_alerts: Vec<HealthAlert>,
+    /// The result of the last [`AdminContext::alerts`], with its time.
+    cached_alerts: Option<(Instant, Vec<HealthAlert>)>,
     unreachable: Vec<UnreachableServer>,
     /// The samples that each other member has reported last. So the past of the charts stays when a member dies.
-    others: BTreeMap<u64, (Instant, Vec<Sample>)>,
+    remote_samples: BTreeMap<u64, (Instant, Vec<MetricsSample>)>,
 }
 
 /// What a member tells about itself. Members of different versions exchange it, so new fields need a default.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct MemberReport {
     pub version: String,
     pub uptime_seconds: u64,
     pub sessions: u64,
     /// The oldest first.
-    pub samples: Vec<Sample>,
-    pub concerns: Vec<Concern>,
+    pub samples: Vec<MetricsSample>,
+    pub concerns: Vec<HealthAlert>,
     pub unreachable: Vec<UnreachableServer>,
     #[serde(default)]
-    pub jobs: Vec<Status>,
+    pub jobs: Vec<JobStatus>,
     #[serde(default)]
     pub scripts: Vec<ScriptEntry>,
 }
 
-impl Monitor {
+impl HealthMonitor {
     /// An empty record. [`Self::run`] fills it.
-    pub fn new(jobs: stentor_jobs::Context) -> Arc<Self> {
-        Arc::new(Self { started: Instant::now(), jobs, wanted: Notify::new(), state: Mutex::default() })
+    pub fn new(jobs: stentor_jobs::JobContext) -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), jobs, start_signal: Notify::new(), state: Mutex::default() })
     }
 
     /// Begins to record, unless it has begun.
-    pub fn begin(&self) {
-        self.wanted.notify_one();
+    pub fn start(&self) {
+        self.start_signal.notify_one();
     }
 
     /// Answers a question of another member.
-    pub async fn answer_member(self: Arc<Self>, question: Bytes) -> Bytes {
-        self.jobs.answer_member(question, self.report(&self.jobs.administration)).await
+    pub async fn handle_member_request(self: Arc<Self>, request: Bytes) -> Bytes {
+        self.jobs.handle_member_request(request, self.report(&self.jobs.administration)).await
     }
 
-    pub(crate) async fn report(&self, administration: &Administration) -> Report {
-        self.begin();
-        let (_, _, sessions) = administration.count().await;
+    pub(crate) async fn report(&self, runtime_handle: &RuntimeHandle) -> MemberReport {
+        self.start();
+        let (_, _, sessions) = runtime_handle.count().await;
         let state = self.state.lock();
-        Report {
+        MemberReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_seconds: self.started.elapsed().as_secs(),
             sessions: sessions as u64,
             samples: state.samples.iter().cloned().collect(),
-            concerns: state.concerns.clone(),
+            concerns: state.alerts.clone(),
             unreachable: state.unreachable.clone(),
-            jobs: self.jobs.statuses.all(),
-            scripts: ScriptEntry::all(&administration.hosts()),
+            jobs: self.jobs.job_statuses.all(),
+            scripts: ScriptEntry::all(&runtime_handle.hosts()),
         }
     }
 
     /// Makes the next overview look again.
-    pub(crate) fn forget(&self) {
-        self.state.lock().seen = None;
+    pub(crate) fn invalidate_alerts(&self) {
+        self.state.lock().cached_alerts = None;
     }
 
     /// The slots of each member at each step, the oldest first.
-    pub(crate) fn slots(&self) -> Vec<BTreeMap<String, u64>> {
+    pub(crate) fn slot_history(&self) -> Vec<BTreeMap<String, u64>> {
         self.state.lock().slots.iter().cloned().collect()
     }
 
     /// Keeps the new samples of these members. Returns the samples of all others that have reported lately, each with
     /// the number of steps since then. No clock of another member is needed for that.
-    pub(crate) fn merge(&self, fresh: impl Iterator<Item = (u64, Vec<Sample>)>) -> Vec<(usize, Vec<Sample>)> {
-        let steps = |since: &Instant| since.elapsed().div_duration_f64(HISTORY_STEP) as usize;
-        let others = &mut self.state.lock().others;
-        others.extend(fresh.map(|(member, samples)| (member, (Instant::now(), samples))));
-        others.retain(|_, (since, _)| steps(since) < HISTORY_STEPS);
-        others.values().map(|(since, samples)| (steps(since), samples.clone())).collect()
+    pub(crate) fn merge_samples(
+        &self,
+        fresh: impl Iterator<Item = (u64, Vec<MetricsSample>)>,
+    ) -> Vec<(usize, Vec<MetricsSample>)> {
+        let steps = |since: &Instant| since.elapsed().div_duration_f64(SAMPLE_INTERVAL) as usize;
+        let remote_samples = &mut self.state.lock().remote_samples;
+        remote_samples.extend(fresh.map(|(member, samples)| (member, (Instant::now(), samples))));
+        remote_samples.retain(|_, (since, _)| steps(since) < SAMPLES_MAX);
+        remote_samples.values().map(|(since, samples)| (steps(since), samples.clone())).collect()
     }
 }
 
-impl Context {
+impl AdminContext {
     /// What needs attention now, at this process and in the store.
-    pub(crate) async fn concerns(&self) -> Vec<Concern> {
-        let (own, shared) = tokio::join!(concerns::find(self), shared::find(self));
+    pub(crate) async fn alerts(&self) -> Vec<HealthAlert> {
+        let (own, shared) = tokio::join!(alerts::find(self), store_alerts::find(self));
         let mut state = self.monitor.state.lock();
-        let all = [own, state.work.clone(), shared].concat();
-        state.seen = Some((Instant::now(), all.clone()));
+        let all = [own, state.load_alerts.clone(), shared].concat();
+        state.cached_alerts = Some((Instant::now(), all.clone()));
         all
     }
 
     /// The same, but it may be some seconds old. The console asks every second.
-    pub(crate) async fn recent_concerns(&self) -> Vec<Concern> {
-        let seen = self.monitor.state.lock().seen.clone();
-        match seen.filter(|(at, _)| at.elapsed() < HISTORY_STEP * CONCERN_STEPS as u32) {
+    pub(crate) async fn cached_alerts(&self) -> Vec<HealthAlert> {
+        let cached_alerts = self.monitor.state.lock().cached_alerts.clone();
+        match cached_alerts.filter(|(at, _)| at.elapsed() < SAMPLE_INTERVAL * SAMPLES_PER_ALERT_CHECK as u32)
+        {
             Some((_, concerns)) => concerns,
-            None => self.concerns().await,
+            None => self.alerts().await,
         }
     }
 }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Histogram, Table};
-use stentor_runtime::{Administration, Figure, Latency};
+use stentor_engine::{Histogram, RoutingTable};
+use stentor_runtime::{LatencyMetric, RuntimeCounter, RuntimeHandle};
 use tokio::time::sleep;
 
-use super::{Monitor, concerns};
-use crate::Context;
-use crate::limits::{CONCERN_STEPS, HISTORY_STEP, HISTORY_STEPS};
+use super::{HealthMonitor, alerts};
+use crate::AdminContext;
+use crate::limits::{SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
 
 /// The figures of one step.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Sample {
+pub(crate) struct MetricsSample {
     pub sessions: u64,
     /// Messages from clients, per second.
     pub messages: f32,
@@ -26,59 +26,59 @@ pub(crate) struct Sample {
 
 /// The counters at one moment.
 #[derive(Clone)]
-pub(super) struct Counters {
+pub(super) struct CounterSnapshot {
     at: Instant,
     messages: u64,
     logins: u64,
     acknowledgements: Vec<u64>,
     pub commits: Vec<u64>,
     pub failed_writes: u64,
-    pub refused: u64,
+    pub rejected: u64,
 }
 
-impl Counters {
-    fn of(administration: &Administration) -> Self {
+impl CounterSnapshot {
+    fn capture(runtime_handle: &RuntimeHandle) -> Self {
         Self {
             at: Instant::now(),
-            messages: administration.figure(Figure::MessagesReceived),
-            logins: administration.figure(Figure::Authenticated),
-            acknowledgements: counts(&administration.histogram(Latency::Acknowledgement)),
-            commits: counts(administration.store().commit_times()),
-            failed_writes: administration.figure(Figure::Failed),
-            refused: administration.figure(Figure::Refused),
+            messages: runtime_handle.counter(RuntimeCounter::MessagesReceived),
+            logins: runtime_handle.counter(RuntimeCounter::Authenticated),
+            acknowledgements: counts(&runtime_handle.histogram(LatencyMetric::Acknowledgement)),
+            commits: counts(runtime_handle.store().commit_times()),
+            failed_writes: runtime_handle.counter(RuntimeCounter::Failed),
+            rejected: runtime_handle.counter(RuntimeCounter::Refused),
         }
     }
 
-    fn sample(&self, before: &Self, sessions: u64) -> Sample {
-        let seconds = self.at.duration_since(before.at).max(HISTORY_STEP).as_secs_f32();
-        Sample {
+    fn sample(&self, before: &Self, sessions: u64) -> MetricsSample {
+        let seconds = self.at.duration_since(before.at).max(SAMPLE_INTERVAL).as_secs_f32();
+        MetricsSample {
             sessions,
             messages: self.messages.saturating_sub(before.messages) as f32 / seconds,
             logins: self.logins.saturating_sub(before.logins) as f32 / seconds,
-            acknowledgements: growth(&before.acknowledgements, &self.acknowledgements),
+            acknowledgements: bucket_deltas(&before.acknowledgements, &self.acknowledgements),
         }
     }
 }
 
-impl Monitor {
-    /// Records from [`Self::begin`] on, until the future is dropped.
-    pub async fn run(context: Context) {
+impl HealthMonitor {
+    /// Records from [`Self::start`] on, until the future is dropped.
+    pub async fn run(context: AdminContext) {
         let (monitor, administration) = (&context.monitor, &context.administration);
-        monitor.wanted.notified().await;
-        let mut past = VecDeque::from([Counters::of(administration)]);
+        monitor.start_signal.notified().await;
+        let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
         for step in 0_usize.. {
-            if step.is_multiple_of(CONCERN_STEPS)
+            if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK)
                 && let Some((first, last)) = past.front().zip(past.back())
             {
-                let (found, work) = (concerns::find(&context).await, concerns::work(first, last));
-                let unreachable = concerns::unreachable(&context);
+                let (found, load_alerts) = (alerts::find(&context).await, alerts::load_alerts(first, last));
+                let unreachable = alerts::unreachable(&context);
                 let mut state = monitor.state.lock();
-                (state.concerns, state.work, state.unreachable) =
-                    ([found, work.clone()].concat(), work, unreachable);
+                (state.alerts, state.load_alerts, state.unreachable) =
+                    ([found, load_alerts.clone()].concat(), load_alerts, unreachable);
             }
-            sleep(HISTORY_STEP).await;
+            sleep(SAMPLE_INTERVAL).await;
             let (_, _, sessions) = administration.count().await;
-            let now = Counters::of(administration);
+            let now = CounterSnapshot::capture(administration);
             let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
             let slots = context.cluster.as_ref().map(|cluster| slots_by_name(&cluster.table()));
             let mut state = monitor.state.lock();
@@ -90,14 +90,14 @@ impl Monitor {
 }
 
 fn push<T>(history: &mut VecDeque<T>, value: T) {
-    if history.len() >= HISTORY_STEPS {
+    if history.len() >= SAMPLES_MAX {
         history.pop_front();
     }
     history.push_back(value);
 }
 
 /// The number of slots of each member.
-pub(crate) fn slots_by_name(table: &Table) -> BTreeMap<String, u64> {
+pub(crate) fn slots_by_name(table: &RoutingTable) -> BTreeMap<String, u64> {
     let mut slots = BTreeMap::new();
     for (id, member) in table.members() {
         *slots.entry(member.info.name.to_string()).or_default() += table.slots_of(*id).count() as u64;
@@ -111,7 +111,7 @@ fn counts(histogram: &Histogram) -> Vec<u64> {
 }
 
 /// What has been added to each bucket.
-pub(super) fn growth(before: &[u64], after: &[u64]) -> Vec<u64> {
+pub(super) fn bucket_deltas(before: &[u64], after: &[u64]) -> Vec<u64> {
     let mut counts: Vec<_> =
         after.iter().zip(before).map(|(after, before)| after.saturating_sub(*before)).collect();
     counts.truncate(counts.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1));
@@ -146,7 +146,7 @@ mod tests {
             histogram.observe(Duration::from_secs(9));
             let before = counts(&histogram);
             milliseconds.iter().for_each(|it| histogram.observe(Duration::from_millis(*it)));
-            let found = percentile(&growth(&before, &counts(&histogram)), part);
+            let found = percentile(&bucket_deltas(&before, &counts(&histogram)), part);
             assert_eq!(found.map(|seconds| (seconds * 1e3).round()), expected, "{milliseconds:?}");
         };
         check(&[], 0.99, None);

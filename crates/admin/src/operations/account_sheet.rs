@@ -15,7 +15,7 @@ const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Rows in which the header is looked for.
 const TITLE_ROWS_MAX: usize = 50;
 /// The names of the columns, in lower case and without separators. Of several that a file has, the first counts.
-const NAME: &[&str] = &[
+const NAME_COLUMNS: &[&str] = &[
     "jid",
     "xmppaddress",
     "jabberid",
@@ -27,8 +27,8 @@ const NAME: &[&str] = &[
     "address",
     "name",
 ];
-const PASSWORD: &[&str] = &["password", "passphrase", "passwd"];
-const DOMAIN: &[&str] = &["domain", "host"];
+const PASSWORD_COLUMNS: &[&str] = &["password", "passphrase", "passwd"];
+const DOMAIN_COLUMNS: &[&str] = &["domain", "host"];
 /// Ignored columns that are named, and the characters of each name.
 const IGNORED_MAX: usize = 40;
 
@@ -36,8 +36,8 @@ const IGNORED_MAX: usize = 40;
 pub(super) const NO_HEADER: &str = "the file has no header: above the accounts, it needs a row with the columns jid (or username) and password";
 
 /// The rows of a table.
-pub(crate) struct Sheet {
-    pub(crate) rows: Vec<Row>,
+pub(crate) struct AccountSheet {
+    pub(crate) rows: Vec<SheetRow>,
     /// True if it has a column for passwords.
     pub(super) has_passwords: bool,
     /// The names of the columns that are not used.
@@ -45,7 +45,7 @@ pub(crate) struct Sheet {
 }
 
 /// A row that is not empty.
-pub(crate) struct Row {
+pub(crate) struct SheetRow {
     /// Its first line in the file, from 1.
     pub(crate) line: u64,
     /// An address, or only its localpart.
@@ -58,9 +58,9 @@ pub(crate) struct Row {
 }
 
 /// The header, and the places of its columns. The cost of a row does not depend on the header's width.
-struct Header {
+struct SheetHeader {
     cells: StringRecord,
-    /// The cells, as [`plain`] makes them.
+    /// The cells, as [`normalize_name`] makes them.
     names: Vec<String>,
     name: usize,
     password: Option<usize>,
@@ -71,7 +71,7 @@ struct Header {
     is_padded: bool,
 }
 
-fn plain(cell: &str) -> String {
+fn normalize_name(cell: &str) -> String {
     cell.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
@@ -93,7 +93,7 @@ fn records(text: &str, delimiter: u8) -> impl Iterator<Item = (StringRecord, &st
     })
 }
 
-impl Sheet {
+impl AccountSheet {
     /// Reads a table. The error says what the file lacks, or which limit it is above.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text
@@ -103,7 +103,7 @@ impl Sheet {
             .replace('\r', "\n");
         let headers = DELIMITERS.into_iter().flat_map(|delimiter| {
             let titles = records(&text, delimiter).take(TITLE_ROWS_MAX).enumerate();
-            titles.filter_map(move |(place, (cells, _))| Some((place, delimiter, Header::of(cells)?)))
+            titles.filter_map(move |(place, (cells, _))| Some((place, delimiter, SheetHeader::parse(cells)?)))
         });
         // A title such as "User" looks like a header without passwords.
         let found =
@@ -120,26 +120,26 @@ impl Sheet {
                 ));
             }
             if number > place && !header.is_filler(&cells) {
-                rows.push(header.row(first, &cells, raw.trim_matches('\n')));
+                rows.push(header.parse_row(first, &cells, raw.trim_matches('\n')));
             }
             if rows.len() > TABLE_ROWS_MAX {
                 return Err(format!("the file has more than {TABLE_ROWS_MAX} rows: split it"));
             }
         }
-        Ok(Self { rows, has_passwords: header.password.is_some(), ignored: header.ignored()? })
+        Ok(Self { rows, has_passwords: header.password.is_some(), ignored: header.ignored_columns()? })
     }
 }
 
-impl Header {
-    fn of(cells: StringRecord) -> Option<Self> {
-        let names: Vec<String> = cells.iter().map(plain).collect();
+impl SheetHeader {
+    fn parse(cells: StringRecord) -> Option<Self> {
+        let names: Vec<String> = cells.iter().map(normalize_name).collect();
         let find =
             |known: &[&str]| known.iter().find_map(|known| names.iter().position(|name| name == known));
         let named = cells.iter().enumerate().filter(|(_, cell)| !cell.trim().is_empty());
         Some(Self {
-            name: find(NAME)?,
-            password: find(PASSWORD),
-            domain: find(DOMAIN),
+            name: find(NAME_COLUMNS)?,
+            password: find(PASSWORD_COLUMNS),
+            domain: find(DOMAIN_COLUMNS),
             columns: named.last().map_or(0, |(at, _)| at + 1),
             is_padded: cells.iter().any(|cell| cell != cell.trim()),
             names,
@@ -148,30 +148,30 @@ impl Header {
     }
 
     /// The other columns. None may have the name of one that is used.
-    fn ignored(&self) -> Result<Vec<String>, String> {
+    fn ignored_columns(&self) -> Result<Vec<String>, String> {
         let used: Vec<usize> = [Some(self.name), self.password, self.domain].into_iter().flatten().collect();
         let names: Vec<&String> = used.iter().filter_map(|at| self.names.get(*at)).collect();
         let others =
             self.cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && !cell.trim().is_empty());
         let others: Vec<&str> = others.map(|(_, cell)| cell.trim()).collect();
-        match others.iter().map(|cell| plain(cell)).find(|other| names.contains(&other)) {
+        match others.iter().map(|cell| normalize_name(cell)).find(|other| names.contains(&other)) {
             Some(twice) => Err(format!("the file has two columns {twice}: remove one")),
             None => Ok(others.iter().take(IGNORED_MAX).map(|cell| format!("{cell:.IGNORED_MAX$}")).collect()),
         }
     }
 
-    fn is_repeated(&self, cells: &StringRecord, at: usize) -> bool {
-        cells.get(at).map(plain).as_ref() == self.names.get(at)
+    fn is_duplicate(&self, cells: &StringRecord, at: usize) -> bool {
+        cells.get(at).map(normalize_name).as_ref() == self.names.get(at)
     }
 
     /// True for an empty row, and for the header that comes again where two files were joined.
     fn is_filler(&self, cells: &StringRecord) -> bool {
         cells.iter().all(|cell| cell.trim().is_empty())
-            || self.is_repeated(cells, self.name)
-                && self.password.is_some_and(|at| self.is_repeated(cells, at))
+            || self.is_duplicate(cells, self.name)
+                && self.password.is_some_and(|at| self.is_duplicate(cells, at))
     }
 
-    fn row(&self, line: u64, cells: &StringRecord, raw: &str) -> Row {
+    fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str) -> SheetRow {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
         let (name, written) = (cell(self.name).trim(), self.password.map_or("", cell));
@@ -192,18 +192,18 @@ impl Header {
             () if password.trim().len() < password.len() => {
                 Some("the password begins or ends with a space".to_owned())
             }
-            () if self.password.is_none() && self.is_repeated(cells, self.name) => Some(
+            () if self.password.is_none() && self.is_duplicate(cells, self.name) => Some(
                 "the row may be the header again; `stentor user create` creates an account with this name"
                     .to_owned(),
             ),
-            () => damage("name", name).or_else(|| damage("password", password)),
+            () => detect_corruption("name", name).or_else(|| detect_corruption("password", password)),
         };
-        Row { line, name: name.to_owned(), domain, password: password.to_owned(), problem }
+        SheetRow { line, name: name.to_owned(), domain, password: password.to_owned(), problem }
     }
 }
 
 /// Why a cell is probably not what somebody has typed.
-fn damage(column: &str, cell: &str) -> Option<String> {
+fn detect_corruption(column: &str, cell: &str) -> Option<String> {
     // A formula can put a rounded number into an address.
     let is_rounded =
         cell.split('@').next().and_then(|it| it.split_once("E+")).is_some_and(|(digits, power)| {
@@ -221,13 +221,13 @@ mod tests {
 
     /// Each row as `LINE NAME PASSWORD`, or with the beginning of its problem.
     fn check(text: &str, expected: &[&str]) {
-        let row = |row: &Row| {
+        let row = |row: &SheetRow| {
             let domain: String = row.domain.iter().map(|domain| format!("@{domain}")).collect();
             let rest = row.problem.as_ref().map_or(row.password.clone(), |problem| format!("! {problem}"));
             format!("{} {}{domain} {rest}", row.line, row.name)
         };
-        let found =
-            Sheet::parse(text).map_or_else(|why| vec![why], |sheet| sheet.rows.iter().map(row).collect());
+        let found = AccountSheet::parse(text)
+            .map_or_else(|why| vec![why], |sheet| sheet.rows.iter().map(row).collect());
         let is_met = |(found, expected): (&String, &&str)| {
             found == expected || expected.strip_suffix('…').is_some_and(|it| found.starts_with(it))
         };
@@ -280,8 +280,9 @@ mod tests {
 
     #[test]
     fn table_is_read_up_to_each_limit() {
-        let count =
-            |rows: String| Sheet::parse(&format!("jid,password\n{rows}")).map(|sheet| sheet.rows.len());
+        let count = |rows: String| {
+            AccountSheet::parse(&format!("jid,password\n{rows}")).map(|sheet| sheet.rows.len())
+        };
         assert!(count("a\n".repeat(TABLE_ROWS_MAX + 1)).unwrap_err().contains("more than 250000 rows"));
         let wide = |bytes| format!("a{}\n", ",".repeat(bytes - 2));
         assert_eq!(count(wide(TABLE_ROW_BYTES_MAX).repeat(2)), Ok(2));

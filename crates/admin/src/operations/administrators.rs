@@ -3,14 +3,17 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Command;
+use stentor_engine::EntityCommand;
 
 use super::tokens::limit;
 use crate::administrators;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Domain};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage,
+};
 
 /// Give an account a role, or change its role
 ///
@@ -19,37 +22,38 @@ use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operatio
 #[serde(deny_unknown_fields)]
 pub struct Grant {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// What it may do
     #[arg(long, value_enum)]
-    pub role: Role,
+    pub role: AdminRole,
     /// Limit it to this domain, with its rooms and nodes [default: the whole server]
     #[arg(long)]
-    pub domain: Option<Domain>,
+    pub domain: Option<DomainInput>,
 }
 
 impl Operation for Grant {
-    const ABOUT: About = About::new("admin.grant", Role::Administer, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("admin.grant", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let domain = self.domain.as_deref().map(String::as_str);
         domain
             .into_iter()
-            .fold(Target::account(&self.jid), Target::and_domain)
-            .detail(self.role.within(domain))
+            .fold(OperationTarget::account(&self.jid), OperationTarget::with_domain)
+            .detail(self.role.describe_with_domain(domain))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer {
-        let grant = administrators::Grant::new(self.role, limit(context, caller, self.domain)?);
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+        let grant = administrators::RoleGrant::new(self.role, limit(context, caller, self.domain)?);
         if stentor_xmpp::is_guest(&self.jid) {
             return Err(ControlError::refused("a guest cannot have a role"));
         }
-        context.ask(&self.jid, Command::Describe).await?;
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
         context.set_grant(&self.jid, Some(grant)).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the account has the role".to_owned()]
     }
 }
@@ -60,7 +64,7 @@ impl Operation for Grant {
 pub struct List {
     /// The last address of the previous page
     #[arg(skip)]
-    pub after: Option<Account>,
+    pub after: Option<AccountJid>,
 }
 
 /// An account that has a role.
@@ -69,7 +73,7 @@ pub struct AdministratorEntry {
     /// Its address.
     pub jid: String,
     /// What it may do.
-    pub role: Role,
+    pub role: AdminRole,
     /// The domain to which it is limited.
     pub domain: Option<String>,
     /// When it got the role, in the format of RFC 3339.
@@ -77,25 +81,26 @@ pub struct AdministratorEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("admin.list", Role::Administer, Effect::Reads);
-    type Output = Page<AdministratorEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("admin.list", AdminRole::Administer, OperationEffect::Reads);
+    type Output = ResultPage<AdministratorEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(None)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let (mut after, mut entries) = (self.after.map(|after| after.0), Vec::new());
         loop {
             let listed = context
                 .administrators(caller.domain.as_deref(), after.as_ref(), CONTROL_PAGE_ENTRIES_MAX)
                 .await?;
             for jid in &listed {
-                let Some(grant) = context.grant_of(jid).await? else { continue };
-                if grant.since < context.start_of(grant.domain.as_deref()).await? {
+                let Some(grant) = context.role_grant(jid).await? else { continue };
+                if grant.since < context.domain_start_time(grant.domain.as_deref()).await? {
                     continue;
                 }
-                let since = Context::timestamp(grant.since);
+                let since = AdminContext::timestamp(grant.since);
                 entries.push(AdministratorEntry {
                     jid: jid.to_string(),
                     role: grant.role,
@@ -106,21 +111,21 @@ impl Operation for List {
             let has_more = listed.len() == CONTROL_PAGE_ENTRIES_MAX;
             // The next page begins after an entry, so a page of removed accounts cannot be the answer.
             if !has_more || !entries.is_empty() {
-                return Ok(Page::new(entries, has_more));
+                return Ok(ResultPage::new(entries, has_more));
             }
             after = listed.last().cloned();
         }
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |it: &AdministratorEntry| {
-            vec![it.jid.clone(), it.role.within(it.domain.as_deref()), it.since.clone()]
+            vec![it.jid.clone(), it.role.describe_with_domain(it.domain.as_deref()), it.since.clone()]
         };
         table(&["ACCOUNT", "ROLE", "SINCE"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = last.jid.parse().ok())
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list, last| list.after = last.jid.parse().ok())
     }
 }
 
@@ -129,22 +134,23 @@ impl Operation for List {
 #[serde(deny_unknown_fields)]
 pub struct Revoke {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 impl Operation for Revoke {
-    const ABOUT: About = About::new("admin.revoke", Role::Administer, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("admin.revoke", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         context.set_grant(&self.jid, None).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the account has no role".to_owned()]
     }
 }
@@ -154,22 +160,25 @@ impl Operation for Revoke {
 #[serde(deny_unknown_fields)]
 pub struct Reset {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 impl Operation for Reset {
-    const ABOUT: About = About::new("admin.reset", Role::Administer, Effect::Changes).level(3).local();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("admin.reset", AdminRole::Administer, OperationEffect::Changes)
+            .level(3)
+            .local_only();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         context.remove_second_factor(&self.jid).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the second factor is removed".to_owned()]
     }
 }

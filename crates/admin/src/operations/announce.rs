@@ -4,15 +4,16 @@ use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::chores::{Announced, Announcement, Order};
+use stentor_entities::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
 use tokio::time::{Instant, sleep_until};
 
-use crate::cli::{Failure, Terminal};
-use crate::inputs::Domain;
-use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_PAUSE};
-use crate::walk::{Owners, Walk, note_failure};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::DomainInput;
+use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_INTERVAL};
+use crate::walk::{EntityWalk, WalkTarget, record_failure};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Send a message from the server to all accounts, or to those online
@@ -26,7 +27,7 @@ pub struct Announce {
     pub text: String,
     /// Send it only to the accounts of this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// Send it only to accounts that have a session now
     #[arg(long)]
     #[serde(default)]
@@ -38,7 +39,8 @@ pub struct Announce {
 
 /// The accounts that an announcement has reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Reach {
+#[schemars(rename = "Reach")]
+pub struct AnnouncementReport {
     /// Accounts that have it now.
     pub sent: u64,
     /// Accounts that had it already.
@@ -50,7 +52,7 @@ pub struct Reach {
 }
 
 /// The text of a message from the server, with plain ends of lines. `what` names it in the error.
-pub(super) fn checked(what: &str, text: &str) -> Answer<String> {
+pub(super) fn validate_text(what: &str, text: &str) -> OperationResult<String> {
     let text = text.replace("\r\n", "\n");
     let is_refused =
         |it: char| (it.is_control() && !matches!(it, '\n' | '\t')) || matches!(it, '\u{fffe}' | '\u{ffff}');
@@ -62,58 +64,67 @@ pub(super) fn checked(what: &str, text: &str) -> Answer<String> {
 }
 
 impl Operation for Announce {
-    const ABOUT: About = About::new("announce", Role::Administer, Effect::Changes).long();
-    type Output = Reach;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("announce", AdminRole::Administer, OperationEffect::Changes).long_running();
+    type Output = AnnouncementReport;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
             .detail(self.online.then(|| "online".to_owned()))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Reach> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AnnouncementReport> {
         let scope = context.scope(self.host.as_ref(), caller)?;
-        let text = checked("an announcement", &self.text)?;
-        let order =
-            Order::Announce(Announcement::new(text, self.key.as_deref().unwrap_or_default(), self.online));
-        let mut walk =
-            Walk::new(context, if self.online { Owners::Loaded } else { Owners::Accounts }, scope.as_deref());
-        let mut reach = Reach::default();
-        while let Some(accounts) = walk.next().await? {
-            let earliest = Instant::now() + ANNOUNCEMENT_PAUSE * accounts.len() as u32;
+        let text = validate_text("an announcement", &self.text)?;
+        let admin_command = AdminCommand::Announce(Announcement::new(
+            text,
+            self.key.as_deref().unwrap_or_default(),
+            self.online,
+        ));
+        let mut walk = EntityWalk::new(
+            context,
+            if self.online { WalkTarget::Loaded } else { WalkTarget::Accounts },
+            scope.as_deref(),
+        );
+        let mut report = AnnouncementReport::default();
+        while let Some(accounts) = walk.next_page().await? {
+            let earliest = Instant::now() + ANNOUNCEMENT_INTERVAL * accounts.len() as u32;
             let answers =
-                join_all(accounts.iter().map(|account| context.order(account, order.clone()))).await;
-            for (account, answer) in accounts.iter().zip(answers) {
-                match answer {
-                    Ok(Some(Announced::Sent)) => reach.sent += 1,
-                    Ok(Some(Announced::Repeated)) => reach.repeated += 1,
-                    Ok(Some(Announced::Refused)) => reach.refused += 1,
-                    Ok(Some(Announced::Offline) | None) => {}
-                    Err(error) => note_failure(&mut reach.failed, account, &error)?,
+                join_all(accounts.iter().map(|account| context.run_task(account, admin_command.clone())))
+                    .await;
+            for (account, result) in accounts.iter().zip(answers) {
+                match result {
+                    Ok(Some(AnnouncementOutcome::Sent)) => report.sent += 1,
+                    Ok(Some(AnnouncementOutcome::Repeated)) => report.repeated += 1,
+                    Ok(Some(AnnouncementOutcome::Refused)) => report.refused += 1,
+                    Ok(Some(AnnouncementOutcome::Offline) | None) => {}
+                    Err(error) => record_failure(&mut report.failed, account, &error)?,
                 }
             }
-            caller.report(format!("{} accounts have it", reach.sent + reach.repeated));
+            caller.report_progress(format!("{} accounts have it", report.sent + report.repeated));
             sleep_until(earliest).await;
         }
-        Ok(reach)
+        Ok(report)
     }
 
-    fn lines(&self, reach: &Reach) -> Vec<String> {
+    fn format_output(&self, report: &AnnouncementReport) -> Vec<String> {
         let others = [
-            (reach.repeated, "had it already"),
-            (reach.refused, "inbox is full"),
-            (reach.failed, "did not answer"),
+            (report.repeated, "had it already"),
+            (report.refused, "inbox is full"),
+            (report.failed, "did not answer"),
         ];
         let others =
             others.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{what}: {count}"));
-        [format!("accounts that got it: {}", reach.sent)].into_iter().chain(others).collect()
+        [format!("accounts that got it: {}", report.sent)].into_iter().chain(others).collect()
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        match terminal.show(&self)?.failed {
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        match cli_session.call_and_print(&self)?.failed {
             0 => Ok(()),
-            _ => {
-                Err(Failure::new(ControlErrorKind::Fault, "some accounts did not answer: repeat the command"))
-            }
+            _ => Err(CliError::new(
+                ControlErrorKind::Fault,
+                "some accounts did not answer: repeat the command",
+            )),
         }
     }
 }

@@ -3,21 +3,24 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key, LogId, LogRow, Query, Rows};
-use stentor_entities::Archived;
-use stentor_runtime::Administration;
+use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_entities::ArchivedMessage;
+use stentor_runtime::RuntimeHandle;
 
-use crate::cli::{Failure, Terminal, write};
-use crate::inputs::Account;
+use crate::cli::{CliError, CliSession, write};
+use crate::inputs::AccountJid;
 use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Print the messages in an account's archive, the oldest first. Each line is a JSON object
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The start of the page: `next` of the previous one
     #[arg(skip)]
     #[serde(default)]
@@ -48,38 +51,39 @@ pub struct ArchiveEntry {
     pub stanza: String,
 }
 
-impl From<Archived> for ArchiveEntry {
-    fn from(Archived { time, stanza, .. }: Archived) -> Self {
+impl From<ArchivedMessage> for ArchiveEntry {
+    fn from(ArchivedMessage { time, stanza, .. }: ArchivedMessage) -> Self {
         let [from, to] = [stanza.from(), stanza.to()].map(|jid| jid.map(ToString::to_string));
         let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        Self { time, from, to, text: stanza.text_of("body"), stanza: written }
+        Self { time, from, to, text: stanza.child_text("body"), stanza: written }
     }
 }
 
 impl Operation for Export {
-    const ABOUT: About = About::new("archive.export", Role::Administer, Effect::Discloses).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("archive.export", AdminRole::Administer, OperationEffect::Discloses).level(1);
     type Output = ArchivePage;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after > 0)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after > 0)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ArchivePage> {
-        context.ask(&self.jid, Command::Describe).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ArchivePage> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
         let after = LogId(self.after).min(LogId::END);
         let (rows, has_more) =
-            read(&context.administration, Key::User(self.jid.0), after, LogId::END).await?;
+            read(&context.administration, EntityKey::User(self.jid.0), after, LogId::END).await?;
         Ok(page(&rows, has_more))
     }
 
-    fn lines(&self, page: &ArchivePage) -> Vec<String> {
+    fn format_output(&self, page: &ArchivePage) -> Vec<String> {
         page.entries.iter().map(|entry| serde_json::json!(entry).to_string()).collect()
     }
 
-    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         loop {
-            let page = terminal.call(&self)?;
-            write(self.lines(&page).iter().flat_map(|line| [line.as_bytes(), b"\n"]))?;
+            let page = cli_session.call(&self)?;
+            write(self.format_output(&page).iter().flat_map(|line| [line.as_bytes(), b"\n"]))?;
             let Some(next) = page.next else { return Ok(()) };
             self.after = next;
         }
@@ -93,7 +97,7 @@ impl Operation for Export {
 #[serde(deny_unknown_fields)]
 pub struct Delete {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// Delete only messages older than this, such as 2026-01-31 or 2026-01-31T12:00:00Z
     #[arg(long, value_name = "TIME")]
     pub before: Option<String>,
@@ -101,7 +105,8 @@ pub struct Delete {
 
 /// Messages that were deleted.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Deleted {
+#[schemars(rename = "Deleted")]
+pub struct DeletedMessageCount {
     /// Their number.
     pub deleted: u64,
 }
@@ -114,71 +119,75 @@ impl Delete {
 }
 
 impl Operation for Delete {
-    const ABOUT: About = About::new("archive.delete", Role::Administer, Effect::Destroys).level(1).long();
-    type Output = Deleted;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("archive.delete", AdminRole::Administer, OperationEffect::Destroys)
+            .level(1)
+            .long_running();
+    type Output = DeletedMessageCount;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.time())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.time())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Deleted> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeletedMessageCount> {
         let mut end = self.time().map_or(Ok(LogId::END), |time| {
             let message = format!("{time:?} is not a time; write it as in 2026-01-31T12:00:00Z");
-            stentor_entities::log_from(&time).ok_or_else(|| ControlError::refused(message))
+            stentor_entities::first_log_id_at(&time).ok_or_else(|| ControlError::refused(message))
         })?;
         let jid = self.jid.0;
-        context.ask(&jid, Command::Describe).await?;
+        context.send_command(&jid, EntityCommand::Describe).await?;
         // This stores which messages were delivered.
-        context.ask(&jid, Command::Settle).await?;
+        context.send_command(&jid, EntityCommand::Flush).await?;
         let mut deleted = 0_u64;
         for is_left in [false, true] {
             let (mut after, mut has_more) = (LogId(0), true);
             while has_more {
                 let rows;
-                (rows, has_more) = read(&context.administration, Key::User(jid.clone()), after, end).await?;
+                (rows, has_more) =
+                    read(&context.administration, EntityKey::User(jid.clone()), after, end).await?;
                 after = rows.last().map_or(after, |row| row.id);
-                let archived = rows.iter().filter(|row| Archived::of(row).is_some());
+                let archived = rows.iter().filter(|row| ArchivedMessage::from_row(row).is_some());
                 let ids: Vec<LogId> = archived.map(|row| row.id).collect();
                 if is_left {
                     deleted = deleted.saturating_sub(ids.len() as u64);
                 } else {
                     deleted += ids.len() as u64;
-                    context.ask(&jid, Command::RemoveArchived(ids)).await?;
+                    context.send_command(&jid, EntityCommand::RemoveArchived(ids)).await?;
                 }
             }
             // Entries that are left are not delivered yet. Messages that have arrived since must not be deleted.
             end = after.next();
         }
-        Ok(Deleted { deleted })
+        Ok(DeletedMessageCount { deleted })
     }
 
-    fn lines(&self, Deleted { deleted }: &Deleted) -> Vec<String> {
+    fn format_output(&self, DeletedMessageCount { deleted }: &DeletedMessageCount) -> Vec<String> {
         vec![format!("deleted {deleted} messages")]
     }
 
     /// Its JSON is only the number.
-    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.before = self.time();
-        let answer = terminal.call(&self)?;
-        terminal.output.print(&answer.deleted, |_| self.lines(&answer))
+        let answer = cli_session.call(&self)?;
+        cli_session.output.print(&answer.deleted, |_| self.format_output(&answer))
     }
 }
 
 /// A page of an account's log, and whether more may follow.
 pub(crate) async fn read(
-    administration: &Administration,
-    account: Key,
+    runtime_handle: &RuntimeHandle,
+    account: EntityKey,
     after: LogId,
     before: LogId,
-) -> Answer<(Vec<LogRow>, bool)> {
+) -> OperationResult<(Vec<LogRow>, bool)> {
     let limit = CONTROL_PAGE_ENTRIES_MAX as u32;
-    let query = Query::LogBetween { contact: None, after, before, is_backward: false, limit };
-    match administration.read(account, vec![query]).await.into_iter().next() {
-        Some(Rows::Log(rows)) => {
-            let has_more = rows.len() == CONTROL_PAGE_ENTRIES_MAX;
-            Ok((rows, has_more))
+    let query = StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit };
+    match runtime_handle.read(account, vec![query]).await.into_iter().next() {
+        Some(QueryResult::Log(query_result)) => {
+            let has_more = query_result.len() == CONTROL_PAGE_ENTRIES_MAX;
+            Ok((query_result, has_more))
         }
-        _ => Err(ControlError::fault("the store could not be read; the log says why")),
+        _ => Err(ControlError::internal("the store could not be read; the log says why")),
     }
 }
 
@@ -190,7 +199,7 @@ fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
             return page;
         }
         page.next = Some(row.id.0);
-        let Some(entry) = Archived::of(row).map(ArchiveEntry::from) else { continue };
+        let Some(entry) = ArchivedMessage::from_row(row).map(ArchiveEntry::from) else { continue };
         bytes += entry.stanza.len();
         page.entries.push(entry);
     }

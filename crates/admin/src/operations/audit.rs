@@ -3,17 +3,20 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{LogId, LogRow, Query, Rows};
+use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entities::registry;
 
-use crate::audit::{Deed, Outcome, Stored, index};
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::Domain;
+use crate::audit::{AuditEvent, AuditOutcome, AuditRecord, index};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::registry::decode;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ResultPage,
+};
 
-const ENTRIES: u32 = 50;
+const DEFAULT_LIMIT: u32 = 50;
 
 /// Show who has changed what, the newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +24,7 @@ const ENTRIES: u32 = 50;
 pub struct List {
     /// Show only what concerns this domain
     #[arg(long)]
-    pub domain: Option<Domain>,
+    pub domain: Option<DomainInput>,
     /// Show only what was done by somebody whose name or token has this text
     #[arg(long, value_name = "TEXT")]
     pub by: Option<String>,
@@ -32,7 +35,7 @@ pub struct List {
     #[arg(long, value_name = "TEXT")]
     pub about: Option<String>,
     /// The number of entries. A page of the API has at most 500
-    #[arg(long, default_value_t = ENTRIES)]
+    #[arg(long, default_value_t = DEFAULT_LIMIT)]
     #[serde(default = "entries")]
     pub limit: u32,
     /// The id of the last entry of the previous page. Older entries follow
@@ -41,7 +44,7 @@ pub struct List {
 }
 
 fn entries() -> u32 {
-    ENTRIES
+    DEFAULT_LIMIT
 }
 
 /// An entry of the audit log.
@@ -53,74 +56,79 @@ pub struct AuditEntry {
     pub time: String,
     /// What was done.
     #[serde(flatten)]
-    pub deed: Deed,
+    pub event: AuditEvent,
 }
 
 impl List {
-    fn admits(&self, deed: &Deed) -> bool {
+    fn matches(&self, event: &AuditEvent) -> bool {
         let has = |filter: &Option<String>, text: &str| {
             filter.as_ref().is_none_or(|filter| text.to_lowercase().contains(&filter.to_lowercase()))
         };
-        let about = [&deed.account, &deed.room, &deed.detail, &deed.created];
-        has(&self.by, &deed.by)
-            && has(&self.operation.as_ref().map(|name| name.replace(' ', ".")), &deed.operation)
+        let about = [&event.account, &event.room, &event.detail, &event.created];
+        has(&self.by, &event.by)
+            && has(&self.operation.as_ref().map(|name| name.replace(' ', ".")), &event.operation)
             && about.into_iter().any(|text| has(&self.about, text.as_deref().unwrap_or_default()))
     }
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("audit", Role::Administer, Effect::Reads);
-    type Output = Page<AuditEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("audit", AdminRole::Administer, OperationEffect::Reads);
+    type Output = ResultPage<AuditEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.domain.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.domain.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let domain = caller.domain.as_deref().or(self.domain.as_deref().map(String::as_str));
         let limit = (self.limit as usize).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
         let is_filtered = self.by.is_some() || self.operation.is_some() || self.about.is_some();
-        let portion = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
+        let batch = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
         // A tenant does not see the entries of an earlier one with the same domain.
-        let start = context.start_of(caller.domain.as_deref()).await?;
+        let start = context.domain_start_time(caller.domain.as_deref()).await?;
         let entry = |row: &LogRow| {
-            let Stored { at, deed, .. } = decode("audit log", &row.value)?;
-            (at >= start && self.admits(&deed)).then(|| AuditEntry {
+            let AuditRecord { at, event, .. } = decode("audit log", &row.value)?;
+            (at >= start && self.matches(&event)).then(|| AuditEntry {
                 id: row.id.0,
-                time: Context::timestamp(at),
-                deed,
+                time: AdminContext::timestamp(at),
+                event,
             })
         };
         let (mut entries, mut before) =
             (Vec::new(), Some(self.after.map_or(LogId::END, LogId).min(LogId::END)));
         while let Some(end) = before.filter(|_| entries.len() <= limit) {
-            let query = Query::LogBetween {
+            let query = StoreQuery::LogBetween {
                 contact: domain.map(|domain| index(domain).into()),
                 after: LogId(0),
                 before: end,
                 is_backward: true,
-                limit: portion as u32,
+                limit: batch as u32,
             };
-            let rows = context.read(registry::key(), vec![query]).await?;
-            let rows = if let [Rows::Log(rows)] = &rows[..] { &rows[..] } else { &[] };
-            entries.extend(rows.iter().filter_map(entry));
-            before = rows.get(portion - 1).map(|last| last.id);
+            let query_result = context.read(registry::key(), vec![query]).await?;
+            let query_result = if let [QueryResult::Log(query_result)] = &query_result[..] {
+                &query_result[..]
+            } else {
+                &[]
+            };
+            entries.extend(query_result.iter().filter_map(entry));
+            before = query_result.get(batch - 1).map(|last| last.id);
         }
         let has_more = entries.len() > limit;
         entries.truncate(limit);
-        Ok(Page::new(entries, has_more))
+        Ok(ResultPage::new(entries, has_more))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        let row = |AuditEntry { time, deed, .. }: &AuditEntry| {
-            let about = [&deed.room, &deed.account, &deed.detail, &deed.created].into_iter().flatten();
-            let outcome = match deed.outcome {
-                Outcome::Begun => "begun".to_owned(),
-                Outcome::Done => "done".to_owned(),
-                Outcome::Failed => format!("failed: {}", deed.error.as_deref().unwrap_or_default()),
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        let row = |AuditEntry { time, event, .. }: &AuditEntry| {
+            let about = [&event.room, &event.account, &event.detail, &event.created].into_iter().flatten();
+            let outcome = match event.outcome {
+                AuditOutcome::Begun => "begun".to_owned(),
+                AuditOutcome::Done => "done".to_owned(),
+                AuditOutcome::Failed => format!("failed: {}", event.error.as_deref().unwrap_or_default()),
             };
             let about = about.map(String::as_str).collect::<Vec<_>>().join(", ");
-            vec![time.clone(), deed.by.clone(), deed.operation.clone(), about, outcome]
+            vec![time.clone(), event.by.clone(), event.operation.clone(), about, outcome]
         };
         table(
             &["TIME", "BY", "OPERATION", "ABOUT", "OUTCOME"],
@@ -128,14 +136,14 @@ impl Operation for List {
         )
     }
 
-    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let mut all = Page::new(Vec::new(), true);
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let mut all = ResultPage::new(Vec::new(), true);
         while all.has_more && self.limit > 0 {
-            let page = terminal.call(&self)?;
+            let page = cli_session.call(&self)?;
             self.limit = self.limit.saturating_sub(page.entries.len() as u32);
             (self.after, all.has_more) = (page.entries.last().map(|last| last.id), page.has_more);
             all.entries.extend(page.entries);
         }
-        terminal.output.print(&all.entries, |_| self.lines(&all))
+        cli_session.output.print(&all.entries, |_| self.format_output(&all))
     }
 }

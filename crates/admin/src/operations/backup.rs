@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use stentor_store::Store;
 
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Done, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Bytes after which the file is synced. The commits of the store would wait behind one long sync at the end.
@@ -37,22 +38,26 @@ pub struct BackupReport {
 }
 
 impl Operation for Backup {
-    const ABOUT: About =
-        About::new("backup", Role::Administer, Effect::Discloses).level(1).long().local().part_of("backup");
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("backup", AdminRole::Administer, OperationEffect::Discloses)
+            .level(1)
+            .long_running()
+            .local_only()
+            .part_of("backup");
     type Output = BackupReport;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.path.display().to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.path.display().to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<BackupReport> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<BackupReport> {
         let store = context.administration.store().clone();
         tokio::task::spawn_blocking(move || write_backup(&store, self.path))
             .await
-            .map_err(ControlError::fault)?
+            .map_err(ControlError::internal)?
     }
 
-    fn lines(&self, report: &BackupReport) -> Vec<String> {
+    fn format_output(&self, report: &BackupReport) -> Vec<String> {
         vec![format!("{}: {} rows, {} bytes", report.path.display(), report.rows, report.bytes)]
     }
 }
@@ -63,19 +68,22 @@ impl Operation for Backup {
 pub struct Stream {}
 
 impl Operation for Stream {
-    const ABOUT: About =
-        About::new("backup.stream", Role::Administer, Effect::Discloses).level(1).local().part_of("backup");
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("backup.stream", AdminRole::Administer, OperationEffect::Discloses)
+            .level(1)
+            .local_only()
+            .part_of("backup");
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail("-".to_owned())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail("-".to_owned())
     }
 
-    async fn run(self, _: &Context, _: &Caller) -> Answer {
+    async fn run(self, _: &AdminContext, _: &Caller) -> OperationResult {
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         Vec::new()
     }
 }
@@ -111,20 +119,24 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
     }
 }
 
-fn export(store: &Store, file: &mut File, path: &Path) -> Result<(u64, u64), stentor_store::ExportError> {
-    let summary = store.export(&mut Synced { file, unsynced: 0 })?;
+fn export(
+    store: &Store,
+    file: &mut File,
+    path: &Path,
+) -> Result<(u64, u64), stentor_store::StoreExportError> {
+    let summary = store.export(&mut SyncingWriter { file, unsynced: 0 })?;
     file.sync_all()?;
     stentor_files::sync_name(path)?;
     Ok((summary.rows, file.metadata()?.len()))
 }
 
 /// A file that is synced in portions.
-struct Synced<'a> {
+struct SyncingWriter<'a> {
     file: &'a mut File,
     unsynced: usize,
 }
 
-impl Write for Synced<'_> {
+impl Write for SyncingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= UNSYNCED_BYTES_MAX {
             self.file.sync_data()?;

@@ -6,21 +6,22 @@ use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key};
-use stentor_entities::chores::Order;
-use stentor_entities::chores::purge::{self, Purge, Purged, Withheld};
+use stentor_engine::{EntityCommand, EntityKey};
+use stentor_entities::admin_tasks::AdminCommand;
+use stentor_entities::admin_tasks::purge::{self, PurgeCommand, PurgeResult, WithholdResult};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use super::ban_list::{Origin, origin, rules_of};
+use super::ban_list::{AccountOrigin, origin, rules_name};
 use super::space::size;
 use super::{files, invitation_list, reports, rooms, users};
-use crate::cli::{Failure, Terminal};
-use crate::inputs::{Account, Domain, Room, Time};
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, RETRACTIONS_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_PAUSE};
-use crate::walk::{Owners, Walk, note_failure};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::{AccountJid, DomainInput, RoomJid, TimeInput};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, RETRACTIONS_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
+use crate::walk::{EntityWalk, WalkTarget, record_failure};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Ban a spammer, and remove what that address has sent
@@ -32,16 +33,16 @@ use crate::{
 #[serde(deny_unknown_fields)]
 pub struct Ban {
     /// The spammer's address, on this server or another
-    pub jid: Account,
+    pub jid: AccountJid,
     /// A text for the clients of an account of this server
     #[arg(long)]
     pub reason: Option<String>,
     /// Remove only messages and files since this time, such as 2h, 7d or 2026-01-31 [default: all]
     #[arg(long)]
-    pub since: Option<Time>,
+    pub since: Option<TimeInput>,
     /// Clean only this domain. An address of another server is then banned only there
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// Also destroy the rooms that only this address owns
     #[arg(long)]
     #[serde(default)]
@@ -54,7 +55,8 @@ pub struct Ban {
 
 /// What a ban has removed, or would remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Removal {
+#[schemars(rename = "Removal")]
+pub struct BanReport {
     /// The banned address.
     pub jid: String,
     /// True if nothing was changed.
@@ -92,51 +94,60 @@ pub struct Removal {
 }
 
 impl Operation for Ban {
-    const ABOUT: About = About::new("user.ban", Role::Moderate, Effect::Destroys).long();
-    type Output = Removal;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.ban", AdminRole::Moderate, OperationEffect::Destroys).long_running();
+    type Output = BanReport;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let since = self.since.map(|since| format!("since {since}"));
         let flags = [(self.dry_run, "dry run"), (self.destroy_rooms, "destroy rooms")];
         let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
         let detail = Some(flags.chain(since).collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty());
-        Target::filtered(self.host.as_deref().map(String::as_str)).changing(&self.jid).detail(detail)
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
+            .with_subject(&self.jid)
+            .detail(detail)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Removal> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<BanReport> {
         let scope = context.scope(self.host.as_ref(), caller)?;
-        let (scope, is_local) = (scope.as_deref(), origin(context, caller, &self.jid)? == Origin::Local);
-        let mut removal =
-            Removal { jid: self.jid.to_string(), is_dry_run: self.dry_run, is_local, ..Removal::default() };
+        let (scope, is_local) =
+            (scope.as_deref(), origin(context, caller, &self.jid)? == AccountOrigin::Local);
+        let mut ban_report = BanReport {
+            jid: self.jid.to_string(),
+            is_dry_run: self.dry_run,
+            is_local,
+            ..BanReport::default()
+        };
         if is_local {
-            self.stop_account(context, caller, &mut removal).await?;
+            self.disable_account(context, caller, &mut ban_report).await?;
         } else if !self.dry_run {
-            let ban = |rules: &mut stentor_entities::Rules| {
+            let ban = |rules: &mut stentor_entities::HostRules| {
                 rules.banned.insert(self.jid.to_string());
                 Ok(())
             };
-            context.keeper.change_rules(rules_of(scope), ban).await?;
+            context.catalog_sync.change_rules(rules_name(scope), ban).await?;
         }
         // Rooms come first, since more people see those messages.
-        for (owners, noun) in [(Owners::Rooms, "rooms"), (Owners::Accounts, "accounts")] {
-            let (mut walk, mut searched) = (Walk::new(context, owners, scope), 0);
-            while let Some(page) = walk.next().await? {
-                let results = join_all(page.iter().map(|owner| self.clean(context, caller, owner))).await;
+        for (walk_target, noun) in [(WalkTarget::Rooms, "rooms"), (WalkTarget::Accounts, "accounts")] {
+            let (mut walk, mut searched) = (EntityWalk::new(context, walk_target, scope), 0);
+            while let Some(page) = walk.next_page().await? {
+                let results =
+                    join_all(page.iter().map(|owner| self.purge_entity(context, caller, owner))).await;
                 for (owner, result) in page.iter().zip(results) {
                     match result {
-                        Ok(purged) => removal.add(owner, purged),
-                        Err(error) => note_failure(&mut removal.failed, owner, &error)?,
+                        Ok(purged) => ban_report.record_purge(owner, purged),
+                        Err(error) => record_failure(&mut ban_report.failed, owner, &error)?,
                     }
                 }
                 searched += page.len();
-                caller.report(format!("searched {searched} {noun}"));
+                caller.report_progress(format!("searched {searched} {noun}"));
             }
         }
-        removal.reports = reports::dismiss_about(context, &self.jid, scope, self.dry_run).await?;
-        Ok(removal)
+        ban_report.reports = reports::dismiss_about(context, &self.jid, scope, self.dry_run).await?;
+        Ok(ban_report)
     }
 
-    fn lines(&self, it: &Removal) -> Vec<String> {
+    fn format_output(&self, it: &BanReport) -> Vec<String> {
         let mut lines = vec![match it.is_dry_run {
             true => format!("dry run: a ban of {} would remove", it.jid),
             false => format!("{} is banned; removed:", it.jid),
@@ -155,9 +166,11 @@ impl Operation for Ban {
         }
         add("reports about it", it.reports.to_string());
         if it.owned > 0 {
-            let fate = if self.destroy_rooms { "to destroy" } else { "which stay without --destroy-rooms" };
-            let fate = if self.destroy_rooms && !it.is_dry_run { "now destroyed" } else { fate };
-            lines.push(format!("rooms that only this address owns, {fate}: {}", it.owned));
+            let disposition =
+                if self.destroy_rooms { "to destroy" } else { "which stay without --destroy-rooms" };
+            let disposition =
+                if self.destroy_rooms && !it.is_dry_run { "now destroyed" } else { disposition };
+            lines.push(format!("rooms that only this address owns, {disposition}: {}", it.owned));
             lines.extend(it.own_rooms.iter().map(|room| format!("  {room}")));
         }
         lines.extend(
@@ -166,10 +179,10 @@ impl Operation for Ban {
         lines
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        match terminal.show(&self)?.failed {
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        match cli_session.call_and_print(&self)?.failed {
             0 => Ok(()),
-            _ => Err(Failure::new(ControlErrorKind::Fault, "something may be left: repeat the command")),
+            _ => Err(CliError::new(ControlErrorKind::Fault, "something may be left: repeat the command")),
         }
     }
 }
@@ -180,12 +193,17 @@ impl Ban {
     }
 
     /// Disables an account of this server, and removes what it has itself. The account may have been removed before.
-    async fn stop_account(&self, context: &Context, caller: &Caller, removal: &mut Removal) -> Answer<()> {
-        let (jid, is_dry) = (&self.jid, self.dry_run);
+    async fn disable_account(
+        &self,
+        context: &AdminContext,
+        caller: &Caller,
+        ban_report: &mut BanReport,
+    ) -> OperationResult<()> {
+        let (jid, is_dry_run) = (&self.jid, self.dry_run);
         // Disabling removes them too, but does not count them.
-        removal.invitations = invitation_list::revoke_all(context, jid, is_dry).await?;
-        match context.ask(jid, Command::Describe).await {
-            Ok(_) if is_dry => {}
+        ban_report.invitations = invitation_list::revoke_all(context, jid, is_dry_run).await?;
+        match context.send_command(jid, EntityCommand::Describe).await {
+            Ok(_) if is_dry_run => {}
             Ok(_) => drop(
                 users::Disable { jid: jid.clone(), reason: self.reason.clone() }.run(context, caller).await?,
             ),
@@ -195,62 +213,77 @@ impl Ban {
         }
         // Its last messages must have arrived before their recipients are searched.
         for attempt in 1..=WALK_ATTEMPTS_MAX {
-            let order = Order::Withhold { since: self.since(), is_dry };
-            let withheld: Withheld =
-                context.order(&Key::User(jid.0.clone()), order).await?.unwrap_or_default();
-            removal.unsent += withheld.dropped;
-            for domain in withheld.domains.iter().filter(|_| !is_dry).filter_map(|it| BareJid::parse(it).ok())
+            let admin_command = AdminCommand::Withhold { since: self.since(), is_dry: is_dry_run };
+            let result: WithholdResult =
+                context.run_task(&EntityKey::User(jid.0.clone()), admin_command).await?.unwrap_or_default();
+            ban_report.unsent += result.dropped;
+            for domain in
+                result.domains.iter().filter(|_| !is_dry_run).filter_map(|it| BareJid::parse(it).ok())
             {
-                let order = Purge {
+                let admin_command = PurgeCommand {
                     sender: jid.to_string(),
                     since: self.since(),
                     before: None,
                     retractions: 0,
-                    is_dry,
+                    is_dry: is_dry_run,
                 };
-                context.order::<Purged>(&Key::Domain(domain), Order::Purge(order)).await?;
+                context
+                    .run_task::<PurgeResult>(&EntityKey::Domain(domain), AdminCommand::Purge(admin_command))
+                    .await?;
             }
-            if is_dry || withheld.under_way == 0 {
+            if is_dry_run || result.in_flight == 0 {
                 break;
             }
             if attempt == WALK_ATTEMPTS_MAX {
-                let error = ControlError::fault("some of its messages have not arrived yet");
-                note_failure(&mut removal.failed, &Key::User(jid.0.clone()), &error)?;
+                let error = ControlError::internal("some of its messages have not arrived yet");
+                record_failure(&mut ban_report.failed, &EntityKey::User(jid.0.clone()), &error)?;
             }
-            sleep(WALK_RETRY_PAUSE).await;
+            sleep(WALK_RETRY_DELAY).await;
         }
-        if !is_dry {
-            removal.invitations += invitation_list::revoke_all(context, jid, false).await?;
+        if !is_dry_run {
+            ban_report.invitations += invitation_list::revoke_all(context, jid, false).await?;
         }
         // An S3 server that is away must not keep its messages in place.
-        match files::delete_since(context, jid, Duration::from_millis(self.since()), is_dry).await {
-            Ok(deleted) => (removal.files, removal.file_bytes) = deleted,
-            Err(error) => note_failure(&mut removal.failed, &Key::User(jid.0.clone()), &error)?,
+        match files::delete_since(context, jid, Duration::from_millis(self.since()), is_dry_run).await {
+            Ok(deleted) => (ban_report.files, ban_report.file_bytes) = deleted,
+            Err(error) => record_failure(&mut ban_report.failed, &EntityKey::User(jid.0.clone()), &error)?,
         }
         Ok(())
     }
 
     /// Removes its messages from an account or a room. Only those that know it are loaded.
-    async fn clean(&self, context: &Context, caller: &Caller, owner: &Key) -> Answer<Purged> {
-        let mut all = Purged::default();
+    async fn purge_entity(
+        &self,
+        context: &AdminContext,
+        caller: &Caller,
+        owner: &EntityKey,
+    ) -> OperationResult<PurgeResult> {
+        let mut all = PurgeResult::default();
         if !may_have_spam(context, owner, &self.jid).await? {
             return Ok(all);
         }
         loop {
             let (sender, retractions) = (self.jid.to_string(), RETRACTIONS_MAX.saturating_sub(all.archived));
-            let order =
-                Purge { sender, since: self.since(), before: all.next, retractions, is_dry: self.dry_run };
-            let Some(portion) = context.order::<Purged>(owner, Order::Purge(order)).await? else {
+            let admin_command = PurgeCommand {
+                sender,
+                since: self.since(),
+                before: all.next,
+                retractions,
+                is_dry: self.dry_run,
+            };
+            let Some(batch) =
+                context.run_task::<PurgeResult>(owner, AdminCommand::Purge(admin_command)).await?
+            else {
                 return Ok(all);
             };
-            let (waiting, archived) = (all.waiting + portion.waiting, all.archived + portion.archived);
-            all = Purged { waiting, archived, requests: all.requests + portion.requests, ..portion };
+            let (waiting, archived) = (all.waiting + batch.waiting, all.archived + batch.archived);
+            all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
             if all.next.is_none() {
                 break;
             }
         }
         if all.is_sole_owner && self.destroy_rooms && !self.dry_run {
-            match (rooms::Destroy { room: Room(owner.jid().clone()), reason: None })
+            match (rooms::Destroy { room: RoomJid(owner.jid().clone()), reason: None })
                 .run(context, caller)
                 .await
             {
@@ -263,19 +296,19 @@ impl Ban {
     }
 }
 
-async fn may_have_spam(context: &Context, owner: &Key, sender: &BareJid) -> Answer<bool> {
+async fn may_have_spam(context: &AdminContext, owner: &EntityKey, sender: &BareJid) -> OperationResult<bool> {
     let hosts = context.hosts();
-    let answers = context.rows(owner, purge::probe(owner, sender, &hosts)).await?;
-    Ok(purge::is_known(owner, sender, &hosts, &answers)
-        && (matches!(owner, Key::Room(_))
-            || purge::has_rows(&context.rows(owner, purge::second_probe(sender)).await?)))
+    let answers = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
+    Ok(purge::is_sender_known(owner, sender, &hosts, &answers)
+        && (matches!(owner, EntityKey::Room(_))
+            || purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?)))
 }
 
-impl Removal {
-    fn add(&mut self, owner: &Key, purged: Purged) {
-        let Purged { waiting, archived, requests, is_sole_owner, .. } = purged;
+impl BanReport {
+    fn record_purge(&mut self, owner: &EntityKey, purge_result: PurgeResult) {
+        let PurgeResult { waiting, archived, requests, is_sole_owner, .. } = purge_result;
         let has_some = u64::from(waiting + archived + requests > 0);
-        if matches!(owner, Key::User(_)) {
+        if matches!(owner, EntityKey::User(_)) {
             self.accounts += has_some;
             (self.waiting, self.archived) = (self.waiting + waiting, self.archived + archived);
             self.requests += requests;

@@ -3,40 +3,47 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::Rules;
+use stentor_entities::HostRules;
 use stentor_xmpp::BareJid;
 
 use super::users;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Domain};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::listing::Listing;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use crate::listing::CursorPage;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Where a person's account is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum AccountOrigin {
     Local,
     /// At another server, at a component, or beyond the caller's domain.
     Remote,
 }
 
 /// Where an address is, if the caller may ban it.
-pub(super) fn origin(context: &Context, caller: &Caller, jid: &BareJid) -> Answer<Origin> {
+pub(super) fn origin(
+    context: &AdminContext,
+    caller: &Caller,
+    jid: &BareJid,
+) -> OperationResult<AccountOrigin> {
     let hosts = context.hosts();
     match (&caller.domain, hosts.get(jid.domain())) {
-        _ if !hosts.serves(jid.domain()) => Ok(Origin::Remote),
+        _ if !hosts.serves(jid.domain()) => Ok(AccountOrigin::Remote),
         (_, None) => Err(ControlError::refused(format!(
             "{jid} is a room or a node; `stentor room show` has the address behind a nickname"
         ))),
-        (Some(own), _) if own != jid.domain() => Ok(Origin::Remote),
-        _ => Ok(Origin::Local),
+        (Some(own), _) if own != jid.domain() => Ok(AccountOrigin::Remote),
+        _ => Ok(AccountOrigin::Local),
     }
 }
 
 /// The name of the rules of one host, or of all.
-pub(super) fn rules_of(scope: Option<&str>) -> &str {
-    scope.unwrap_or(Rules::ALL)
+pub(super) fn rules_name(scope: Option<&str>) -> &str {
+    scope.unwrap_or(HostRules::ALL)
 }
 
 /// End a ban. What it has removed does not come back
@@ -44,33 +51,39 @@ pub(super) fn rules_of(scope: Option<&str>) -> &str {
 #[serde(deny_unknown_fields)]
 pub struct Unban {
     /// The banned address, on this server or another
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The domain, if the address was banned only there
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 impl Operation for Unban {
-    const ABOUT: About = About::new("user.unban", Role::Moderate, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.unban", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str)).changing(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str)).with_subject(&self.jid)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let (scope, jid) = (context.scope(self.host.as_ref(), caller)?, self.jid);
         let hosts = context.hosts();
-        let rules = hosts.domains.rules(rules_of(scope.as_deref()));
+        let rules = hosts.domains.rules(rules_name(scope.as_deref()));
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
-        if !is_listed && origin(context, caller, &jid)? == Origin::Local {
+        if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
             return users::Enable { jid }.run(context, caller).await;
         }
-        let unban = |rules: &mut Rules| {
+        let unban = |rules: &mut HostRules| {
             rules.banned.remove(jid.as_str());
             Ok(())
         };
-        if context.keeper.change_rules(rules_of(scope.as_deref()), unban).await?.banned.contains(jid.as_str())
+        if context
+            .catalog_sync
+            .change_rules(rules_name(scope.as_deref()), unban)
+            .await?
+            .banned
+            .contains(jid.as_str())
         {
             return Done::OK;
         }
@@ -81,7 +94,7 @@ impl Operation for Unban {
         )))
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the ban has ended".to_owned()]
     }
 }
@@ -92,7 +105,7 @@ impl Operation for Unban {
 pub struct Banned {
     /// List only those that are banned at this domain alone
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -108,37 +121,38 @@ pub struct BanEntry {
 }
 
 impl Operation for Banned {
-    const ABOUT: About = About::new("user.banned", Role::Read, Effect::Reads).level(1);
-    type Output = Listing<BanEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.banned", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = CursorPage<BanEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let (scope, hosts) = (context.scope(self.host.as_ref(), caller)?, context.hosts());
         let after = self.after.as_deref().and_then(|after| after.split_once(' ')).unwrap_or_default();
         let is_meant =
-            |rules: &&Rules| *rules.host >= *after.0 && scope.as_ref().is_none_or(|it| *it == rules.host);
+            |rules: &&HostRules| *rules.host >= *after.0 && scope.as_ref().is_none_or(|it| *it == rules.host);
         let all = hosts.domains.all_rules().filter(is_meant);
         let all = all.flat_map(|rules| rules.banned.iter().map(|jid| (rules.host.as_str(), jid.as_str())));
         let page: Vec<_> = all.filter(|ban| *ban > after).take(CONTROL_PAGE_ENTRIES_MAX).collect();
         let next = page.get(CONTROL_PAGE_ENTRIES_MAX - 1).map(|(host, jid)| format!("{host} {jid}"));
         let entry = |(host, jid): (&str, &str)| BanEntry {
             jid: jid.to_owned(),
-            host: (host != Rules::ALL).then(|| host.to_owned()),
+            host: (host != HostRules::ALL).then(|| host.to_owned()),
         };
-        Ok(Listing::of(page.into_iter().map(entry).collect(), next))
+        Ok(CursorPage::from_entries(page.into_iter().map(entry).collect(), next))
     }
 
-    fn lines(&self, listing: &Self::Output) -> Vec<String> {
+    fn format_output(&self, listing: &Self::Output) -> Vec<String> {
         let row = |ban: &BanEntry| {
             vec![ban.jid.clone(), ban.host.clone().unwrap_or_else(|| "all domains".to_owned())]
         };
         table(&["ADDRESS", "BANNED AT"], &listing.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }

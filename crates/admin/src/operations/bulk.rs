@@ -6,18 +6,19 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Query, Rows};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entities::user::{CREDENTIALS, collection};
-use stentor_runtime::Chooser;
+use stentor_runtime::PasswordOrigin;
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 
-use super::account_sheet::{NO_HEADER, Row, Sheet};
+use super::account_sheet::{AccountSheet, NO_HEADER, SheetRow};
 use super::users;
-use crate::cli::{Failure, Terminal};
-use crate::inputs::{Account, Domain, Password, TextFile};
-use crate::limits::{BAD_ROWS_MAX, CREATED_AT_ONCE, WALK_PAGE};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::{AccountJid, DomainInput, PasswordInput, TextFile};
+use crate::limits::{BAD_ROWS_MAX, CONCURRENT_CREATIONS_MAX, WALK_PAGE_SIZE};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Create many accounts from a CSV file
@@ -33,7 +34,7 @@ pub struct Bulk {
     pub file: TextFile,
     /// The domain of the names that have none [default: the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// Create nothing, and only check the file
     #[arg(long)]
     #[serde(default)]
@@ -69,29 +70,33 @@ pub struct BadRow {
 }
 
 impl Operation for Bulk {
-    const ABOUT: About = About::new("user.bulk", Role::Administer, Effect::Changes).level(1).long().large();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.bulk", AdminRole::Administer, OperationEffect::Changes)
+            .level(1)
+            .long_running()
+            .large_input();
     type Output = BulkReport;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
             .detail(self.dry_run.then(|| "dry run".to_owned()))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<BulkReport> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<BulkReport> {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         let Self { file, dry_run, .. } = self;
-        let sheet = tokio::task::spawn_blocking(move || Sheet::parse(&file.text)).await;
-        let Sheet { rows, has_passwords, ignored } =
-            sheet.map_err(ControlError::fault)?.map_err(ControlError::refused)?;
+        let sheet = tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text)).await;
+        let AccountSheet { rows, has_passwords, ignored } =
+            sheet.map_err(ControlError::internal)?.map_err(ControlError::refused)?;
         let has_provider =
-            |row| address(row, &host).is_ok_and(|jid| context.providers.of(jid.domain()).is_some());
-        if !has_passwords && !rows.iter().take(WALK_PAGE).any(has_provider) {
+            |row| address(row, &host).is_ok_and(|jid| context.providers.for_domain(jid.domain()).is_some());
+        if !has_passwords && !rows.iter().take(WALK_PAGE_SIZE).any(has_provider) {
             return Err(ControlError::refused(NO_HEADER));
         }
         let mut report =
             BulkReport { is_dry_run: dry_run, ignored_columns: ignored, ..BulkReport::default() };
         let mut lines = HashMap::new();
-        for page in rows.chunks(WALK_PAGE) {
+        for page in rows.chunks(WALK_PAGE_SIZE) {
             let mut good = Vec::new();
             for row in page {
                 let jid = address(row, &host);
@@ -109,7 +114,7 @@ impl Operation for Bulk {
                 }
             }
             report.create(context, caller, good).await?;
-            caller.report(format!(
+            caller.report_progress(format!(
                 "{} of {} rows",
                 report.created + report.existing + report.bad_rows,
                 rows.len()
@@ -120,11 +125,11 @@ impl Operation for Bulk {
         Ok(report)
     }
 
-    fn created(report: &BulkReport) -> Option<String> {
+    fn created_name(report: &BulkReport) -> Option<String> {
         (!report.is_dry_run).then(|| format!("{} accounts", report.created))
     }
 
-    fn lines(&self, report: &BulkReport) -> Vec<String> {
+    fn format_output(&self, report: &BulkReport) -> Vec<String> {
         let bad = |BadRow { line, jid, problem }: &BadRow| {
             format!("line {line}{}: {problem}", jid.iter().map(|jid| format!(" ({jid})")).collect::<String>())
         };
@@ -139,11 +144,11 @@ impl Operation for Bulk {
         lines
     }
 
-    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.file.read()?;
-        match terminal.show(&self)?.bad_rows {
+        match cli_session.call_and_print(&self)?.bad_rows {
             0 => Ok(()),
-            _ => Err(Failure::new(
+            _ => Err(CliError::new(
                 ControlErrorKind::Refused,
                 "correct the bad rows, and run the command again",
             )),
@@ -152,7 +157,7 @@ impl Operation for Bulk {
 }
 
 /// The account of a row. `host` is the domain if the row has none.
-fn address(row: &Row, host: &str) -> Result<BareJid, String> {
+fn address(row: &SheetRow, host: &str) -> Result<BareJid, String> {
     let (name, own) = row.name.split_once('@').map_or((&*row.name, None), |(name, own)| (name, Some(own)));
     if name.is_empty() {
         return Err("the name is missing".to_owned());
@@ -169,23 +174,23 @@ fn address(row: &Row, host: &str) -> Result<BareJid, String> {
     }
 }
 
-fn check(context: &Context, caller: &Caller, jid: &BareJid, password: &str) -> Result<(), String> {
+fn check(context: &AdminContext, caller: &Caller, jid: &BareJid, password: &str) -> Result<(), String> {
     if let Some(own) = caller.domain.as_ref().filter(|own| *own != jid.domain()) {
         return Err(format!("your rights are limited to the domain {own}"));
     }
     context
-        .expect_served(jid.domain())
-        .and_then(|()| context.expect_open(jid.domain()))
+        .require_served(jid.domain())
+        .and_then(|()| context.require_open(jid.domain()))
         .map_err(|error| error.message)?;
     if stentor_xmpp::is_guest(jid) {
         return Err("such names are reserved for guests".to_owned());
     }
-    match context.expect_no_provider(jid.domain()) {
+    match context.require_no_provider(jid.domain()) {
         Err(_) if password.is_empty() => return Ok(()),
         result => result.map_err(|error| error.message)?,
     }
     match prepare_password(password) {
-        Ok(_) => context.administration.check_password_length(password, Chooser::Program),
+        Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Program),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
         Err(_) => {
             Err("the password is too long, or has characters that no password may have (RFC 8265)".to_owned())
@@ -202,7 +207,12 @@ impl BulkReport {
     }
 
     /// Creates the accounts that do not exist. The others cost no hashing, so a repeat is quick.
-    async fn create(&mut self, context: &Context, caller: &Caller, rows: Vec<(&Row, BareJid)>) -> Answer<()> {
+    async fn create(
+        &mut self,
+        context: &AdminContext,
+        caller: &Caller,
+        rows: Vec<(&SheetRow, BareJid)>,
+    ) -> OperationResult<()> {
         let found = try_join_all(rows.iter().map(|(_, jid)| exists(context, jid))).await?;
         let new: Vec<_> =
             rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();
@@ -222,7 +232,7 @@ impl BulkReport {
             self.created += free.len() as u64;
             return Ok(());
         }
-        for some in free.chunks(CREATED_AT_ONCE) {
+        for some in free.chunks(CONCURRENT_CREATIONS_MAX) {
             for is_created in
                 try_join_all(some.iter().map(|(row, jid)| add(context, caller, row, jid))).await?
             {
@@ -233,19 +243,27 @@ impl BulkReport {
     }
 }
 
-async fn exists(context: &Context, jid: &BareJid) -> Answer<bool> {
-    let credentials = Query::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
-    Ok(matches!(context.rows(&Key::User(jid.clone()), vec![credentials]).await?[..], [Rows::Record(Some(_))]))
+async fn exists(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
+    let credentials = StoreQuery::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
+    Ok(matches!(
+        context.read_with_retry(&EntityKey::User(jid.clone()), vec![credentials]).await?[..],
+        [QueryResult::Record(Some(_))]
+    ))
 }
 
 /// Returns false if somebody has just taken the name.
-async fn add(context: &Context, caller: &Caller, row: &Row, jid: &BareJid) -> Answer<bool> {
+async fn add(
+    context: &AdminContext,
+    caller: &Caller,
+    row: &SheetRow,
+    jid: &BareJid,
+) -> OperationResult<bool> {
     let add = users::Add {
-        jid: Account(jid.clone()),
+        jid: AccountJid(jid.clone()),
         password: if row.password.is_empty() {
-            Password::default()
+            PasswordInput::default()
         } else {
-            Password::new(row.password.clone())
+            PasswordInput::new(row.password.clone())
         },
         no_password: false,
     };

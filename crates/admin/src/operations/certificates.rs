@@ -6,19 +6,23 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use crate::certificates::CertificateEntry;
-use crate::cli::{Failure, Terminal, table};
+use crate::cli::{CliError, CliSession, table};
 use crate::inputs::TextFile;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ResultPage,
+};
 
 /// The result of a change.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Changed {
+#[schemars(rename = "Changed")]
+pub struct CertificateChangeReport {
     /// What the operator may not expect.
     pub warnings: Vec<String>,
 }
 
-impl Changed {
-    fn lines(&self, done: &str) -> Vec<String> {
+impl CertificateChangeReport {
+    fn format_output(&self, done: &str) -> Vec<String> {
         self.warnings.iter().map(|text| format!("warning: {text}")).chain([done.to_owned()]).collect()
     }
 }
@@ -39,26 +43,29 @@ pub struct Add {
 }
 
 impl Operation for Add {
-    const ABOUT: About = About::new("certificate.add", Role::Administer, Effect::Changes).long().large();
-    type Output = Changed;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("certificate.add", AdminRole::Administer, OperationEffect::Changes)
+            .long_running()
+            .large_input();
+    type Output = CertificateChangeReport;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Changed> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
         let (chain, key) = (self.certificate.text.as_bytes(), self.key.text.as_bytes());
-        Ok(Changed { warnings: context.keystore.add(&self.domain, chain, key).await? })
+        Ok(CertificateChangeReport { warnings: context.keystore.add(&self.domain, chain, key).await? })
     }
 
-    fn lines(&self, changed: &Changed) -> Vec<String> {
-        changed.lines("the certificate is stored")
+    fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {
+        report.format_output("the certificate is stored")
     }
 
-    fn command(mut self, terminal: &mut Terminal) -> Result<(), Failure> {
+    fn run_cli(mut self, cli_session: &mut CliSession) -> Result<(), CliError> {
         self.certificate.read()?;
         self.key.read()?;
-        terminal.show(&self).map(drop)
+        cli_session.call_and_print(&self).map(drop)
     }
 }
 
@@ -72,25 +79,26 @@ pub struct List {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("certificate.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<CertificateEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("certificate.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<CertificateEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(None)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         match (&caller.domain, self.after) {
             (None, after) => {
                 let (entries, has_more) = context.keystore.list(&after.unwrap_or_default()).await?;
-                Ok(Page::new(entries, has_more))
+                Ok(ResultPage::new(entries, has_more))
             }
-            (Some(own), None) => Ok(Page::new(vec![context.keystore.show(own).await?], false)),
-            (Some(_), Some(_)) => Ok(Page::new(Vec::new(), false)),
+            (Some(own), None) => Ok(ResultPage::new(vec![context.keystore.show(own).await?], false)),
+            (Some(_), Some(_)) => Ok(ResultPage::new(Vec::new(), false)),
         }
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |entry: &CertificateEntry| {
             let optional = [&entry.expires, &entry.encrypted_by, &entry.order, &entry.next_order];
             let optional = optional.map(|text| text.as_deref().unwrap_or("-").to_owned());
@@ -104,8 +112,8 @@ impl Operation for List {
         lines
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list: &mut Self, last: &CertificateEntry| {
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list: &mut Self, last: &CertificateEntry| {
             list.after = Some(last.domain.clone())
         })
     }
@@ -126,18 +134,19 @@ pub struct Show {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("certificate.show", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("certificate.show", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = CertificateEntry;
 
-    fn target(&self) -> Target {
-        Target::domain(&self.domain)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::domain(&self.domain)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<CertificateEntry> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateEntry> {
         context.keystore.show(&self.domain).await
     }
 
-    fn lines(&self, entry: &CertificateEntry) -> Vec<String> {
+    fn format_output(&self, entry: &CertificateEntry) -> Vec<String> {
         let fields = [
             ("source", Some(entry.source.clone())),
             ("names", Some(entry.names.join(", ")).filter(|names| !names.is_empty())),
@@ -160,19 +169,21 @@ pub struct Renew {
 }
 
 impl Operation for Renew {
-    const ABOUT: About = About::new("certificate.renew", Role::Administer, Effect::Changes).long();
-    type Output = Changed;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("certificate.renew", AdminRole::Administer, OperationEffect::Changes)
+            .long_running();
+    type Output = CertificateChangeReport;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Changed> {
-        Ok(Changed { warnings: context.keystore.renew(&self.domain).await? })
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
+        Ok(CertificateChangeReport { warnings: context.keystore.renew(&self.domain).await? })
     }
 
-    fn lines(&self, changed: &Changed) -> Vec<String> {
-        changed.lines("the order is planned; `stentor certificate list` shows its result")
+    fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {
+        report.format_output("the order is planned; `stentor certificate list` shows its result")
     }
 }
 
@@ -185,18 +196,20 @@ pub struct Remove {
 }
 
 impl Operation for Remove {
-    const ABOUT: About = About::new("certificate.remove", Role::Administer, Effect::Destroys).long();
-    type Output = Changed;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("certificate.remove", AdminRole::Administer, OperationEffect::Destroys)
+            .long_running();
+    type Output = CertificateChangeReport;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Changed> {
-        Ok(Changed { warnings: context.keystore.remove(&self.domain).await? })
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
+        Ok(CertificateChangeReport { warnings: context.keystore.remove(&self.domain).await? })
     }
 
-    fn lines(&self, changed: &Changed) -> Vec<String> {
-        changed.lines("the certificate is removed")
+    fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {
+        report.format_output("the certificate is removed")
     }
 }

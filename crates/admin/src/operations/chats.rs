@@ -3,21 +3,24 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Command;
-use stentor_entities::protocol::conversations::{ListChats, Listed};
+use stentor_engine::EntityCommand;
+use stentor_entities::protocol::conversations::{ChatSummary, ListChats};
 use stentor_xmpp::Stanza;
 
 use super::archives::ArchiveEntry;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::Account;
-use crate::{About, Answer, Caller, Context, Effect, Listing, Operation, Role, Target};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::AccountJid;
+use crate::{
+    AdminContext, AdminRole, Caller, CursorPage, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// List an account's chats, the newest first, each with its last message and its unread count
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// List only the chats with unread messages
     #[arg(long)]
     #[serde(default)]
@@ -50,33 +53,34 @@ pub struct ChatEntry {
     pub last: ArchiveEntry,
 }
 
-impl From<Listed> for ChatEntry {
-    fn from(Listed { with, unread, read, folder, muted_until, id, time, stanza }: Listed) -> Self {
+impl From<ChatSummary> for ChatEntry {
+    fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
         let message = Stanza::parse(&stanza).ok();
         let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
         let (from, to) =
             (part(|it| it.from().map(ToString::to_string)), part(|it| it.to().map(ToString::to_string)));
-        let last = ArchiveEntry { time, from, to, text: part(|it| it.text_of("body")), stanza };
+        let last = ArchiveEntry { time, from, to, text: part(|it| it.child_text("body")), stanza };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("chat.list", Role::Administer, Effect::Discloses).level(3);
-    type Output = Listing<ChatEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("chat.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+    type Output = CursorPage<ChatEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after.is_some())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        context.ask(&self.jid, Command::Describe).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
         let request = ListChats { after: self.after, limit: self.limit, is_only_unread: self.unread };
-        let page = context.tell(&self.jid, request).await?;
-        Ok(Listing::of(page.chats.into_iter().map(Into::into).collect(), page.next))
+        let page = context.send_request(&self.jid, request).await?;
+        Ok(CursorPage::from_entries(page.chats.into_iter().map(Into::into).collect(), page.next))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |chat: &ChatEntry| {
             let text = chat.last.text.clone().unwrap_or_default();
             vec![chat.with.clone(), chat.unread.to_string(), chat.last.time.clone(), text]
@@ -84,7 +88,7 @@ impl Operation for List {
         table(&["WITH", "UNREAD", "TIME", "LAST MESSAGE"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }

@@ -6,12 +6,15 @@ use std::net::SocketAddr;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Slot, Table};
+use stentor_engine::{EntityKey, RoutingTable, Slot};
 
 use super::server::stop_and_wait;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::Account;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Phase, Role, Target};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::AccountJid;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ServerPhase,
+};
 
 /// Show the cluster's state as this member sees it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -59,7 +62,7 @@ pub struct MemberEntry {
     /// True if there is a link to this member.
     pub is_linked: bool,
     /// Its state according to gossip.
-    pub liveness: Liveness,
+    pub liveness: MemberLiveness,
     /// Frames that it has not acknowledged.
     pub waiting_frames: u64,
     /// Bytes of these.
@@ -69,7 +72,8 @@ pub struct MemberEntry {
 /// The state of a member according to gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Liveness {
+#[schemars(rename = "Liveness")]
+pub enum MemberLiveness {
     /// It answers.
     Alive,
     /// It has not answered lately.
@@ -79,14 +83,15 @@ pub enum Liveness {
 }
 
 impl Operation for Status {
-    const ABOUT: About = About::new("cluster.status", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.status", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = ClusterReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ClusterReport> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ClusterReport> {
         let status =
             context.cluster()?.status().await.ok_or_else(|| {
                 ControlError::unavailable("this server is no longer a member of the cluster")
@@ -101,9 +106,9 @@ impl Operation for Status {
             slots: member.slots as u64,
             is_linked: member.is_linked,
             liveness: match member.liveness {
-                stentor_runtime::cluster::Liveness::Alive => Liveness::Alive,
-                stentor_runtime::cluster::Liveness::Suspected => Liveness::Suspected,
-                stentor_runtime::cluster::Liveness::Unknown => Liveness::Unknown,
+                stentor_runtime::cluster::MemberLiveness::Alive => MemberLiveness::Alive,
+                stentor_runtime::cluster::MemberLiveness::Suspected => MemberLiveness::Suspected,
+                stentor_runtime::cluster::MemberLiveness::Unknown => MemberLiveness::Unknown,
             },
             waiting_frames: member.waiting_frames as u64,
             waiting_bytes: member.waiting_bytes as u64,
@@ -121,7 +126,7 @@ impl Operation for Status {
         })
     }
 
-    fn lines(&self, report: &ClusterReport) -> Vec<String> {
+    fn format_output(&self, report: &ClusterReport) -> Vec<String> {
         let own = report.members.iter().find(|member| Some(member.member) == report.member);
         let others = report.members.iter().filter(|member| Some(member.member) != report.member);
         let linked = others.filter(|member| member.is_linked).count();
@@ -148,25 +153,26 @@ impl Operation for Status {
 pub struct Members {}
 
 impl Operation for Members {
-    const ABOUT: About = About::new("cluster.members", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.members", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = Vec<MemberEntry>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         Ok(Status {}.run(context, caller).await?.members)
     }
 
-    fn lines(&self, members: &Self::Output) -> Vec<String> {
+    fn format_output(&self, members: &Self::Output) -> Vec<String> {
         members_table(members, None)
     }
 
     /// The status also says which member has answered.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let report = terminal.call(&Status {})?;
-        terminal.output.print(&report.members, |members| members_table(members, report.member))
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let report = cli_session.call(&Status {})?;
+        cli_session.output.print(&report.members, |members| members_table(members, report.member))
     }
 }
 
@@ -180,11 +186,11 @@ fn members_table(members: &[MemberEntry], own: Option<u64>) -> Vec<String> {
 fn row(own: Option<u64>, member: &MemberEntry) -> Vec<String> {
     let state = match (member.liveness, member.is_linked) {
         _ if Some(member.member) == own => "this one",
-        (Liveness::Alive, true) => "linked",
-        (Liveness::Alive, false) => "not linked",
-        (Liveness::Suspected, _) => "suspected",
-        (Liveness::Unknown, true) => "linked, not heard of",
-        (Liveness::Unknown, false) => "not heard of",
+        (MemberLiveness::Alive, true) => "linked",
+        (MemberLiveness::Alive, false) => "not linked",
+        (MemberLiveness::Suspected, _) => "suspected",
+        (MemberLiveness::Unknown, true) => "linked, not heard of",
+        (MemberLiveness::Unknown, false) => "not heard of",
     };
     let leaving = if member.is_draining { ", leaving" } else { "" };
     vec![
@@ -202,12 +208,13 @@ fn row(own: Option<u64>, member: &MemberEntry) -> Vec<String> {
 #[serde(deny_unknown_fields)]
 pub struct Locate {
     /// The address, such as juliet@example.org
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// The member that serves an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Location {
+#[schemars(rename = "Location")]
+pub struct SlotLocation {
     /// The account, which need not exist.
     pub jid: String,
     /// Its slot.
@@ -219,24 +226,25 @@ pub struct Location {
 }
 
 impl Operation for Locate {
-    const ABOUT: About = About::new("cluster.locate", Role::Read, Effect::Reads).level(1);
-    type Output = Location;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.locate", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = SlotLocation;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Location> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SlotLocation> {
         let (cluster, jid) = (context.cluster()?, self.jid.0);
-        let key = match context.hosts().has_rooms(jid.domain()) {
-            true => Key::Room(jid),
-            false => context.expect_served(jid.domain()).map(|()| Key::User(jid))?,
+        let key = match context.hosts().is_room_service(jid.domain()) {
+            true => EntityKey::Room(jid),
+            false => context.require_served(jid.domain()).map(|()| EntityKey::User(jid))?,
         };
-        let SlotEntry { slot, member, epoch } = SlotEntry::of(&cluster.table(), key.slot());
-        Ok(Location { jid: key.jid().to_string(), slot, member, epoch })
+        let SlotEntry { slot, member, epoch } = SlotEntry::new(&cluster.table(), key.slot());
+        Ok(SlotLocation { jid: key.jid().to_string(), slot, member, epoch })
     }
 
-    fn lines(&self, Location { jid, slot, member, epoch }: &Location) -> Vec<String> {
+    fn format_output(&self, SlotLocation { jid, slot, member, epoch }: &SlotLocation) -> Vec<String> {
         let member = member.as_deref().unwrap_or("nobody");
         vec![format!("{jid} is served by {member} (slot {slot}, epoch {epoch})")]
     }
@@ -259,7 +267,7 @@ pub struct SlotEntry {
 }
 
 impl SlotEntry {
-    fn of(table: &Table, slot: Slot) -> Self {
+    fn new(table: &RoutingTable, slot: Slot) -> Self {
         let owner = table.owner(slot);
         let member = owner.member.and_then(|id| table.member(id)).map(|member| member.info.name.to_string());
         Self { slot: slot.number(), member, epoch: owner.epoch.0 }
@@ -267,19 +275,20 @@ impl SlotEntry {
 }
 
 impl Operation for Slots {
-    const ABOUT: About = About::new("cluster.slots", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.slots", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = Vec<SlotEntry>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let table = context.cluster()?.table();
-        Ok(Slot::all().map(|slot| SlotEntry::of(&table, slot)).collect())
+        Ok(Slot::all().map(|slot| SlotEntry::new(&table, slot)).collect())
     }
 
-    fn lines(&self, slots: &Self::Output) -> Vec<String> {
+    fn format_output(&self, slots: &Self::Output) -> Vec<String> {
         let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
         for slot in slots {
             *counts.entry(slot.member.as_deref().unwrap_or("nobody")).or_default() += 1;
@@ -305,24 +314,25 @@ impl Operation for Slots {
 pub struct Drain {}
 
 impl Operation for Drain {
-    const ABOUT: About = About::new("cluster.drain", Role::Administer, Effect::Stops).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.drain", AdminRole::Administer, OperationEffect::Stops).level(1);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         context.cluster()?;
-        context.phase.send_replace(Phase::Draining);
+        context.phase.send_replace(ServerPhase::Draining);
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the server is stopping".to_owned()]
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        stop_and_wait(terminal, &self)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        stop_and_wait(cli_session, &self)
     }
 }

@@ -7,7 +7,10 @@ use stentor_entities::protocol::remote;
 
 use super::s2s::links;
 use crate::cli::table;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ResultPage,
+};
 
 /// List the components, such as bridges, and whether they are connected
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -28,17 +31,18 @@ pub struct ComponentEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("component.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<ComponentEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("component.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<ComponentEntry>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let (config, mut entries) = (context.config(), Vec::new());
         for domain in config.components.secrets.keys() {
-            let links = links(context, domain, remote::Show {}).await?;
+            let links = links(context, domain, remote::ListRemoteLinks {}).await?;
             entries.push(ComponentEntry {
                 domain: domain.clone(),
                 names: config.components.names.get(domain).cloned().unwrap_or_default(),
@@ -46,10 +50,10 @@ impl Operation for List {
                 waiting: links.iter().map(|link| link.waiting).sum(),
             });
         }
-        Ok(Page::new(entries, false))
+        Ok(ResultPage::new(entries, false))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |it: &ComponentEntry| {
             let state = if it.is_connected { "connected" } else { "away" };
             vec![it.domain.clone(), state.to_owned(), it.waiting.to_string()]

@@ -4,11 +4,14 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::inputs::Domain;
-use crate::limits::LOGIN_TIME;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target, Token};
+use crate::inputs::DomainInput;
+use crate::limits::LOGIN_TTL;
+use crate::{
+    AdminContext, AdminRole, ApiToken, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
-const MINUTES: u16 = 60;
+const DEFAULT_MINUTES: u16 = 60;
 const MINUTES_MAX: u16 = 24 * 60;
 
 /// Print a link that logs in to the console once
@@ -18,24 +21,24 @@ const MINUTES_MAX: u16 = 24 * 60;
 #[serde(deny_unknown_fields)]
 pub struct Link {
     /// What the login may do
-    #[arg(long, value_enum, default_value_t = Role::Administer)]
+    #[arg(long, value_enum, default_value_t = AdminRole::Administer)]
     #[serde(default = "administrator")]
-    pub role: Role,
+    pub role: AdminRole,
     /// Limit the login to this domain, with its rooms and nodes [default: the whole server]
     #[arg(long)]
-    pub domain: Option<Domain>,
+    pub domain: Option<DomainInput>,
     /// Minutes until the link expires
-    #[arg(long, default_value_t = MINUTES, value_parser = clap::value_parser!(u16).range(1..=i64::from(MINUTES_MAX)))]
+    #[arg(long, default_value_t = DEFAULT_MINUTES, value_parser = clap::value_parser!(u16).range(1..=i64::from(MINUTES_MAX)))]
     #[serde(default = "minutes")]
     pub minutes: u16,
 }
 
-fn administrator() -> Role {
-    Role::Administer
+fn administrator() -> AdminRole {
+    AdminRole::Administer
 }
 
 fn minutes() -> u16 {
-    MINUTES
+    DEFAULT_MINUTES
 }
 
 /// A link to the console.
@@ -51,38 +54,39 @@ pub struct ConsoleLink {
 
 impl Operation for Link {
     // Only the socket may create a link. Otherwise a caller could keep its rights after its token has ended.
-    const ABOUT: About = About::new("console", Role::Administer, Effect::Changes).local();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("console", AdminRole::Administer, OperationEffect::Changes).local_only();
     type Output = ConsoleLink;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let domain = self.domain.as_deref().map(String::as_str);
-        Target::filtered(domain).detail(self.role.within(domain))
+        OperationTarget::filtered(domain).detail(self.role.describe_with_domain(domain))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ConsoleLink> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ConsoleLink> {
         let (site, minutes) = (site(context)?, self.minutes.clamp(1, MINUTES_MAX));
         let domain = self.domain.map(|domain| domain.0);
-        domain.iter().try_for_each(|domain| context.expect_served(domain))?;
+        domain.iter().try_for_each(|domain| context.require_served(domain))?;
         // Nobody learns the token's own secret, so the link is of no use for the API.
-        let (mut token, _) = Token::new("console".to_owned(), self.role, domain)?;
+        let (mut token, _) = ApiToken::new("console".to_owned(), self.role, domain)?;
         let milliseconds = u64::from(minutes) * 60_000;
-        token.expires = Some(token.created + milliseconds + LOGIN_TIME.as_millis() as u64);
+        token.expires = Some(token.created + milliseconds + LOGIN_TTL.as_millis() as u64);
         context.store_token(&token).await?;
-        let secret = context.store_link(&token.id, milliseconds).await?;
+        let secret = context.store_login_link(&token.id, milliseconds).await?;
         Ok(ConsoleLink { url: format!("{site}/console/login/{secret}"), minutes, id: token.id })
     }
 
-    fn created(link: &ConsoleLink) -> Option<String> {
+    fn created_name(link: &ConsoleLink) -> Option<String> {
         Some(link.id.clone())
     }
 
-    fn lines(&self, link: &ConsoleLink) -> Vec<String> {
+    fn format_output(&self, link: &ConsoleLink) -> Vec<String> {
         vec![link.url.clone(), format!("valid for one login, and for {} minutes", link.minutes)]
     }
 }
 
 /// The address by which browsers reach the port for administration.
-fn site(context: &Context) -> Answer<String> {
+fn site(context: &AdminContext) -> OperationResult<String> {
     let admin = &context.config().admin;
     match (admin.listen.first(), &admin.public_url) {
         (None, _) => Err(ControlError::not_configured(

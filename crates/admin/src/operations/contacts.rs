@@ -3,20 +3,23 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use super::sending::expect_text;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Address, Person};
-use crate::{About, Answer, Caller, Context, Done, Effect, Listing, Operation, Role, Target};
+use super::sending::validate_text;
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, AccountOrDomainJid, AnyJid};
+use crate::{
+    AdminContext, AdminRole, Caller, CursorPage, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// List an account's contacts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -39,31 +42,34 @@ pub struct ContactEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("contact.list", Role::Administer, Effect::Discloses).level(3);
-    type Output = Listing<ContactEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("contact.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+    type Output = CursorPage<ContactEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after.is_some())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let query = ElementBuilder::new("query", ns::ROSTER).build();
         let roster = context.request_as((&self.jid, None), IqType::Get, &query).await?;
-        let entry = |item: Node<'_>| {
+        let entry = |item: ElementRef<'_>| {
             Some(ContactEntry {
                 jid: item.attribute("jid")?.to_owned(),
                 name: item.attribute("name").map(str::to_owned),
-                groups: item.children().map(Node::text).collect(),
+                groups: item.children().map(ElementRef::text).collect(),
                 subscription: item.attribute("subscription")?.to_owned(),
                 is_pending: item.attribute("ask").is_some(),
             })
         };
-        Ok(Listing::cut(roster.iter().flat_map(Element::children).filter_map(entry), self.after, |it| {
-            &it.jid
-        }))
+        Ok(CursorPage::paginate(
+            roster.iter().flat_map(Element::children).filter_map(entry),
+            self.after,
+            |it| &it.jid,
+        ))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |it: &ContactEntry| {
             vec![
                 it.jid.clone(),
@@ -78,8 +84,8 @@ impl Operation for List {
         )
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -90,9 +96,9 @@ impl Operation for List {
 #[serde(deny_unknown_fields)]
 pub struct Add {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The contact's address
-    pub contact: Person,
+    pub contact: AccountOrDomainJid,
     /// The name that the account shows for it
     #[arg(long)]
     pub name: Option<String>,
@@ -103,21 +109,22 @@ pub struct Add {
 }
 
 impl Operation for Add {
-    const ABOUT: About = About::new("contact.add", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("contact.add", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.contact.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.contact.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        self.name.iter().chain(&self.groups).try_for_each(|text| expect_text(text))?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        self.name.iter().chain(&self.groups).try_for_each(|text| validate_text(text))?;
         let item = self.name.iter().fold(item(&self.contact), |item, name| item.attr("name", name));
         let item = self.groups.iter().fold(item, |item, it| item.open("group", ns::ROSTER).text(it).close());
         change(context, &self.jid, item).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the contact is on the list".to_owned()]
     }
 }
@@ -127,24 +134,25 @@ impl Operation for Add {
 #[serde(deny_unknown_fields)]
 pub struct Remove {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The contact's address
-    pub contact: Person,
+    pub contact: AccountOrDomainJid,
 }
 
 impl Operation for Remove {
-    const ABOUT: About = About::new("contact.remove", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("contact.remove", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.contact.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.contact.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         change(context, &self.jid, item(&self.contact).attr("subscription", "remove")).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the contact is removed".to_owned()]
     }
 }
@@ -154,7 +162,7 @@ impl Operation for Remove {
 #[serde(deny_unknown_fields)]
 pub struct Blocked {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -169,36 +177,40 @@ pub struct AddressEntry {
 
 impl AddressEntry {
     /// The page of these addresses that follows `after`.
-    pub(super) fn page(all: impl IntoIterator<Item = String>, after: Option<String>) -> Listing<Self> {
-        Listing::cut(all.into_iter().map(|jid| Self { jid }), after, |it| &it.jid)
+    pub(super) fn paginate(all: impl IntoIterator<Item = String>, after: Option<String>) -> CursorPage<Self> {
+        CursorPage::paginate(all.into_iter().map(|jid| Self { jid }), after, |it| &it.jid)
     }
 
-    pub(super) fn lines(page: &Listing<Self>) -> Vec<String> {
+    pub(super) fn format_page(page: &CursorPage<Self>) -> Vec<String> {
         page.entries.iter().map(|entry| entry.jid.clone()).collect()
     }
 }
 
 impl Operation for Blocked {
-    const ABOUT: About = About::new("block.list", Role::Administer, Effect::Discloses).level(3);
-    type Output = Listing<AddressEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("block.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+    type Output = CursorPage<AddressEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after.is_some())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let query = ElementBuilder::new("blocklist", ns::BLOCKING).build();
         let list = context.request_as((&self.jid, None), IqType::Get, &query).await?;
         let items = list.iter().flat_map(Element::children);
-        Ok(AddressEntry::page(items.filter_map(|item| item.attribute("jid").map(str::to_owned)), self.after))
+        Ok(AddressEntry::paginate(
+            items.filter_map(|item| item.attribute("jid").map(str::to_owned)),
+            self.after,
+        ))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        AddressEntry::lines(page)
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        AddressEntry::format_page(page)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -207,24 +219,25 @@ impl Operation for Blocked {
 #[serde(deny_unknown_fields)]
 pub struct Block {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The address or the domain to block
-    pub address: Address,
+    pub address: AnyJid,
 }
 
 impl Operation for Block {
-    const ABOUT: About = About::new("block.add", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("block.add", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.address.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.address.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         change(context, &self.jid, blocking("block", &self.address)).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the address is blocked".to_owned()]
     }
 }
@@ -234,36 +247,37 @@ impl Operation for Block {
 #[serde(deny_unknown_fields)]
 pub struct Unblock {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The blocked address or domain
-    pub address: Address,
+    pub address: AnyJid,
 }
 
 impl Operation for Unblock {
-    const ABOUT: About = About::new("block.remove", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("block.remove", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.address.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.address.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         change(context, &self.jid, blocking("unblock", &self.address)).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the address is not blocked".to_owned()]
     }
 }
 
-fn item(contact: &Person) -> ElementBuilder {
+fn item(contact: &AccountOrDomainJid) -> ElementBuilder {
     ElementBuilder::new("query", ns::ROSTER).open("item", ns::ROSTER).attr("jid", contact.as_str())
 }
 
-fn blocking(verb: &str, address: &Address) -> ElementBuilder {
-    ElementBuilder::new(verb, ns::BLOCKING).open("item", ns::BLOCKING).attr("jid", address.as_str())
+fn blocking(verb: &str, any_jid: &AnyJid) -> ElementBuilder {
+    ElementBuilder::new(verb, ns::BLOCKING).open("item", ns::BLOCKING).attr("jid", any_jid.as_str())
 }
 
-async fn change(context: &Context, account: &BareJid, payload: ElementBuilder) -> Answer {
+async fn change(context: &AdminContext, account: &BareJid, payload: ElementBuilder) -> OperationResult {
     context.request_as((account, None), IqType::Set, &payload.build()).await.and(Done::OK)
 }

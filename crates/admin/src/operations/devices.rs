@@ -3,13 +3,16 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::accounts::{Device, ListDevices, RemoveDevice};
+use stentor_entities::protocol::accounts::{DeviceInfo, ListDevices, RemoveDevice};
 use stentor_xmpp::BareJid;
 
 use super::sessions;
 use crate::cli::{duration, table};
-use crate::inputs::Account;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use crate::inputs::AccountJid;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Characters of an id that are shown. They are enough to distinguish the devices of an account.
 const ID_CHARS: usize = 8;
@@ -19,7 +22,7 @@ const ID_CHARS: usize = 8;
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The account's address, such as juliet@example.org
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// A device: an installation of a client.
@@ -42,28 +45,29 @@ pub struct DeviceEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("client.list", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("client.list", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = Vec<DeviceEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        let sessions = sessions::of(context, &self.jid).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        let sessions = sessions::account_sessions(context, &self.jid).await?;
         let mut devices = known(context, &self.jid).await?;
         for session in sessions {
             let name = session.jid.resource().to_owned();
-            let age_seconds = Context::now().saturating_sub(session.since) / 1_000;
-            match devices.iter_mut().find(|(_, resources)| resources.has(&name)) {
+            let age_seconds = AdminContext::now().saturating_sub(session.since) / 1_000;
+            match devices.iter_mut().find(|(_, resources)| resources.contains(&name)) {
                 Some((device, _)) => device.sessions.push(name),
-                None => devices.push((stranger(name, age_seconds), Resources::default())),
+                None => devices.push((unidentified_device(name, age_seconds), DeviceResources::default())),
             }
         }
         Ok(devices.into_iter().map(|(device, _)| device).collect())
     }
 
-    fn lines(&self, devices: &Self::Output) -> Vec<String> {
+    fn format_output(&self, devices: &Self::Output) -> Vec<String> {
         let rows: Vec<_> = devices.iter().map(row).collect();
         table(&["ID", "PROGRAM", "DEVICE", "TOKEN", "LAST LOGIN", "CONNECTED AS"], &rows)
     }
@@ -89,20 +93,21 @@ fn row(device: &DeviceEntry) -> Vec<String> {
 #[serde(deny_unknown_fields)]
 pub struct Remove {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The device's id, or its first characters
     pub id: String,
 }
 
 impl Operation for Remove {
-    const ABOUT: About = About::new("client.remove", Role::Moderate, Effect::Destroys).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("client.remove", AdminRole::Moderate, OperationEffect::Destroys).level(1);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.id.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.id.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let Self { jid, id } = self;
         let known = known(context, &jid).await?;
         let ids = known.iter().filter_map(|(device, _)| device.id.as_deref());
@@ -112,22 +117,22 @@ impl Operation for Remove {
             [] => return Err(ControlError::not_found(format!("{jid} has no device with the id {id}"))),
             _ => return Err(ControlError::refused(format!("the ids of several devices begin with {id}"))),
         };
-        context.tell(&jid, RemoveDevice { id: whole.into() }).await?;
+        context.send_request(&jid, RemoveDevice { id: whole.into() }).await?;
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the device can no longer log in, unless it has the password".to_owned()]
     }
 }
 
 /// Seconds since a time in milliseconds since 1970 UTC.
 pub(super) fn age(at: u64) -> u64 {
-    Context::now().saturating_sub(at) / 1_000
+    AdminContext::now().saturating_sub(at) / 1_000
 }
 
 /// A connected client that has not identified its installation.
-fn stranger(resource: String, age_seconds: u64) -> DeviceEntry {
+fn unidentified_device(resource: String, age_seconds: u64) -> DeviceEntry {
     DeviceEntry {
         id: None,
         software: None,
@@ -141,22 +146,26 @@ fn stranger(resource: String, age_seconds: u64) -> DeviceEntry {
 
 /// The names of a device's resources.
 #[derive(Default)]
-struct Resources {
+struct DeviceResources {
     /// The end of those that the server gives.
-    end: String,
+    suffix: String,
     /// Those that the device has chosen.
     chosen: Vec<String>,
 }
 
-impl Resources {
-    fn has(&self, name: &str) -> bool {
-        (!self.end.is_empty() && name.ends_with(&self.end)) || self.chosen.iter().any(|chosen| chosen == name)
+impl DeviceResources {
+    fn contains(&self, name: &str) -> bool {
+        (!self.suffix.is_empty() && name.ends_with(&self.suffix))
+            || self.chosen.iter().any(|chosen| chosen == name)
     }
 }
 
 /// Devices that identify themselves, each with its resources.
-async fn known(context: &Context, jid: &BareJid) -> Answer<Vec<(DeviceEntry, Resources)>> {
-    let read = |Device { id, software, device, resource, since, seen, token_ends, chosen }| {
+async fn known(
+    context: &AdminContext,
+    jid: &BareJid,
+) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
+    let read = |DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen }| {
         let device = DeviceEntry {
             id: Some(id),
             software: software.map(Into::into),
@@ -166,7 +175,10 @@ async fn known(context: &Context, jid: &BareJid) -> Answer<Vec<(DeviceEntry, Res
             age_seconds: age(since),
             seen_seconds: age(seen),
         };
-        (device, Resources { end: resource, chosen: chosen.into_iter().map(|it| it.resource).collect() })
+        (
+            device,
+            DeviceResources { suffix: resource, chosen: chosen.into_iter().map(|it| it.resource).collect() },
+        )
     };
-    Ok(context.tell(jid, ListDevices {}).await?.all.into_iter().map(read).collect())
+    Ok(context.send_request(jid, ListDevices {}).await?.all.into_iter().map(read).collect())
 }

@@ -4,13 +4,14 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::Hosts;
-use stentor_net::federation::Inspection;
+use stentor_net::federation::FederationDiagnostics;
 
-use super::s2s::{ReachReport, reach_report};
-use crate::cli::{Failure, Terminal};
-use crate::inputs::Domain;
+use super::s2s::{ReachabilityReport, reachability_report};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::DomainInput;
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Check the DNS records and the certificate by which clients and other servers find a domain of the running server
@@ -18,12 +19,13 @@ use crate::{
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// A domain that is served, such as example.org
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 /// How other servers find one name of this server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct NameReport {
+#[schemars(rename = "NameReport")]
+pub struct DnsNameReport {
     /// The name.
     pub name: String,
     /// The SRV records of the name, and the servers that each lists. `None` if DNS did not answer.
@@ -37,24 +39,28 @@ pub struct NameReport {
     /// Why the certificate does not prove the name. `None` if it does.
     pub certificate: Option<String>,
     /// The result of connecting as another server would.
-    pub seen: ReachReport,
+    pub seen: ReachabilityReport,
 }
 
 impl Operation for Check {
-    const ABOUT: About = About::new("check.dns", Role::Moderate, Effect::Reads).level(1).long();
-    type Output = Vec<NameReport>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("check.dns", AdminRole::Moderate, OperationEffect::Reads)
+            .level(1)
+            .long_running();
+    type Output = Vec<DnsNameReport>;
 
-    fn target(&self) -> Target {
-        Target::domain(&self.domain)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::domain(&self.domain)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let from = self.domain.as_str();
         let names = names(&context.hosts(), from)?;
         let federation = context.federation()?;
         let mut reports = Vec::new();
         for (name, is_optional) in names {
-            let Inspection { records, certificate, attempt } = federation.inspect(from, &name).await;
+            let FederationDiagnostics { records, certificate, attempt } =
+                federation.inspect(from, &name).await;
             let clients = match name == from {
                 true => federation.records(&name, ["_xmpp-client", "_xmpps-client"]).await,
                 false => Vec::new(),
@@ -62,18 +68,18 @@ impl Operation for Check {
             let [records, client_records] = [records, clients].map(|records| {
                 records.into_iter().map(|(record, targets)| (record.to_owned(), targets)).collect()
             });
-            let seen = reach_report(attempt);
-            reports.push(NameReport { name, records, client_records, is_optional, certificate, seen });
+            let seen = reachability_report(attempt);
+            reports.push(DnsNameReport { name, records, client_records, is_optional, certificate, seen });
         }
         Ok(reports)
     }
 
-    fn lines(&self, names: &Self::Output) -> Vec<String> {
-        names.iter().flat_map(found).collect()
+    fn format_output(&self, names: &Self::Output) -> Vec<String> {
+        names.iter().flat_map(format_report).collect()
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        verdict(&terminal.show(&self)?)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        check_reports(&cli_session.call_and_print(&self)?)
     }
 }
 
@@ -86,13 +92,13 @@ fn names(hosts: &Hosts, domain: &str) -> Result<Vec<(String, bool)>, ControlErro
     }
     let is_federated = |name: &&str| hosts.components.get(name).is_some_and(|it| it.is_federated);
     let components =
-        hosts.components.of_host(domain).filter(is_federated).map(|name| (name.to_owned(), false));
-    let services = hosts.rooms_of(domain).into_iter().chain(hosts.nodes_of(domain));
+        hosts.components.for_host(domain).filter(is_federated).map(|name| (name.to_owned(), false));
+    let services = hosts.muc_domain(domain).into_iter().chain(hosts.pubsub_domain(domain));
     let services = services.map(|name| (name.to_owned(), true));
     Ok([(domain.to_owned(), false)].into_iter().chain(services).chain(components).collect())
 }
 
-fn verdict(names: &[NameReport]) -> Result<(), Failure> {
+fn check_reports(names: &[DnsNameReport]) -> Result<(), CliError> {
     let broken = names.iter().filter(|name| is_broken(name) && !is_unused(name));
     let broken: Vec<_> = broken.map(|name| name.name.as_str()).collect();
     if broken.is_empty() {
@@ -100,15 +106,15 @@ fn verdict(names: &[NameReport]) -> Result<(), Failure> {
     }
     let message =
         format!("other servers cannot connect, or do not trust the certificate: {}", broken.join(", "));
-    Err(Failure::new(ControlErrorKind::Refused, message))
+    Err(CliError::new(ControlErrorKind::Refused, message))
 }
 
-fn is_broken(report: &NameReport) -> bool {
+fn is_broken(report: &DnsNameReport) -> bool {
     report.certificate.is_some() || report.seen.failure.is_some()
 }
 
 /// True if the operator need not offer the name to other servers, and has not published a record for it.
-fn is_unused(report: &NameReport) -> bool {
+fn is_unused(report: &DnsNameReport) -> bool {
     report.is_optional && report.records.iter().all(|(_, servers)| servers.as_ref().is_none_or(Vec::is_empty))
 }
 
@@ -116,8 +122,8 @@ fn are_missing(records: &[(String, Option<Vec<String>>)]) -> bool {
     !records.is_empty() && records.iter().all(|(_, servers)| servers.as_ref().is_some_and(Vec::is_empty))
 }
 
-fn found(report: &NameReport) -> Vec<String> {
-    let NameReport { name, records, client_records, certificate, seen, .. } = report;
+fn format_report(report: &DnsNameReport) -> Vec<String> {
+    let DnsNameReport { name, records, client_records, certificate, seen, .. } = report;
     let record = |(record, servers): &(String, Option<Vec<String>>)| {
         let servers = match servers {
             None => "DNS does not answer".to_owned(),
@@ -158,7 +164,7 @@ mod tests {
     use super::*;
 
     /// The report of a name that the certificate lacks.
-    fn report(is_optional: bool, servers: &[&str]) -> NameReport {
+    fn report(is_optional: bool, servers: &[&str]) -> DnsNameReport {
         let report = serde_json::json!({
             "name": "a.example",
             "records": [["_xmpp-server", servers]],
@@ -172,10 +178,10 @@ mod tests {
 
     #[test]
     fn optional_name_without_records_is_only_noted() {
-        assert!(verdict(&[report(true, &[])]).is_ok());
-        assert!(verdict(&[report(true, &["a.example:5269"])]).is_err());
-        assert!(verdict(&[report(false, &[])]).is_err());
-        let text = found(&report(true, &[])).join("\n");
+        assert!(check_reports(&[report(true, &[])]).is_ok());
+        assert!(check_reports(&[report(true, &["a.example:5269"])]).is_err());
+        assert!(check_reports(&[report(false, &[])]).is_err());
+        let text = format_report(&report(true, &[])).join("\n");
         for line in
             ["_xmpp-client._tcp.a.example SRV: missing", "clients connect to a.example:5222", "is optional"]
         {

@@ -7,15 +7,18 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::{DEFAULT_PROFILE, certificate_problems, is_label};
-use stentor_entities::{Host, RemovalStep, State};
+use stentor_entities::{DomainState, RemovalStep, VirtualHost};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::cli::{Failure, Terminal, table};
-use crate::domains::{Addition, state_name};
-use crate::inputs::Domain;
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_PAUSE, DOMAINS_AT_ONCE_MAX};
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
+use crate::cli::{CliError, CliSession, table};
+use crate::domains::{DomainAddition, state_name};
+use crate::inputs::DomainInput;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_DELAY, DOMAINS_PER_CHANGE_MAX};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage,
+};
 
 /// Serve further domains, at all members of a cluster
 ///
@@ -26,8 +29,8 @@ use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operatio
 pub struct Add {
     /// The domains, such as example.org
     #[arg(value_name = "DOMAIN", required = true)]
-    #[schemars(length(min = 1, max = DOMAINS_AT_ONCE_MAX))]
-    pub domains: Vec<Domain>,
+    #[schemars(length(min = 1, max = DOMAINS_PER_CHANGE_MAX))]
+    pub domains: Vec<DomainInput>,
     /// The name of a profile in the configuration
     #[arg(long, value_name = "NAME", default_value = DEFAULT_PROFILE)]
     #[serde(default = "default_profile")]
@@ -44,28 +47,30 @@ fn default_profile() -> String {
 
 /// Domains that were added.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Added {
+#[schemars(rename = "Added")]
+pub struct DomainCreationReport {
     /// Warnings about their certificates.
     pub warnings: Vec<String>,
 }
 
 impl Operation for Add {
-    const ABOUT: About = About::new("domain.add", Role::Administer, Effect::Changes).long();
-    type Output = Added;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("domain.add", AdminRole::Administer, OperationEffect::Changes).long_running();
+    type Output = DomainCreationReport;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let names: Vec<_> = self.domains.iter().map(|domain| domain.as_str()).collect();
-        Target::server().detail(names.join(", "))
+        OperationTarget::server().detail(names.join(", "))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Added> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DomainCreationReport> {
         let Some(profile) = context.config().profile(&self.profile).cloned() else {
             let message = format!("the configuration has no [[profile]] with the name {}", self.profile);
             return Err(ControlError::not_found(message));
         };
-        if !(1..=DOMAINS_AT_ONCE_MAX).contains(&self.domains.len()) {
+        if !(1..=DOMAINS_PER_CHANGE_MAX).contains(&self.domains.len()) {
             return Err(ControlError::bad_request(format!(
-                "a request can add 1 to {DOMAINS_AT_ONCE_MAX} domains"
+                "a request can add 1 to {DOMAINS_PER_CHANGE_MAX} domains"
             )));
         }
         if self.tenant.as_deref().is_some_and(|tenant| !is_label(tenant)) {
@@ -74,48 +79,51 @@ impl Operation for Add {
             ));
         }
         let mut domains: Vec<_> = self.domains.into_iter().map(|domain| domain.0).collect();
-        let addition = Addition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };
-        context.keeper.add(addition).await?;
+        let addition =
+            DomainAddition { domains: &domains, profile: &profile.name, tenant: self.tenant.as_deref() };
+        context.catalog_sync.add(addition).await?;
         // These need no files.
         domains.retain(|domain| !profile.settings.acme && !context.keystore.has_certificate(domain));
         let check = move || {
             let problem = |domain: &String| {
-                let first =
-                    certificate_problems(&profile.host(domain), SystemTime::now()).into_iter().next()?;
+                let first = certificate_problems(&profile.host_config(domain), SystemTime::now())
+                    .into_iter()
+                    .next()?;
                 Some(format!("clients may refuse the certificate of {domain}: {first}"))
             };
             domains.iter().filter_map(problem).collect()
         };
-        Ok(Added { warnings: spawn_blocking(check).await.unwrap_or_default() })
+        Ok(DomainCreationReport { warnings: spawn_blocking(check).await.unwrap_or_default() })
     }
 
-    fn lines(&self, added: &Added) -> Vec<String> {
+    fn format_output(&self, report: &DomainCreationReport) -> Vec<String> {
         let text = match self.domains.len() {
             1 => "the domain is added".to_owned(),
             count => format!("{count} domains are added"),
         };
-        added.warnings.iter().cloned().chain([text]).collect()
+        report.warnings.iter().cloned().chain([text]).collect()
     }
 
     /// Any number of domains are sent in portions.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        for (number, portion) in self.domains.chunks(DOMAINS_AT_ONCE_MAX).enumerate() {
-            let portion = Self {
-                domains: portion.to_vec(),
-                profile: self.profile.clone(),
-                tenant: self.tenant.clone(),
-            };
-            match terminal.call(&portion) {
-                Ok(added) => added.warnings.iter().for_each(|text| terminal.output.warning(text, None)),
-                Err(failure) if number == 0 => return Err(failure),
-                Err(failure) => {
-                    let count = number * DOMAINS_AT_ONCE_MAX;
-                    let message = format!("{}\nthe first {count} domains were added", failure.message);
-                    return Err(Failure { message, ..failure });
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        for (number, batch) in self.domains.chunks(DOMAINS_PER_CHANGE_MAX).enumerate() {
+            let batch =
+                Self { domains: batch.to_vec(), profile: self.profile.clone(), tenant: self.tenant.clone() };
+            match cli_session.call(&batch) {
+                Ok(report) => {
+                    report.warnings.iter().for_each(|text| cli_session.output.print_warning(text, None))
+                }
+                Err(cli_error) if number == 0 => return Err(cli_error),
+                Err(cli_error) => {
+                    let count = number * DOMAINS_PER_CHANGE_MAX;
+                    let message = format!("{}\nthe first {count} domains were added", cli_error.message);
+                    return Err(CliError { message, ..cli_error });
                 }
             }
         }
-        terminal.output.print(&Done { done: true }, |_| self.lines(&Added { warnings: Vec::new() }))
+        cli_session.output.print(&Done { done: true }, |_| {
+            self.format_output(&DomainCreationReport { warnings: Vec::new() })
+        })
     }
 }
 
@@ -144,28 +152,29 @@ pub struct DomainEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("domain.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<DomainEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("domain.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<DomainEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(None)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let (hosts, after) = (context.hosts(), self.after.as_deref());
         if let Some(own) = &caller.domain {
             let entries =
                 hosts.domains.host(own).filter(|_| after.is_none()).map(|served| entry(served.host));
-            return Ok(Page::new(entries.into_iter().collect(), false));
+            return Ok(ResultPage::new(entries.into_iter().collect(), false));
         }
-        let listed = hosts.domains.listed().filter(|_| after.is_none()).map(|served| entry(served.host));
+        let listed = hosts.domains.configured().filter(|_| after.is_none()).map(|served| entry(served.host));
         let mut stored = hosts.domains.stored_after(after.unwrap_or_default());
         let entries =
             listed.chain(stored.by_ref().take(CONTROL_PAGE_ENTRIES_MAX).map(|host| entry(host))).collect();
-        Ok(Page::new(entries, stored.next().is_some()))
+        Ok(ResultPage::new(entries, stored.next().is_some()))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |entry: &DomainEntry| {
             let state = entry
                 .step
@@ -177,8 +186,8 @@ impl Operation for List {
         table(&["DOMAIN", "STATE", "PROFILE", "TENANT"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, advance)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, advance)
     }
 }
 
@@ -187,8 +196,8 @@ fn advance(list: &mut List, last: &DomainEntry) {
 }
 
 /// All domains of the server.
-pub(crate) fn all(terminal: &mut Terminal) -> Result<Vec<DomainEntry>, Failure> {
-    terminal.pages(&mut List { after: None }, advance)
+pub(crate) fn all(cli_session: &mut CliSession) -> Result<Vec<DomainEntry>, CliError> {
+    cli_session.fetch_all_pages(&mut List { after: None }, advance)
 }
 
 /// Close a domain: end its sessions, and refuse logins and messages to it. Its data stays
@@ -196,22 +205,24 @@ pub(crate) fn all(terminal: &mut Terminal) -> Result<Vec<DomainEntry>, Failure> 
 #[serde(deny_unknown_fields)]
 pub struct Close {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Close {
-    const ABOUT: About = About::new("domain.close", Role::Administer, Effect::Changes).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("domain.close", AdminRole::Administer, OperationEffect::Changes)
+            .long_running();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        context.keeper.close(&self.domain).await.and(Done::OK)
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        context.catalog_sync.close(&self.domain).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the domain is closed".to_owned()]
     }
 }
@@ -221,22 +232,23 @@ impl Operation for Close {
 #[serde(deny_unknown_fields)]
 pub struct Open {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Open {
-    const ABOUT: About = About::new("domain.open", Role::Administer, Effect::Changes).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("domain.open", AdminRole::Administer, OperationEffect::Changes).long_running();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        context.keeper.open(&self.domain).await.and(Done::OK)
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        context.catalog_sync.open(&self.domain).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the domain is open".to_owned()]
     }
 }
@@ -249,7 +261,7 @@ impl Operation for Open {
 #[serde(deny_unknown_fields)]
 pub struct Remove {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
     /// Wait until the data is erased
     #[arg(long)]
     #[serde(default)]
@@ -257,34 +269,36 @@ pub struct Remove {
 }
 
 impl Operation for Remove {
-    const ABOUT: About = About::new("domain.remove", Role::Administer, Effect::Destroys).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("domain.remove", AdminRole::Administer, OperationEffect::Destroys)
+            .long_running();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        context.keeper.remove(&self.domain).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        context.catalog_sync.remove(&self.domain).await?;
         let state = || Some(context.hosts().domains.stored_host(&self.domain)?.state);
-        while self.wait && matches!(state(), Some(State::Removing(_))) {
-            sleep(DOMAIN_RETRY_PAUSE).await;
+        while self.wait && matches!(state(), Some(DomainState::Removing(_))) {
+            sleep(DOMAIN_RETRY_DELAY).await;
         }
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         let closed = "the domain is closed; `stentor domain list` shows it until its data is erased";
         vec![if self.wait { "the domain is removed" } else { closed }.to_owned()]
     }
 }
 
-fn entry(host: &Host) -> DomainEntry {
+fn entry(host: &VirtualHost) -> DomainEntry {
     let step = match host.state {
-        State::Removing(RemovalStep::Accounts) => Some("accounts"),
-        State::Removing(RemovalStep::Rooms) => Some("rooms"),
-        State::Removing(RemovalStep::Nodes) => Some("nodes"),
-        State::Removing(RemovalStep::Services) => Some("services"),
+        DomainState::Removing(RemovalStep::Accounts) => Some("accounts"),
+        DomainState::Removing(RemovalStep::Rooms) => Some("rooms"),
+        DomainState::Removing(RemovalStep::Nodes) => Some("nodes"),
+        DomainState::Removing(RemovalStep::Services) => Some("services"),
         _ => None,
     };
     DomainEntry {

@@ -7,21 +7,24 @@ use std::time::Duration;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::chores::timestamp;
-use stentor_http::{Files, FilesError, UploadedFile};
+use stentor_entities::admin_tasks::format_timestamp;
+use stentor_http::{UploadAdmin, UploadAdminError, UploadedFile};
 use stentor_xmpp::BareJid;
 
 use super::space::size;
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, text_input};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage,
+};
 
 /// The name of an uploaded file. A link is read as the name in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileName(String);
+pub struct UploadName(String);
 
-impl FromStr for FileName {
+impl FromStr for UploadName {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -36,34 +39,35 @@ impl FromStr for FileName {
     }
 }
 
-impl fmt::Display for FileName {
+impl fmt::Display for UploadName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-text_input!(FileName, "upload", "0123456789abcdefghijklmnopqrstuv");
+text_input!(UploadName, "FileName", "upload", "0123456789abcdefghijklmnopqrstuv");
 
 /// The uploaded files.
-pub(super) fn of(context: &Context) -> Answer<&Files> {
+pub(super) fn uploaded_files(context: &AdminContext) -> OperationResult<&UploadAdmin> {
     let message = "this server has no web port, and so no files: web.listen is empty, or could not be opened";
     context.files.as_ref().ok_or_else(|| ControlError::not_configured(message))
 }
 
 /// Deletes an account's files since a time, or only counts them. Returns their number and size.
 pub(super) async fn delete_since(
-    context: &Context,
+    context: &AdminContext,
     account: &BareJid,
     since: Duration,
-    is_dry: bool,
-) -> Answer<(u64, u64)> {
-    let Ok(files) = of(context) else { return Ok((0, 0)) };
-    let found = match is_dry {
-        true => files.of(account.to_string()).await,
+    is_dry_run: bool,
+) -> OperationResult<(u64, u64)> {
+    let Ok(files) = uploaded_files(context) else { return Ok((0, 0)) };
+    let found = match is_dry_run {
+        true => files.list(account.to_string()).await,
         false => files.delete_since(account.to_string(), since).await,
     };
-    let found =
-        found.or_else(|error| if matches!(error, FilesError::Off) { Ok(Vec::new()) } else { Err(error) })?;
+    let found = found.or_else(|error| {
+        if matches!(error, UploadAdminError::Disabled) { Ok(Vec::new()) } else { Err(error) }
+    })?;
     let meant = found.iter().filter(|file| file.time >= since);
     Ok(meant.fold((0, 0), |(count, bytes), file| (count + 1, bytes + file.bytes)))
 }
@@ -83,7 +87,7 @@ pub struct FileEntry {
 
 impl From<UploadedFile> for FileEntry {
     fn from(UploadedFile { account, name, bytes, time }: UploadedFile) -> Self {
-        Self { name, account, bytes, time: timestamp(time.as_millis() as u64) }
+        Self { name, account, bytes, time: format_timestamp(time.as_millis() as u64) }
     }
 }
 
@@ -92,38 +96,42 @@ impl From<UploadedFile> for FileEntry {
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The last name of the previous page
     #[arg(skip)]
-    pub after: Option<FileName>,
+    pub after: Option<UploadName>,
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("file.list", Role::Administer, Effect::Discloses).level(1);
-    type Output = Page<FileEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("file.list", AdminRole::Administer, OperationEffect::Discloses).level(1);
+    type Output = ResultPage<FileEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after.is_some())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        context.expect_served(self.jid.domain())?;
-        let mut files = of(context)?.of(self.jid.to_string()).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        context.require_served(self.jid.domain())?;
+        let mut files = uploaded_files(context)?.list(self.jid.to_string()).await?;
         files.retain(|file| self.after.as_ref().is_none_or(|after| file.name > after.0));
         files.sort_by(|one, other| one.name.cmp(&other.name));
         let has_more = files.len() > CONTROL_PAGE_ENTRIES_MAX;
-        Ok(Page::new(files.into_iter().take(CONTROL_PAGE_ENTRIES_MAX).map(Into::into).collect(), has_more))
+        Ok(ResultPage::new(
+            files.into_iter().take(CONTROL_PAGE_ENTRIES_MAX).map(Into::into).collect(),
+            has_more,
+        ))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let mut rows: Vec<_> =
             page.entries.iter().map(|it| vec![it.time.clone(), it.name.clone(), size(it.bytes)]).collect();
         rows.sort();
         table(&["UPLOADED", "NAME", "SIZE"], &rows)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = last.name.parse().ok())
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list, last| list.after = last.name.parse().ok())
     }
 }
 
@@ -133,32 +141,36 @@ impl Operation for List {
 pub struct Delete {
     /// The file's link, or its name
     #[arg(allow_hyphen_values = true)]
-    pub file: FileName,
+    pub file: UploadName,
     /// Delete it only if this account has uploaded it
     #[arg(long)]
-    pub account: Option<Account>,
+    pub account: Option<AccountJid>,
 }
 
 impl Operation for Delete {
-    const ABOUT: About = About::new("file.delete", Role::Moderate, Effect::Destroys).level(1).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("file.delete", AdminRole::Moderate, OperationEffect::Destroys)
+            .level(1)
+            .long_running();
     type Output = FileEntry;
 
     /// The whole name would let a reader of the audit log download a file that was not deleted.
-    fn target(&self) -> Target {
-        let target = self.account.as_deref().map_or_else(|| Target::filtered(None), Target::account);
+    fn target(&self) -> OperationTarget {
+        let target =
+            self.account.as_deref().map_or_else(|| OperationTarget::filtered(None), OperationTarget::account);
         target.detail(format!("{:.8}", self.file.0))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<FileEntry> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<FileEntry> {
         let (name, account) = (self.file.0, self.account.map(|account| account.to_string()));
         let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
-        let deleted = of(context)?.delete(name, account, caller.domain.clone()).await?;
+        let deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
         deleted
             .map(Into::into)
             .ok_or_else(|| ControlError::not_found(format!("there is no such file{whose}, or not any more")))
     }
 
-    fn lines(&self, FileEntry { account, bytes, time, .. }: &FileEntry) -> Vec<String> {
+    fn format_output(&self, FileEntry { account, bytes, time, .. }: &FileEntry) -> Vec<String> {
         vec![format!("deleted a file of {}, which {account} uploaded at {time}", size(*bytes))]
     }
 }
@@ -173,7 +185,7 @@ mod tests {
         let check = |text: &str, is_found: bool| {
             assert_eq!(
                 text.replace("NAME", name).parse().ok(),
-                is_found.then(|| FileName(name.to_owned())),
+                is_found.then(|| UploadName(name.to_owned())),
                 "{text}"
             );
         };

@@ -3,37 +3,40 @@
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::groups::{CONTACTS_MAX, Head};
+use stentor_entities::groups::{CONTACTS_MAX, GroupRecord};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Domain, Group};
-use crate::range::Range;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{DomainInput, GroupJid};
+use crate::range::AddressRange;
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ResultPage,
+};
 
 /// List the groups of a domain
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The domain [default: the caller's, else the first]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// List only the ids that begin with this text
     pub prefix: Option<String>,
     /// The most entries of the page, up to 500
     pub limit: Option<u16>,
     /// The last group of the previous page
-    pub after: Option<Group>,
+    pub after: Option<GroupJid>,
 }
 
 /// List the groups of a domain
 #[derive(Args)]
-struct Arguments {
+struct GroupListArgs {
     /// The domain [default: the first]
     #[arg(long)]
-    host: Option<Domain>,
+    host: Option<DomainInput>,
     /// Scripts name the domain without its option.
     #[arg(hide = true, conflicts_with = "host")]
-    bare: Option<Domain>,
+    bare: Option<DomainInput>,
     /// List only the ids that begin with this text
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
@@ -41,7 +44,7 @@ struct Arguments {
 
 impl FromArgMatches for List {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let Arguments { host, bare, prefix } = Arguments::from_arg_matches(matches)?;
+        let GroupListArgs { host, bare, prefix } = GroupListArgs::from_arg_matches(matches)?;
         Ok(Self { host: host.or(bare), prefix, limit: None, after: None })
     }
 
@@ -52,7 +55,7 @@ impl FromArgMatches for List {
 
 impl Args for List {
     fn augment_args(command: Command) -> Command {
-        Arguments::augment_args(command)
+        GroupListArgs::augment_args(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -78,14 +81,14 @@ pub struct GroupEntry {
 }
 
 impl GroupEntry {
-    fn new(context: &Context, group: &BareJid, head: &Head) -> Self {
+    fn new(context: &AdminContext, group: &BareJid, group_record: &GroupRecord) -> Self {
         Self {
             group: group.to_string(),
-            name: head.name.clone(),
-            size: head.size,
-            has_contacts: head.has_contacts(),
-            room: context.room_of_group(group).filter(|_| head.has_room).map(|room| room.to_string()),
-            is_directory: head.is_directory,
+            name: group_record.name.clone(),
+            size: group_record.size,
+            has_contacts: group_record.has_contacts(),
+            room: context.room_of_group(group).filter(|_| group_record.has_room).map(|room| room.to_string()),
+            is_directory: group_record.is_directory,
         }
     }
 
@@ -96,26 +99,30 @@ impl GroupEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("group.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<GroupEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<GroupEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         let after = self.after.and_then(|after| after.local().map(str::to_owned));
-        let range = Range::new(self.prefix, after, self.limit)?;
+        let range = AddressRange::new(self.prefix, after, self.limit)?;
         let mut found = context.groups(&host, range.after.as_deref(), range.limit + 1).await?;
         found.retain(|(id, _)| range.contains(id));
-        let entry = |(id, head): &(String, Head)| {
-            Some(GroupEntry::new(context, &BareJid::new(Some(id), &host).ok()?, head))
+        let entry = |(id, group_record): &(String, GroupRecord)| {
+            Some(GroupEntry::new(context, &BareJid::new(Some(id), &host).ok()?, group_record))
         };
-        Ok(Page::new(found.iter().take(range.limit).filter_map(entry).collect(), found.len() > range.limit))
+        Ok(ResultPage::new(
+            found.iter().take(range.limit).filter_map(entry).collect(),
+            found.len() > range.limit,
+        ))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |it: &GroupEntry| {
             let room = it.room.as_deref().unwrap_or("-");
             [&it.group, &it.name, &it.size.to_string(), room, it.source()].map(str::to_owned).to_vec()
@@ -126,8 +133,8 @@ impl Operation for List {
         )
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = last.group.parse().ok())
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list, last| list.after = last.group.parse().ok())
     }
 }
 
@@ -136,7 +143,7 @@ impl Operation for List {
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The group's id and domain, such as sales@example.org
-    pub group: Group,
+    pub group: GroupJid,
 }
 
 /// One group.
@@ -163,14 +170,15 @@ pub struct GroupMember {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("group.show", Role::Read, Effect::Reads);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.show", AdminRole::Read, OperationEffect::Reads);
     type Output = GroupDetails;
 
-    fn target(&self) -> Target {
-        Target::domain(self.group.domain())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::domain(self.group.domain())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<GroupDetails> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupDetails> {
         let stored = context.group(&self.group).await?;
         let members = stored.members().map(|(local, member)| GroupMember {
             jid: format!("{local}@{}", self.group.domain()),
@@ -181,7 +189,7 @@ impl Operation for Show {
         Ok(GroupDetails { entry, members: members.collect(), pending: stored.pending().count() })
     }
 
-    fn lines(&self, GroupDetails { entry, members, pending }: &GroupDetails) -> Vec<String> {
+    fn format_output(&self, GroupDetails { entry, members, pending }: &GroupDetails) -> Vec<String> {
         let mut lines = vec![
             format!("group: {}", entry.group),
             format!("name: {}", entry.name),

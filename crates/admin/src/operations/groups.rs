@@ -3,12 +3,15 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::groups::{CONTACTS_MAX, Edit, Person};
+use stentor_entities::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
 use stentor_xmpp::BareJid;
 
 use crate::groups::check_name;
-use crate::inputs::{Account, Group};
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use crate::inputs::{AccountJid, GroupJid};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Addresses that an entry of the audit log names.
 const AUDITED_MAX: usize = 20;
@@ -23,12 +26,12 @@ pub struct GroupSize {
 }
 
 impl GroupSize {
-    async fn after(context: &Context, group: &Group, edit: Edit) -> Answer<Self> {
+    async fn apply_edit(context: &AdminContext, group: &GroupJid, edit: GroupEdit) -> OperationResult<Self> {
         let members = context.change_group(group, false, edit).await?;
         Ok(Self { members, has_contacts: members <= CONTACTS_MAX })
     }
 
-    fn lines(self) -> Vec<String> {
+    fn format_output(self) -> Vec<String> {
         let count =
             format!("the group has {} member{}", self.members, if self.members == 1 { "" } else { "s" });
         let warning = format!("with more than {CONTACTS_MAX}, they are not on each other's contact lists");
@@ -36,21 +39,27 @@ impl GroupSize {
     }
 }
 
-fn target(group: &Group, members: &[Account]) -> Target {
+fn target(group: &GroupJid, members: &[AccountJid]) -> OperationTarget {
     let named: Vec<&str> = members.iter().take(AUDITED_MAX).map(|member| member.as_str()).collect();
     let detail = match members.len() {
         0 => group.to_string(),
         1..=AUDITED_MAX => format!("{group}: {}", named.join(", ")),
         count => format!("{group}: {} and {} more", named.join(", "), count - AUDITED_MAX),
     };
-    Target::domain(group.domain()).also_changing(members.iter().map(|member| &member.0)).detail(detail)
+    OperationTarget::domain(group.domain())
+        .with_subjects(members.iter().map(|member| &member.0))
+        .detail(detail)
 }
 
 /// These accounts as members. Refused if one does not exist.
-async fn people(context: &Context, group: &Group, members: &[Account]) -> Answer<Vec<Person>> {
-    context.expect_served(group.domain())?;
+async fn people(
+    context: &AdminContext,
+    group: &GroupJid,
+    members: &[AccountJid],
+) -> OperationResult<Vec<NewGroupMember>> {
+    context.require_served(group.domain())?;
     let accounts: Vec<&BareJid> = members.iter().map(|member| &member.0).collect();
-    let people = context.people(group, &accounts).await?.into_iter().zip(members);
+    let people = context.resolve_members(group, &accounts).await?.into_iter().zip(members);
     let missing =
         |account| ControlError::not_found(format!("there is no account {account}; nothing was changed"));
     people.map(|(person, account)| person.ok_or_else(|| missing(account))).collect()
@@ -61,10 +70,10 @@ async fn people(context: &Context, group: &Group, members: &[Account]) -> Answer
 #[serde(deny_unknown_fields)]
 pub struct Create {
     /// The group's id and domain, such as sales@example.org
-    pub group: Group,
+    pub group: GroupJid,
     /// The accounts that are its first members
     #[serde(default)]
-    pub members: Vec<Account>,
+    pub members: Vec<AccountJid>,
     /// The name that people see [default: the id]
     #[arg(long)]
     pub name: Option<String>,
@@ -75,27 +84,28 @@ pub struct Create {
 }
 
 impl Operation for Create {
-    const ABOUT: About = About::new("group.create", Role::Administer, Effect::Changes).large();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.create", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = GroupSize;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         target(&self.group, &self.members)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<GroupSize> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
         let name = self.name.unwrap_or_else(|| self.group.local().unwrap_or_default().to_owned());
         check_name(&name)?;
         let members = people(context, &self.group, &self.members).await?;
         if self.room {
-            context.expect_room_for(&self.group).await?;
+            context.check_room_available(&self.group).await?;
         }
         let edit =
-            Edit::Put { name, has_room: self.room, members, is_new: true, imported: None, entry: None };
-        GroupSize::after(context, &self.group, edit).await
+            GroupEdit::Put { name, has_room: self.room, members, is_new: true, imported: None, entry: None };
+        GroupSize::apply_edit(context, &self.group, edit).await
     }
 
-    fn lines(&self, size: &GroupSize) -> Vec<String> {
-        size.lines()
+    fn format_output(&self, size: &GroupSize) -> Vec<String> {
+        size.format_output()
     }
 }
 
@@ -104,35 +114,36 @@ impl Operation for Create {
 #[serde(deny_unknown_fields)]
 pub struct Add {
     /// The group's id and domain
-    pub group: Group,
+    pub group: GroupJid,
     /// The accounts, which must exist
     #[arg(required = true)]
-    pub members: Vec<Account>,
+    pub members: Vec<AccountJid>,
     /// For one account: the name under which the others see it [default: the name that it publishes]
     #[arg(long)]
     pub name: Option<String>,
 }
 
 impl Operation for Add {
-    const ABOUT: About = About::new("group.add", Role::Administer, Effect::Changes).large();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.add", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = GroupSize;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         target(&self.group, &self.members)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<GroupSize> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
         if self.name.is_some() && self.members.len() != 1 {
             return Err(ControlError::bad_request("a name can only be given for one account"));
         }
         self.name.iter().try_for_each(|name| check_name(name))?;
         let mut people = people(context, &self.group, &self.members).await?;
         people.iter_mut().for_each(|person| person.name.clone_from(&self.name));
-        GroupSize::after(context, &self.group, Edit::Add(people)).await
+        GroupSize::apply_edit(context, &self.group, GroupEdit::Add(people)).await
     }
 
-    fn lines(&self, size: &GroupSize) -> Vec<String> {
-        size.lines()
+    fn format_output(&self, size: &GroupSize) -> Vec<String> {
+        size.format_output()
     }
 }
 
@@ -141,24 +152,25 @@ impl Operation for Add {
 #[serde(deny_unknown_fields)]
 pub struct Remove {
     /// The group's id and domain
-    pub group: Group,
+    pub group: GroupJid,
     /// The accounts, which must be members
     #[arg(required = true)]
-    pub members: Vec<Account>,
+    pub members: Vec<AccountJid>,
 }
 
 impl Operation for Remove {
-    const ABOUT: About = About::new("group.remove", Role::Administer, Effect::Changes).large();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.remove", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = GroupSize;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         target(&self.group, &self.members)
     }
 
     /// A mistyped address must not look like a success.
-    async fn run(self, context: &Context, _: &Caller) -> Answer<GroupSize> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
         let (group, stored) = (&self.group, context.group(&self.group).await?);
-        let local = |account: &Account| {
+        let local = |account: &AccountJid| {
             let local = account
                 .local()
                 .filter(|it| account.domain() == group.domain() && stored.member(it).is_some());
@@ -166,12 +178,12 @@ impl Operation for Remove {
                 || ControlError::not_found(format!("{account} is not in {group}; nothing was changed"));
             local.map(str::to_owned).ok_or_else(missing)
         };
-        let locals = self.members.iter().map(local).collect::<Answer<_>>()?;
-        GroupSize::after(context, group, Edit::Remove(locals)).await
+        let locals = self.members.iter().map(local).collect::<OperationResult<_>>()?;
+        GroupSize::apply_edit(context, group, GroupEdit::Remove(locals)).await
     }
 
-    fn lines(&self, size: &GroupSize) -> Vec<String> {
-        size.lines()
+    fn format_output(&self, size: &GroupSize) -> Vec<String> {
+        size.format_output()
     }
 }
 
@@ -180,7 +192,7 @@ impl Operation for Remove {
 #[serde(deny_unknown_fields)]
 pub struct Change {
     /// The group's id and domain
-    pub group: Group,
+    pub group: GroupJid,
     /// The name that people see
     #[arg(long)]
     pub name: Option<String>,
@@ -195,14 +207,15 @@ pub struct Change {
 }
 
 impl Operation for Change {
-    const ABOUT: About = About::new("group.change", Role::Administer, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.change", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         target(&self.group, &[])
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let has_room = match (self.room, self.no_room) {
             (true, true) => {
                 return Err(ControlError::bad_request("a group has a room or none, but not both"));
@@ -214,14 +227,14 @@ impl Operation for Change {
         };
         self.name.iter().try_for_each(|name| check_name(name))?;
         if self.room {
-            context.expect_served(self.group.domain())?;
-            context.expect_room_for(&self.group).await?;
+            context.require_served(self.group.domain())?;
+            context.check_room_available(&self.group).await?;
         }
-        context.change_group(&self.group, false, Edit::Configure { name: self.name, has_room }).await?;
+        context.change_group(&self.group, false, GroupEdit::Configure { name: self.name, has_room }).await?;
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the group is changed".to_owned()]
     }
 }
@@ -231,7 +244,7 @@ impl Operation for Change {
 #[serde(deny_unknown_fields)]
 pub struct Delete {
     /// The group's id and domain
-    pub group: Group,
+    pub group: GroupJid,
     /// Also delete a group of the directory. It comes back if the directory still has it
     #[arg(long)]
     #[serde(default)]
@@ -239,20 +252,21 @@ pub struct Delete {
 }
 
 impl Operation for Delete {
-    const ABOUT: About = About::new("group.delete", Role::Administer, Effect::Destroys);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         target(&self.group, &[])
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let is_directory = self.force && context.group(&self.group).await?.head.is_directory;
-        context.change_group(&self.group, is_directory, Edit::Delete).await?;
+        context.change_group(&self.group, is_directory, GroupEdit::Delete).await?;
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the group is deleted".to_owned()]
     }
 }

@@ -3,31 +3,31 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key, LogId, Query, Rows};
-use stentor_entities::{ArchiveIds, Archived, Words};
+use stentor_engine::{EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
+use stentor_entities::{ArchiveIds, ArchivedMessage, FullTextFilter};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, ns};
 
 use super::archives::ArchiveEntry;
-use super::rooms::expect_service;
-use super::sending::expect_text;
-use crate::cli::{Failure, Terminal};
-use crate::inputs::{Account, Room};
+use super::rooms::require_room_service;
+use super::sending::validate_text;
+use crate::cli::{CliError, CliSession};
+use crate::inputs::{AccountJid, RoomJid};
 use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Done, Effect, Listing, Operation, Role,
-    Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, CursorPage, Done, Operation,
+    OperationEffect, OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Entries that are read at once.
-const PORTION: u32 = 100;
+const BATCH_SIZE: u32 = 100;
 
 /// Find the messages in an account's archive that have all these words, the newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Search {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The words, in any order and case
     pub text: String,
     /// The most entries of the page, up to 500
@@ -52,24 +52,25 @@ pub struct MessageEntry {
 }
 
 impl Operation for Search {
-    const ABOUT: About = About::new("archive.search", Role::Administer, Effect::Discloses);
-    type Output = Listing<MessageEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("archive.search", AdminRole::Administer, OperationEffect::Discloses);
+    type Output = CursorPage<MessageEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).continued(self.after.is_some())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        context.ask(&self.jid, Command::Describe).await?;
-        find(context, Key::User(self.jid.0), &self.text, self.limit, self.after).await
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
+        find(context, EntityKey::User(self.jid.0), &self.text, self.limit, self.after).await
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         lines(page)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -78,7 +79,7 @@ impl Operation for Search {
 #[serde(deny_unknown_fields)]
 pub struct History {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// List only the messages that have all these words
     #[arg(long)]
     pub text: Option<String>,
@@ -91,26 +92,27 @@ pub struct History {
 }
 
 impl Operation for History {
-    const ABOUT: About = About::new("room.history", Role::Moderate, Effect::Discloses);
-    type Output = Listing<MessageEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.history", AdminRole::Moderate, OperationEffect::Discloses);
+    type Output = CursorPage<MessageEntry>;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        expect_service(context, &self.room)?;
-        let room = Key::Room(self.room.0);
-        context.request(room.clone(), IqType::Get, &ElementBuilder::new("ping", ns::PING).build()).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        require_room_service(context, &self.room)?;
+        let room = EntityKey::Room(self.room.0);
+        context.send_iq(room.clone(), IqType::Get, &ElementBuilder::new("ping", ns::PING).build()).await?;
         find(context, room, &self.text.unwrap_or_default(), self.limit, self.after).await
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         lines(page)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -119,7 +121,7 @@ impl Operation for History {
 #[serde(deny_unknown_fields)]
 pub struct Retract {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// The message's id, as `stentor room history` shows it
     #[arg(allow_hyphen_values = true)]
     pub id: String,
@@ -129,70 +131,80 @@ pub struct Retract {
 }
 
 impl Operation for Retract {
-    const ABOUT: About = About::new("room.retract", Role::Moderate, Effect::Destroys).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.retract", AdminRole::Moderate, OperationEffect::Destroys).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room).detail(self.id.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room).detail(self.id.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        expect_service(context, &self.room)?;
-        self.reason.iter().chain([&self.id]).try_for_each(|text| expect_text(text))?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        require_room_service(context, &self.room)?;
+        self.reason.iter().chain([&self.id]).try_for_each(|text| validate_text(text))?;
         let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &self.id);
         let moderate = moderate.open("retract", ns::RETRACT).close();
         let moderate = self.reason.iter().fold(moderate, |it, why| it.open("reason", ns::MODERATE).text(why));
-        match context.request(Key::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
+        match context.send_iq(EntityKey::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
             Err(error) if error.kind == ControlErrorKind::NotFound => {
                 Err(ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room)))
             }
-            answer => answer.and(Done::OK),
+            result => result.and(Done::OK),
         }
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the message is removed".to_owned()]
     }
 }
 
 /// A page of the messages with these words. It is short, or empty, if the request has read enough.
 async fn find(
-    context: &Context,
-    owner: Key,
+    context: &AdminContext,
+    owner: EntityKey,
     text: &str,
     limit: Option<u16>,
     after: Option<String>,
-) -> Answer<Listing<MessageEntry>> {
-    let mut words = Words::of(text).map_err(ControlError::refused)?;
+) -> OperationResult<CursorPage<MessageEntry>> {
+    let mut filter = FullTextFilter::parse(text).map_err(ControlError::refused)?;
     let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
     let before = after.map_or(Ok(LogId::END.0), |after| after.parse());
     let before = before.map_err(|_| ControlError::refused("`after` must be `next` of an earlier page"))?;
     let (mut before, mut entries, mut bytes) = (LogId(before).min(LogId::END), Vec::new(), 0);
     loop {
-        let log =
-            Query::LogBetween { contact: None, after: LogId(0), before, is_backward: true, limit: PORTION };
-        let answers = context.read(owner.clone(), vec![ArchiveIds::query(&owner), words.pace(log)]).await?;
-        let [Rows::Record(key), Rows::Log(rows)] = &answers[..] else { return Err(ControlError::failed()) };
-        let ids = ArchiveIds::read(key.as_ref());
-        for row in rows {
+        let log = StoreQuery::LogBetween {
+            contact: None,
+            after: LogId(0),
+            before,
+            is_backward: true,
+            limit: BATCH_SIZE,
+        };
+        let answers =
+            context.read(owner.clone(), vec![ArchiveIds::query(&owner), filter.throttle(log)]).await?;
+        let [QueryResult::Record(key), QueryResult::Log(query_result)] = &answers[..] else {
+            return Err(ControlError::failed());
+        };
+        let ids = ArchiveIds::from_record(key.as_ref());
+        for row in query_result {
             if entries.len() >= limit || bytes > ARCHIVE_PAGE_BYTES {
-                return Ok(Listing::of(entries, Some(before.0.to_string())));
+                return Ok(CursorPage::from_entries(entries, Some(before.0.to_string())));
             }
             before = row.id;
-            if let Some(found) = Archived::of(row).filter(|found| words.are_in(&found.stanza)) {
+            if let Some(found) = ArchivedMessage::from_row(row).filter(|found| filter.matches(&found.stanza))
+            {
                 let author = found.author.as_ref().map(ToString::to_string);
-                entries.push(MessageEntry { id: ids.name(row), author, message: found.into() });
+                entries.push(MessageEntry { id: ids.id_for(row), author, message: found.into() });
                 bytes += row.value.len();
             }
         }
-        let is_end = rows.len() < PORTION as usize;
-        if is_end || !words.spend(rows) {
-            return Ok(Listing::of(entries, (!is_end).then(|| before.0.to_string())));
+        let is_end = query_result.len() < BATCH_SIZE as usize;
+        if is_end || !filter.consume_budget(query_result) {
+            return Ok(CursorPage::from_entries(entries, (!is_end).then(|| before.0.to_string())));
         }
     }
 }
 
-fn lines(page: &Listing<MessageEntry>) -> Vec<String> {
+fn lines(page: &CursorPage<MessageEntry>) -> Vec<String> {
     let row = |MessageEntry { id, message, .. }: &MessageEntry| {
         let shown = [&message.from, &message.text].map(|text| text.clone().unwrap_or_default());
         [message.time.clone(), id.clone()].into_iter().chain(shown).collect()

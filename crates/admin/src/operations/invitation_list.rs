@@ -10,22 +10,27 @@ use clap::Args;
 use percent_encoding::percent_decode_str;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Query};
-use stentor_entities::chores::{Invitations, Invited, Order, invitation_id, invitation_probe, timestamp};
+use stentor_engine::{EntityKey, StoreQuery};
+use stentor_entities::admin_tasks::{
+    AdminCommand, InvitationPage, InvitationSummary, format_timestamp, invitation_id, invitation_probe,
+};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Domain, text_input};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, DomainInput, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::listing::{HostList, Listing};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::listing::{CursorPage, PerHostList};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Names an invitation: `ID@DOMAIN`, or `ID:ACCOUNT` if it only makes a contact. A link is read as one of these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvitationId {
     id: String,
     /// The host, or the account that invites.
-    keeper: BareJid,
+    issuer: BareJid,
 }
 
 impl InvitationId {
@@ -34,16 +39,16 @@ impl InvitationId {
         if let Some((address, query)) = text.strip_prefix("xmpp:").and_then(|uri| uri.split_once('?')) {
             let token = query.split(';').find_map(|pair| pair.strip_prefix("preauth="))?;
             let address = decoded(address)?;
-            let keeper = if query.starts_with("roster") { address } else { address.to_domain() };
-            return Some(Self { id: invitation_id(token), keeper });
+            let issuer = if query.starts_with("roster") { address } else { address.to_domain() };
+            return Some(Self { id: invitation_id(token), issuer });
         }
         if let Some((_, path)) = text.rsplit_once("/invite/") {
             let (host, token) = path.split(['?', '#']).next()?.trim_end_matches('/').split_once('/')?;
-            return Some(Self { id: invitation_id(token), keeper: decoded(host)? });
+            return Some(Self { id: invitation_id(token), issuer: decoded(host)? });
         }
-        let (id, keeper) = text.split_once([':', '@'])?;
+        let (id, issuer) = text.split_once([':', '@'])?;
         let is_id = id.len() == invitation_id("").len() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        Some(Self { id: id.to_ascii_lowercase(), keeper: BareJid::parse(keeper).ok().filter(|_| is_id)? })
+        Some(Self { id: id.to_ascii_lowercase(), issuer: BareJid::parse(issuer).ok().filter(|_| is_id)? })
     }
 }
 
@@ -58,11 +63,11 @@ impl FromStr for InvitationId {
 
 impl fmt::Display for InvitationId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}{}", self.id, if self.keeper.local().is_some() { ':' } else { '@' }, self.keeper)
+        write!(f, "{}{}{}", self.id, if self.issuer.local().is_some() { ':' } else { '@' }, self.issuer)
     }
 }
 
-text_input!(InvitationId, "invitation", "0123456789abcdef01@example.org");
+text_input!(InvitationId, "InvitationId", "invitation", "0123456789abcdef01@example.org");
 
 /// List the invitations that are neither used nor expired
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -70,10 +75,10 @@ text_input!(InvitationId, "invitation", "0123456789abcdef01@example.org");
 pub struct List {
     /// List only those to this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// List only those in the name of this account, also the ones that only make a contact
     #[arg(long)]
-    pub contact: Option<Account>,
+    pub contact: Option<AccountJid>,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -97,65 +102,74 @@ pub struct InvitationEntry {
     pub ends: String,
 }
 
-fn entry(keeper: &Key, Invited { id, name, contact, ends }: Invited) -> InvitationEntry {
-    let keeper = keeper.jid().clone();
-    let host = keeper.local().is_none().then(|| keeper.to_string());
+fn entry(
+    issuer: &EntityKey,
+    InvitationSummary { id, name, contact, ends }: InvitationSummary,
+) -> InvitationEntry {
+    let issuer = issuer.jid().clone();
+    let host = issuer.local().is_none().then(|| issuer.to_string());
     InvitationEntry {
-        id: InvitationId { id, keeper }.to_string(),
+        id: InvitationId { id, issuer }.to_string(),
         host,
         name,
         contact,
-        ends: timestamp(ends),
+        ends: format_timestamp(ends),
     }
 }
 
-async fn ask(context: &Context, keeper: &Key, order: Order) -> Answer<Invitations> {
-    Ok(context.order(keeper, order).await?.unwrap_or_default())
+async fn query_invitations(
+    context: &AdminContext,
+    issuer: &EntityKey,
+    task: AdminCommand,
+) -> OperationResult<InvitationPage> {
+    Ok(context.run_task(issuer, task).await?.unwrap_or_default())
 }
 
-impl HostList for List {
+impl PerHostList for List {
     type Entry = InvitationEntry;
 
-    fn probe(&self) -> Vec<Query> {
+    fn probe_queries(&self) -> Vec<StoreQuery> {
         invitation_probe()
     }
 
-    async fn page(
+    async fn read_page(
         &self,
-        context: &Context,
-        host: &Key,
+        context: &AdminContext,
+        host: &EntityKey,
         after: Option<&str>,
         limit: u32,
-    ) -> Answer<(Vec<InvitationEntry>, Option<String>)> {
-        let (contact, after) = (self.contact.as_ref().map(Account::to_string), after.map(str::to_owned));
-        let page = ask(context, host, Order::Invitations { contact, after, limit }).await?;
+    ) -> OperationResult<(Vec<InvitationEntry>, Option<String>)> {
+        let (contact, after) = (self.contact.as_ref().map(AccountJid::to_string), after.map(str::to_owned));
+        let page =
+            query_invitations(context, host, AdminCommand::InvitationPage { contact, after, limit }).await?;
         Ok((page.entries.into_iter().map(|invited| entry(host, invited)).collect(), page.next))
     }
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("invitation.list", Role::Read, Effect::Reads).long();
-    type Output = Listing<InvitationEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("invitation.list", AdminRole::Read, OperationEffect::Reads).long_running();
+    type Output = CursorPage<InvitationEntry>;
 
-    fn target(&self) -> Target {
-        let target = Target::filtered(self.host.as_deref().map(String::as_str));
-        self.contact.iter().fold(target, |target, contact| target.and_domain(contact.domain()))
+    fn target(&self) -> OperationTarget {
+        let target = OperationTarget::filtered(self.host.as_deref().map(String::as_str));
+        self.contact.iter().fold(target, |target, contact| target.with_domain(contact.domain()))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
-        let of_contact = self.contact.as_ref().map(|contact| Domain(contact.domain().to_owned()));
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
+        let of_contact = self.contact.as_ref().map(|contact| DomainInput(contact.domain().to_owned()));
         let scope = context.scope(self.host.as_ref().or(of_contact.as_ref()), caller)?;
-        let mut listing =
-            Listing::read(context, &self, scope.as_deref(), self.after.as_deref(), self.limit).await?;
-        if let Some(contact) = self.contact.filter(|_| !listing.has_more) {
-            let (_, only_contact) = in_name_of(context, &contact).await?;
-            let account = Key::User(contact.0);
-            listing.entries.extend(only_contact.into_iter().map(|invited| entry(&account, invited)));
+        let mut cursor_page =
+            CursorPage::read(context, &self, scope.as_deref(), self.after.as_deref(), self.limit).await?;
+        if let Some(contact) = self.contact.filter(|_| !cursor_page.has_more) {
+            let (_, only_contact) = issued_by(context, &contact).await?;
+            let account = EntityKey::User(contact.0);
+            cursor_page.entries.extend(only_contact.into_iter().map(|invited| entry(&account, invited)));
         }
-        Ok(listing)
+        Ok(cursor_page)
     }
 
-    fn lines(&self, listing: &Self::Output) -> Vec<String> {
+    fn format_output(&self, listing: &Self::Output) -> Vec<String> {
         let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
         let row = |it: &InvitationEntry| {
             vec![it.id.clone(), or_dash(&it.name), or_dash(&it.contact), it.ends.clone()]
@@ -163,35 +177,44 @@ impl Operation for List {
         table(&["ID", "NAME", "CONTACT", "ENDS"], &listing.entries.iter().map(row).collect::<Vec<_>>())
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
 /// The invitations in an account's name: those that its host has, and the others.
-async fn in_name_of(context: &Context, account: &BareJid) -> Answer<(Vec<Invited>, Vec<Invited>)> {
-    let order = |after| Order::Invitations { contact: Some(account.to_string()), after, limit: u32::MAX };
-    let (host, mut of_host, mut after) = (Key::User(account.to_domain()), Vec::new(), None);
+async fn issued_by(
+    context: &AdminContext,
+    account: &BareJid,
+) -> OperationResult<(Vec<InvitationSummary>, Vec<InvitationSummary>)> {
+    let task =
+        |after| AdminCommand::InvitationPage { contact: Some(account.to_string()), after, limit: u32::MAX };
+    let (host, mut of_host, mut after) = (EntityKey::User(account.to_domain()), Vec::new(), None);
     loop {
-        let page = ask(context, &host, order(after)).await?;
+        let page = query_invitations(context, &host, task(after)).await?;
         of_host.extend(page.entries);
         after = page.next;
         if after.is_none() {
             break;
         }
     }
-    let mut own = ask(context, &Key::User(account.clone()), order(None)).await?.entries;
-    own.retain(|own| of_host.iter().all(|other: &Invited| other.id != own.id));
+    let mut own = query_invitations(context, &EntityKey::User(account.clone()), task(None)).await?.entries;
+    own.retain(|own| of_host.iter().all(|other: &InvitationSummary| other.id != own.id));
     Ok((of_host, own))
 }
 
 /// Revokes the invitations in an account's name, or only counts them.
-pub(super) async fn revoke_all(context: &Context, account: &BareJid, is_dry: bool) -> Answer<u64> {
-    let (of_host, own) = in_name_of(context, account).await?;
+pub(super) async fn revoke_all(
+    context: &AdminContext,
+    account: &BareJid,
+    is_dry_run: bool,
+) -> OperationResult<u64> {
+    let (of_host, own) = issued_by(context, account).await?;
     let ids: Vec<String> = of_host.into_iter().chain(own).map(|invited| invited.id).collect();
-    for portion in ids.chunks(CONTROL_PAGE_ENTRIES_MAX).filter(|_| !is_dry) {
-        for keeper in [account.clone(), account.to_domain()] {
-            ask(context, &Key::User(keeper), Order::Revoke(portion.to_vec())).await?;
+    for batch in ids.chunks(CONTROL_PAGE_ENTRIES_MAX).filter(|_| !is_dry_run) {
+        for issuer in [account.clone(), account.to_domain()] {
+            query_invitations(context, &EntityKey::User(issuer), AdminCommand::Revoke(batch.to_vec()))
+                .await?;
         }
     }
     Ok(ids.len() as u64)
@@ -206,49 +229,56 @@ pub struct Revoke {
     pub id: Option<InvitationId>,
     /// Delete all invitations in the name of this account instead
     #[arg(long)]
-    pub contact: Option<Account>,
+    pub contact: Option<AccountJid>,
 }
 
 /// The result of a revocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Revoked {
+#[schemars(rename = "Revoked")]
+pub struct RevokedInvitationCount {
     /// The number of invitations that have ended.
     pub revoked: u64,
 }
 
 impl Operation for Revoke {
-    const ABOUT: About = About::new("invitation.revoke", Role::Moderate, Effect::Destroys);
-    type Output = Revoked;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("invitation.revoke", AdminRole::Moderate, OperationEffect::Destroys);
+    type Output = RevokedInvitationCount;
 
-    fn target(&self) -> Target {
-        let target = self.contact.as_deref().map_or_else(|| Target::filtered(None), Target::account);
-        let target = target.also_changing(self.id.iter().map(|id| &id.keeper));
-        self.id.iter().fold(target, |target, id| target.and_domain(id.keeper.domain()).detail(id.to_string()))
+    fn target(&self) -> OperationTarget {
+        let target =
+            self.contact.as_deref().map_or_else(|| OperationTarget::filtered(None), OperationTarget::account);
+        let target = target.with_subjects(self.id.iter().map(|id| &id.issuer));
+        self.id
+            .iter()
+            .fold(target, |target, id| target.with_domain(id.issuer.domain()).detail(id.to_string()))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Revoked> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<RevokedInvitationCount> {
         let named = match (self.id, self.contact) {
             (Some(named), None) => named,
             (None, Some(contact)) => {
-                context.expect_served(contact.domain())?;
-                return Ok(Revoked { revoked: revoke_all(context, &contact, false).await? });
+                context.require_served(contact.domain())?;
+                return Ok(RevokedInvitationCount { revoked: revoke_all(context, &contact, false).await? });
             }
             _ => return Err(ControlError::refused("name either an invitation or a contact")),
         };
-        context.expect_served(named.keeper.domain())?;
-        let order = Order::Revoke(vec![named.id.clone()]);
-        let mut found = ask(context, &Key::User(named.keeper.to_domain()), order.clone()).await?.entries;
+        context.require_served(named.issuer.domain())?;
+        let task = AdminCommand::Revoke(vec![named.id.clone()]);
+        let mut found = query_invitations(context, &EntityKey::User(named.issuer.to_domain()), task.clone())
+            .await?
+            .entries;
         let contact = found.first().and_then(|invited| BareJid::parse(invited.contact.as_deref()?).ok());
-        if let Some(contact) = contact.or_else(|| named.keeper.local().map(|_| named.keeper.clone())) {
-            found.extend(ask(context, &Key::User(contact), order).await?.entries);
+        if let Some(contact) = contact.or_else(|| named.issuer.local().map(|_| named.issuer.clone())) {
+            found.extend(query_invitations(context, &EntityKey::User(contact), task).await?.entries);
         }
         match found.is_empty() {
             true => Err(ControlError::not_found(format!("there is no invitation {named}, or not any more"))),
-            false => Ok(Revoked { revoked: 1 }),
+            false => Ok(RevokedInvitationCount { revoked: 1 }),
         }
     }
 
-    fn lines(&self, Revoked { revoked }: &Revoked) -> Vec<String> {
+    fn format_output(&self, RevokedInvitationCount { revoked }: &RevokedInvitationCount) -> Vec<String> {
         vec![format!("revoked invitations: {revoked}")]
     }
 }

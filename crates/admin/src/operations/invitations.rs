@@ -3,21 +3,24 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_config::Registration;
-use stentor_engine::{Command, Key, Reply};
+use stentor_config::RegistrationPolicy;
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_entities::invitation_uri as uri;
-use stentor_entities::protocol::invitations::Make;
+use stentor_entities::protocol::invitations::CreateInvitation;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use crate::groups::other_source;
-use crate::inputs::{Account, Domain, Group};
-use crate::limits::GROUPS_OF_INVITATION_MAX;
+use crate::groups::source_conflict_error;
+use crate::inputs::{AccountJid, DomainInput, GroupJid};
+use crate::limits::INVITATION_GROUPS_MAX;
 use crate::qr::qr_lines;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Identity, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
+};
 
 /// The default number of days for which an invitation is valid.
-pub const DAYS: u16 = 7;
+pub const DEFAULT_DAYS: u16 = 7;
 const DAYS_MAX: u16 = 365;
 
 /// Invite somebody: print a link and a QR code that create an account
@@ -25,26 +28,26 @@ const DAYS_MAX: u16 = 365;
 #[serde(deny_unknown_fields)]
 pub struct Invite {
     /// The inviting account, which becomes the guest's first contact [default: none]
-    pub contact: Option<Account>,
+    pub contact: Option<AccountJid>,
     /// The domain of the new account [default: that of the inviting account or the group, else the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// The name of the new account, which is reserved until then [default: the guest chooses]
     #[arg(long)]
     pub name: Option<String>,
     /// A group that the new account joins, such as sales@example.org. There may be several
     #[arg(long = "group", value_name = "GROUP")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<Group>,
+    pub groups: Vec<GroupJid>,
     /// Days until the invitation expires
-    #[arg(long, default_value_t = DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
+    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
     #[serde(default = "days")]
     #[schemars(range(min = 1, max = DAYS_MAX))]
     pub days: u16,
 }
 
 fn days() -> u16 {
-    DAYS
+    DEFAULT_DAYS
 }
 
 /// An invitation.
@@ -59,51 +62,53 @@ pub struct InvitationDetails {
 }
 
 impl Operation for Invite {
-    const ABOUT: About = About::new("invite", Role::Moderate, Effect::Changes).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("invite", AdminRole::Moderate, OperationEffect::Changes).level(1);
     type Output = InvitationDetails;
 
-    fn target(&self) -> Target {
-        let target = Target::filtered(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
-        let target = self.groups.iter().fold(target, |target, group| target.and_domain(group.domain()));
+    fn target(&self) -> OperationTarget {
+        let target =
+            OperationTarget::filtered(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
+        let target = self.groups.iter().fold(target, |target, group| target.with_domain(group.domain()));
         self.contact
             .iter()
-            .fold(target, |target, contact| target.and_domain(contact.domain()).changing(contact))
+            .fold(target, |target, contact| target.with_domain(contact.domain()).with_subject(contact))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<InvitationDetails> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationDetails> {
         if !(1..=DAYS_MAX).contains(&self.days) {
             return Err(ControlError::bad_request(format!(
                 "an invitation is valid for 1 to {DAYS_MAX} days"
             )));
         }
-        let Venue { host, is_open, url } = self.venue(context, caller)?;
+        let InvitationHost { host, is_open, url } = self.invitation_host(context, caller)?;
         if let Some(contact) = &self.contact {
             // The guest who uses the link becomes that account's contact.
-            if caller.identity != Identity::Account(contact.0.clone()) {
-                caller.expect_administrator("an invitation in another account's name")?;
+            if caller.identity != CallerIdentity::Account(contact.0.clone()) {
+                caller.require_administrator("an invitation in another account's name")?;
             }
-            context.ask(contact, Command::Describe).await?;
+            context.send_command(contact, EntityCommand::Describe).await?;
         }
         let groups = self.group_ids(context, caller, &host, is_open).await?;
         let name = match &self.name {
             None => None,
-            Some(name) => Some(free_name(context, caller, &host, name).await?),
+            Some(name) => Some(check_name_available(context, caller, &host, name).await?),
         };
         let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        getrandom::fill(&mut random).map_err(ControlError::internal)?;
         let token = data_encoding::HEXLOWER.encode(&random);
-        let ends = Context::now() + u64::from(self.days) * 24 * 3_600_000;
+        let ends = AdminContext::now() + u64::from(self.days) * 24 * 3_600_000;
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
         if is_open {
             let (token, name, contact) = (token.clone(), name.clone(), contact.map(Into::into));
-            context.tell(&host, Make { token, ends, name, contact, groups }).await?;
+            context.send_request(&host, CreateInvitation { token, ends, name, contact, groups }).await?;
         }
         if let Some(contact) = &self.contact {
             let expect = ElementBuilder::new("expect", ns::PARS)
                 .attr("token", &token)
                 .attr("ends", ends.to_string())
                 .build();
-            context.request(Key::User(contact.0.clone()), IqType::Set, &expect).await?;
+            context.send_iq(EntityKey::User(contact.0.clone()), IqType::Set, &expect).await?;
         }
         Ok(InvitationDetails {
             uri: uri(host.as_str(), &token, name.as_deref(), contact, is_open),
@@ -112,11 +117,11 @@ impl Operation for Invite {
         })
     }
 
-    fn created(invitation: &InvitationDetails) -> Option<String> {
+    fn created_name(invitation: &InvitationDetails) -> Option<String> {
         stentor_net::invitation_label(invitation.uri.rsplit_once("preauth=")?.1).map(str::to_owned)
     }
 
-    fn lines(&self, invitation: &InvitationDetails) -> Vec<String> {
+    fn format_output(&self, invitation: &InvitationDetails) -> Vec<String> {
         let link = invitation.url.as_ref().unwrap_or(&invitation.uri);
         let mut lines = qr_lines(link);
         lines.push(link.clone());
@@ -126,7 +131,7 @@ impl Operation for Invite {
 }
 
 /// The host to which an invitation leads.
-struct Venue {
+struct InvitationHost {
     host: BareJid,
     /// True if guests can create accounts there.
     is_open: bool,
@@ -138,18 +143,18 @@ impl Invite {
     /// The groups as an invitation names them, with a space between them. `None` without a group.
     async fn group_ids(
         &self,
-        context: &Context,
+        context: &AdminContext,
         caller: &Caller,
         host: &BareJid,
         is_open: bool,
-    ) -> Answer<Option<String>> {
+    ) -> OperationResult<Option<String>> {
         if self.groups.is_empty() {
             return Ok(None);
         }
-        caller.expect_role(&super::groups::Add::ABOUT)?;
-        if self.groups.len() > GROUPS_OF_INVITATION_MAX {
+        caller.require_role(&super::groups::Add::METADATA)?;
+        if self.groups.len() > INVITATION_GROUPS_MAX {
             return Err(ControlError::refused(format!(
-                "an invitation has at most {GROUPS_OF_INVITATION_MAX} groups"
+                "an invitation has at most {INVITATION_GROUPS_MAX} groups"
             )));
         } else if !is_open {
             return Err(ControlError::refused(format!(
@@ -163,7 +168,7 @@ impl Invite {
             }
             let (id, head) = (group.local().unwrap_or_default(), context.group(group).await?.head);
             if head.is_directory {
-                return Err(other_source(group, false));
+                return Err(source_conflict_error(group, false));
             }
             named.push(match context.has_group_identities() {
                 true => format!("{id}/{}", head.created.unwrap_or(0)),
@@ -174,16 +179,16 @@ impl Invite {
     }
 
     /// The host that is named, that of the contact or the group, that of the caller, or the first.
-    fn venue(&self, context: &Context, caller: &Caller) -> Answer<Venue> {
+    fn invitation_host(&self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationHost> {
         let (config, hosts, first) = (context.config(), context.hosts(), context.first_host());
         let of_contact = self.contact.as_ref().map(|contact| contact.domain());
         let named = self.host.as_deref().map(String::as_str);
         let of_group = self.groups.first().map(|group| group.domain());
         let wanted = named.or(of_contact).or(of_group).or(caller.domain.as_deref()).unwrap_or(&first);
-        let host = hosts.domains.host(wanted).and_then(|served| config.settings_of(served.host));
+        let host = hosts.domains.host(wanted).and_then(|served| config.host_config(served.host));
         let host = host.ok_or_else(|| ControlError::not_found(format!("{wanted} is not served here")))?;
-        context.expect_open(wanted)?;
-        let is_open = host.registration != Registration::Off;
+        context.require_open(wanted)?;
+        let is_open = host.registration != RegistrationPolicy::Off;
         if host.login.has_provider() && self.contact.is_none() {
             let message =
                 format!("a provider decides who has an account at {}, so nobody can be invited", host.domain);
@@ -197,21 +202,31 @@ impl Invite {
             )));
         }
         let url = (!config.web.listen.is_empty()).then(|| config.web.url(&host.domain));
-        Ok(Venue { host: BareJid::parse(&host.domain).map_err(ControlError::fault)?, is_open, url })
+        Ok(InvitationHost {
+            host: BareJid::parse(&host.domain).map_err(ControlError::internal)?,
+            is_open,
+            url,
+        })
     }
 }
 
 /// The prepared localpart that is reserved for a guest. Refused if an account has it.
-async fn free_name(context: &Context, caller: &Caller, host: &BareJid, name: &str) -> Answer<String> {
+async fn check_name_available(
+    context: &AdminContext,
+    caller: &Caller,
+    host: &BareJid,
+    name: &str,
+) -> OperationResult<String> {
     let account = BareJid::new(Some(name), host.domain());
     let account = account.map_err(|error| ControlError::refused(format!("{name}: {error}")))?;
-    let reply = context.administration.ask(Key::User(account.clone()), Command::Describe).await;
-    if matches!(reply, Some(Reply::NotFound)) && context.providers.is_reserved(&account).await? {
-        caller.expect_administrator("giving out a reserved name, such as that of a removed account,")?;
+    let reply =
+        context.administration.request(EntityKey::User(account.clone()), EntityCommand::Describe).await;
+    if matches!(reply, Some(CommandReply::NotFound)) && context.providers.is_reserved(&account).await? {
+        caller.require_administrator("giving out a reserved name, such as that of a removed account,")?;
     }
     match reply {
-        Some(Reply::NotFound) => Ok(account.local().unwrap_or_default().to_owned()),
-        Some(Reply::Account { .. }) => {
+        Some(CommandReply::NotFound) => Ok(account.local().unwrap_or_default().to_owned()),
+        Some(CommandReply::Account { .. }) => {
             Err(ControlError::conflict(format!("there is an account {account} already")))
         }
         _ => Err(ControlError::failed()),

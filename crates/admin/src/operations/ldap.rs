@@ -5,16 +5,19 @@ use std::sync::Arc;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_logins::{Standing, Steps};
+use stentor_logins::{LoginTrace, ProviderUserStatus};
 
-use crate::inputs::{Account, Domain};
-use crate::providers::Gate;
-pub use crate::providers::ldap::Report;
-use crate::providers::ldap::{Options, Round};
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use crate::inputs::{AccountJid, DomainInput};
+use crate::providers::LimitedProvider;
+pub use crate::providers::ldap::LdapSyncReport;
+use crate::providers::ldap::{LdapSyncOptions, LdapSyncRound};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// The names of each kind that a command prints. `--json` has more.
-const SHOWN_MAX: usize = 20;
+const DISPLAYED_MAX: usize = 20;
 
 /// Make the accounts and groups of a domain follow its directory now
 ///
@@ -24,7 +27,7 @@ const SHOWN_MAX: usize = 20;
 #[serde(deny_unknown_fields)]
 pub struct Synchronise {
     /// The domain, such as example.org
-    pub domain: Domain,
+    pub domain: DomainInput,
     /// Only show what would change
     #[arg(long)]
     #[serde(default)]
@@ -40,26 +43,27 @@ pub struct Synchronise {
 }
 
 impl Operation for Synchronise {
-    const ABOUT: About = About::new("ldap.sync", Role::Administer, Effect::Changes).long();
-    type Output = Report;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("ldap.sync", AdminRole::Administer, OperationEffect::Changes).long_running();
+    type Output = LdapSyncReport;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let flags = [("dry run", self.dry_run), ("force", self.force), ("relink", self.relink)];
         let flags: Vec<_> = flags.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)).collect();
-        Target::domain(&self.domain).detail((!flags.is_empty()).then(|| flags.join(", ")))
+        OperationTarget::domain(&self.domain).detail((!flags.is_empty()).then(|| flags.join(", ")))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Report> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<LdapSyncReport> {
         let gate = gate(context, &self.domain)?;
-        let ldap = gate.ldap().ok_or_else(|| no_directory(&self.domain))?;
-        context.expect_open(&self.domain)?;
-        let options = Options {
+        let ldap = gate.ldap().ok_or_else(|| no_directory_error(&self.domain))?;
+        context.require_open(&self.domain)?;
+        let options = LdapSyncOptions {
             is_dry_run: self.dry_run,
             is_forced: self.force,
             relinks: self.relink,
             progress: caller.progress.as_ref(),
         };
-        let report = shown(Round::run(context, &self.domain, ldap, options).await, caller);
+        let report = redact_report(LdapSyncRound::run(context, &self.domain, ldap, options).await, caller);
         match &report.error {
             Some(error) if report.server.is_none() => Err(ControlError::unavailable(error)),
             Some(error) if !self.dry_run => Err(ControlError::refused(error)),
@@ -67,7 +71,7 @@ impl Operation for Synchronise {
         }
     }
 
-    fn lines(&self, report: &Report) -> Vec<String> {
+    fn format_output(&self, report: &LdapSyncReport) -> Vec<String> {
         lines(report)
             .into_iter()
             .chain(self.dry_run.then(|| "this was a dry run: nothing has changed".to_owned()))
@@ -80,24 +84,28 @@ impl Operation for Synchronise {
 #[serde(deny_unknown_fields)]
 pub struct Status {
     /// The domain, such as example.org
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Status {
-    const ABOUT: About = About::new("ldap.status", Role::Read, Effect::Reads);
-    type Output = Report;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("ldap.status", AdminRole::Read, OperationEffect::Reads);
+    type Output = LdapSyncReport;
 
-    fn target(&self) -> Target {
-        Target::domain(&self.domain)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::domain(&self.domain)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Report> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<LdapSyncReport> {
         gate(context, &self.domain)?;
         let none = || ControlError::not_found("no round has ended yet; `stentor ldap sync` runs one");
-        Report::last(context, &self.domain).await?.map(|report| shown(report, caller)).ok_or_else(none)
+        LdapSyncReport::load_last(context, &self.domain)
+            .await?
+            .map(|report| redact_report(report, caller))
+            .ok_or_else(none)
     }
 
-    fn lines(&self, report: &Report) -> Vec<String> {
+    fn format_output(&self, report: &LdapSyncReport) -> Vec<String> {
         lines(report)
     }
 }
@@ -109,57 +117,65 @@ impl Operation for Status {
 #[serde(deny_unknown_fields)]
 pub struct Relink {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 impl Operation for Relink {
-    const ABOUT: About = About::new("ldap.relink", Role::Administer, Effect::Changes).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("ldap.relink", AdminRole::Administer, OperationEffect::Changes).long_running();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let (jid, domain) = (&self.jid.0, self.jid.domain());
         let gate = gate(context, domain)?;
         if context.providers.external_state(jid).await?.is_none() {
             return Err(ControlError::not_found(format!("there is no account {jid}")));
         }
-        let standing = gate.standing(jid.local().unwrap_or_default(), domain, &mut Steps::default()).await;
-        match standing.map_err(|why| ControlError::unavailable(caller.provider_reason(why)))? {
-            Standing::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
-            Standing::Disabled(why) => Err(ControlError::refused(caller.provider_reason(why))),
-            Standing::Unknown => Err(no_directory(domain)),
+        let status =
+            gate.account_status(jid.local().unwrap_or_default(), domain, &mut LoginTrace::default()).await;
+        match status.map_err(|why| ControlError::unavailable(caller.redact_provider_reason(why)))? {
+            ProviderUserStatus::Enabled(person) => context.providers.relink(jid, &person).await.and(Done::OK),
+            ProviderUserStatus::Disabled(why) => {
+                Err(ControlError::refused(caller.redact_provider_reason(why)))
+            }
+            ProviderUserStatus::Unknown => Err(no_directory_error(domain)),
         }
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the account belongs to the person who has its name now".to_owned()]
     }
 }
 
 /// A limited caller does not see the operator's servers.
-fn shown(mut report: Report, caller: &Caller) -> Report {
+fn redact_report(mut report: LdapSyncReport, caller: &Caller) -> LdapSyncReport {
     match &mut report.server {
         Some(server) if caller.domain.is_some() => "the directory".clone_into(server),
         Some(_) => {}
-        None => report.error = report.error.map(|error| caller.provider_reason(error)),
+        None => report.error = report.error.map(|error| caller.redact_provider_reason(error)),
     }
     report
 }
 
 /// The provider of a domain that has a directory.
-fn gate(context: &Context, domain: &str) -> Answer<Arc<Gate>> {
-    context.expect_served(domain)?;
-    context.providers.of(domain).filter(|gate| gate.ldap().is_some()).ok_or_else(|| no_directory(domain))
+fn gate(context: &AdminContext, domain: &str) -> OperationResult<Arc<LimitedProvider>> {
+    context.require_served(domain)?;
+    context
+        .providers
+        .for_domain(domain)
+        .filter(|provider| provider.ldap().is_some())
+        .ok_or_else(|| no_directory_error(domain))
 }
 
-fn no_directory(domain: &str) -> ControlError {
+fn no_directory_error(domain: &str) -> ControlError {
     ControlError::not_configured(format!("{domain} has no directory: its login.provider is not \"ldap\""))
 }
 
-fn lines(report: &Report) -> Vec<String> {
+fn lines(report: &LdapSyncReport) -> Vec<String> {
     let line = |label: &str, value: &dyn std::fmt::Display| format!("{:<16}{value}", format!("{label}:"));
     let seconds = report.milliseconds as f64 / 1_000.0;
     let mut lines = vec![line("ended", &format!("{}, after {seconds:.1} seconds", report.ended))];
@@ -178,8 +194,8 @@ fn lines(report: &Report) -> Vec<String> {
     ] {
         if names.count > 0 {
             lines.push(line(label, &names.count));
-            lines.extend(names.first.iter().take(SHOWN_MAX).map(|name| format!("  {name}")));
-            let more = names.count.saturating_sub(SHOWN_MAX as u64);
+            lines.extend(names.first.iter().take(DISPLAYED_MAX).map(|name| format!("  {name}")));
+            let more = names.count.saturating_sub(DISPLAYED_MAX as u64);
             lines.extend((more > 0).then(|| format!("  and {more} more")));
         }
     }

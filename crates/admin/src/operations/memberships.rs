@@ -3,46 +3,50 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::accounts::{ListGroups, ListRooms};
+use stentor_entities::protocol::accounts::{ListAccountGroups, ListAccountRooms};
 
 use super::contacts::AddressEntry;
-use crate::cli::{Failure, Terminal};
-use crate::inputs::Account;
-use crate::{About, Answer, Caller, Context, Effect, Listing, Operation, Role, Target};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::AccountJid;
+use crate::{
+    AdminContext, AdminRole, Caller, CursorPage, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// List the rooms of this server in which an account is a member, an admin or an owner
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rooms {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
 impl Operation for Rooms {
-    const ABOUT: About = About::new("user.rooms", Role::Read, Effect::Reads).level(3);
-    type Output = Listing<AddressEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.rooms", AdminRole::Read, OperationEffect::Reads).level(3);
+    type Output = CursorPage<AddressEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
-        let mut rooms = context.tell(&self.jid, ListRooms {}).await?.addresses;
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
+        let mut rooms = context.send_request(&self.jid, ListAccountRooms {}).await?.addresses;
         // A limited caller must not learn of another tenant's rooms.
         let host = |room: &str| context.host_of(room.split_once('@')?.1);
         rooms.retain(|room| caller.domain.is_none() || host(room) == caller.domain);
-        Ok(AddressEntry::page(rooms, self.after))
+        Ok(AddressEntry::paginate(rooms, self.after))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        AddressEntry::lines(page)
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        AddressEntry::format_page(page)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -51,29 +55,33 @@ impl Operation for Rooms {
 #[serde(deny_unknown_fields)]
 pub struct Groups {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
 impl Operation for Groups {
-    const ABOUT: About = About::new("user.groups", Role::Read, Effect::Reads).level(3);
-    type Output = Listing<AddressEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.groups", AdminRole::Read, OperationEffect::Reads).level(3);
+    type Output = CursorPage<AddressEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        Ok(AddressEntry::page(context.tell(&self.jid, ListGroups {}).await?.addresses, self.after))
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        Ok(AddressEntry::paginate(
+            context.send_request(&self.jid, ListAccountGroups {}).await?.addresses,
+            self.after,
+        ))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        AddressEntry::lines(page)
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        AddressEntry::format_page(page)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }

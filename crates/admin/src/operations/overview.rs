@@ -7,14 +7,19 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{MemberId, Slot};
-use stentor_jobs::Status;
-use stentor_runtime::cluster::{Liveness, MemberStatus};
+use stentor_jobs::JobStatus;
+use stentor_runtime::cluster::{MemberLiveness, MemberStatus};
 use tokio::time::timeout;
 
 use crate::cli::table;
-use crate::limits::{HISTORY_STEP, REPORT_TIME};
-use crate::monitor::{Concern, Report, Sample, Subject, UnreachableServer, percentile, slots_by_name};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target, members};
+use crate::limits::{MEMBER_REPORT_TIMEOUT, SAMPLE_INTERVAL};
+use crate::monitor::{
+    AlertSubject, HealthAlert, MemberReport, MetricsSample, UnreachableServer, percentile, slots_by_name,
+};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, members,
+};
 
 /// Show all members with their sessions and slots, and what needs attention
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -23,7 +28,8 @@ pub struct Show {}
 
 /// The whole server at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Overview {
+#[schemars(rename = "Overview")]
+pub struct ServerOverview {
     /// The name of the member that has answered. `None` for a single server.
     pub answered_by: Option<String>,
     /// The members by name, with those that have left in the last minutes. A single server is the only one.
@@ -33,7 +39,7 @@ pub struct Overview {
     /// The seconds between two moments of the history.
     pub step_seconds: u64,
     /// The figures of all members together, the oldest first. It begins when the console starts, or at the first call.
-    pub history: Vec<Moment>,
+    pub history: Vec<HistoryPoint>,
 }
 
 /// A member.
@@ -54,10 +60,10 @@ pub struct MemberOverview {
     /// Seconds since it has left, if it has.
     pub gone_seconds: Option<u64>,
     /// What needs attention there. The member that answers also has the concerns of the whole cluster.
-    pub concerns: Vec<Concern>,
+    pub concerns: Vec<HealthAlert>,
     /// Its background jobs.
     #[serde(default)]
-    pub jobs: Vec<Status>,
+    pub jobs: Vec<JobStatus>,
     /// Its scripts.
     #[serde(default)]
     pub scripts: Vec<ScriptEntry>,
@@ -91,12 +97,11 @@ impl MemberState {
         }
     }
 
-    fn of(member: &MemberStatus) -> Self {
+    fn from_status(member: &MemberStatus) -> Self {
         match member {
             MemberStatus { slots: 0, is_draining: false, .. } => Self::Joining,
-            MemberStatus { is_linked: false, .. } | MemberStatus { liveness: Liveness::Suspected, .. } => {
-                Self::Unreachable
-            }
+            MemberStatus { is_linked: false, .. }
+            | MemberStatus { liveness: MemberLiveness::Suspected, .. } => Self::Unreachable,
             MemberStatus { is_draining: true, .. } => Self::Draining,
             _ => Self::Serving,
         }
@@ -105,7 +110,8 @@ impl MemberState {
 
 /// The figures of one step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Moment {
+#[schemars(rename = "Moment")]
+pub struct HistoryPoint {
     /// Logged-in clients.
     pub sessions: u64,
     /// Messages from clients.
@@ -119,17 +125,18 @@ pub struct Moment {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("overview", Role::Read, Effect::Reads).level(1);
-    type Output = Overview;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("overview", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ServerOverview;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Overview> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ServerOverview> {
         let own = context.monitor.report(&context.administration).await;
-        let own = Report { concerns: context.recent_concerns().await, ..own };
-        let mut slots = context.monitor.slots();
+        let own = MemberReport { concerns: context.cached_alerts().await, ..own };
+        let mut slots = context.monitor.slot_history();
         let mut series = vec![(0, own.samples.clone())];
         let (answered_by, reports) = match &context.cluster {
             None => {
@@ -148,9 +155,10 @@ impl Operation for Show {
                 }
                 let others: Vec<_> =
                     status.members.iter().filter(|it| Some(it.member) != status.member).collect();
-                let answers = ask(context, &others).await;
-                series
-                    .extend(context.monitor.merge(answers.iter().map(|(id, it)| (*id, it.samples.clone()))));
+                let answers = fetch_member_reports(context, &others).await;
+                series.extend(
+                    context.monitor.merge_samples(answers.iter().map(|(id, it)| (*id, it.samples.clone()))),
+                );
                 let with_report = |member: &MemberStatus| {
                     let report = if Some(member.member) == status.member {
                         Some(&own)
@@ -158,7 +166,7 @@ impl Operation for Show {
                         answers.get(&member.member)
                     };
                     let (name, slots) = (member.name.to_string(), member.slots as u64);
-                    (MemberOverview::new(name, MemberState::of(member), slots), report.cloned())
+                    (MemberOverview::new(name, MemberState::from_status(member), slots), report.cloned())
                 };
                 (Some(status.name.to_string()), status.members.iter().map(with_report).collect())
             }
@@ -166,19 +174,20 @@ impl Operation for Show {
         let unreachable =
             reports.iter().flat_map(|(_, report)| report).flat_map(|report| &report.unreachable);
         let unreachable: BTreeMap<_, _> = unreachable.map(|it| (it.domain.clone(), it.clone())).collect();
-        let mut members: Vec<_> = reports.into_iter().map(|(member, report)| member.with(report)).collect();
-        members.extend(gone(&members, &slots));
+        let mut members: Vec<_> =
+            reports.into_iter().map(|(member, report)| member.with_report(report)).collect();
+        members.extend(removed_members(&members, &slots));
         members.sort_by(|one, other| (one.name.len(), &one.name).cmp(&(other.name.len(), &other.name)));
-        Ok(Overview {
+        Ok(ServerOverview {
             answered_by,
             members,
             unreachable: unreachable.into_values().collect(),
-            step_seconds: HISTORY_STEP.as_secs(),
+            step_seconds: SAMPLE_INTERVAL.as_secs(),
             history: history(slots, &series),
         })
     }
 
-    fn lines(&self, overview: &Overview) -> Vec<String> {
+    fn format_output(&self, overview: &ServerOverview) -> Vec<String> {
         let row = |member: &MemberOverview| {
             let sessions = member.sessions.map_or("?".to_owned(), |sessions| sessions.to_string());
             vec![member.name.clone(), member.state.name().to_owned(), sessions, member.slots.to_string()]
@@ -186,7 +195,7 @@ impl Operation for Show {
         let rows: Vec<_> = overview.members.iter().map(row).collect();
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
         for member in &overview.members {
-            let concerns = member.concerns.iter().filter(|concern| concern.subject != Subject::Job);
+            let concerns = member.concerns.iter().filter(|concern| concern.subject != AlertSubject::Job);
             lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
             let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
             lines.extend(
@@ -215,8 +224,9 @@ impl MemberOverview {
         }
     }
 
-    fn with(self, report: Option<Report>) -> Self {
-        let Some(Report { version, uptime_seconds, sessions, concerns, jobs, scripts, .. }) = report else {
+    fn with_report(self, report: Option<MemberReport>) -> Self {
+        let Some(MemberReport { version, uptime_seconds, sessions, concerns, jobs, scripts, .. }) = report
+        else {
             return self;
         };
         Self {
@@ -232,43 +242,47 @@ impl MemberOverview {
 }
 
 /// The reports of these members. Each is asked by itself, so that a dead one costs only its own answer.
-async fn ask(context: &Context, others: &[&MemberStatus]) -> BTreeMap<u64, Report> {
+async fn fetch_member_reports(
+    context: &AdminContext,
+    others: &[&MemberStatus],
+) -> BTreeMap<u64, MemberReport> {
     let start = |member: &&MemberStatus| {
         let (administration, id) = (context.administration.clone(), member.member);
         tokio::spawn(async move {
-            let asked = administration.ask_each(vec![(MemberId(id), members::Question::Report.encode())]);
-            let answer = timeout(REPORT_TIME, asked).await.ok()?.pop()??;
+            let requests = administration
+                .request_each(vec![(MemberId(id), members::MemberAdminRequest::Report.encode())]);
+            let answer = timeout(MEMBER_REPORT_TIMEOUT, requests).await.ok()?.pop()??;
             Some((id, serde_json::from_slice(&answer).ok()?))
         })
     };
-    let asked: Vec<_> = others.iter().filter(|member| member.is_linked).map(start).collect();
+    let requests: Vec<_> = others.iter().filter(|member| member.is_linked).map(start).collect();
     let mut reports = BTreeMap::new();
-    for report in asked {
+    for report in requests {
         reports.extend(report.await.ok().flatten());
     }
     reports
 }
 
 /// The members that the history of slots has, but the cluster does not have any more.
-fn gone(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) -> Vec<MemberOverview> {
+fn removed_members(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) -> Vec<MemberOverview> {
     let mut steps_ago = BTreeMap::new();
     for (ago, step) in (0..slots.len() as u64).rev().zip(slots) {
         steps_ago.extend(step.keys().map(|name| (name, ago)));
     }
     steps_ago.retain(|name, _| members.iter().all(|member| member.name != **name));
     let member = |(name, ago): (&String, u64)| MemberOverview {
-        gone_seconds: Some(ago * HISTORY_STEP.as_secs()),
+        gone_seconds: Some(ago * SAMPLE_INTERVAL.as_secs()),
         ..MemberOverview::new(name.clone(), MemberState::Gone, 0)
     };
     steps_ago.into_iter().map(member).collect()
 }
 
 /// Adds up the samples of all members. Each series ends so many steps before now.
-fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<Sample>)]) -> Vec<Moment> {
-    let moment = |(ago, slots): (usize, _)| {
+fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<MetricsSample>)]) -> Vec<HistoryPoint> {
+    let history_point = |(ago, slots): (usize, _)| {
         let samples =
             series.iter().filter_map(|(end, samples)| samples.iter().nth_back(ago.checked_sub(*end)?));
-        let mut sum = Sample::default();
+        let mut sum = MetricsSample::default();
         for sample in samples {
             sum.sessions += sample.sessions;
             sum.messages += sample.messages;
@@ -279,7 +293,7 @@ fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<Sample>)]) -
                 .zip(&sample.acknowledgements)
                 .for_each(|(sum, count)| *sum += count);
         }
-        Moment {
+        HistoryPoint {
             sessions: sum.sessions,
             messages_per_second: sum.messages.into(),
             logins_per_second: sum.logins.into(),
@@ -287,7 +301,7 @@ fn history(slots: Vec<BTreeMap<String, u64>>, series: &[(usize, Vec<Sample>)]) -
             slots,
         }
     };
-    (0..slots.len()).rev().zip(slots).map(moment).collect()
+    (0..slots.len()).rev().zip(slots).map(history_point).collect()
 }
 
 #[cfg(test)]
@@ -297,13 +311,13 @@ mod tests {
     #[test]
     fn dead_member_stays_in_the_past() {
         let samples = |sessions: &[u64]| {
-            sessions.iter().map(|it| Sample { sessions: *it, ..Sample::default() }).collect()
+            sessions.iter().map(|it| MetricsSample { sessions: *it, ..MetricsSample::default() }).collect()
         };
         let step = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), 1)).collect();
         let slots = vec![step(&["a", "b"]), step(&["a", "b"]), step(&["a"]), step(&["a"])];
-        let found = gone(&[MemberOverview::new("a".to_owned(), MemberState::Serving, 1)], &slots);
+        let found = removed_members(&[MemberOverview::new("a".to_owned(), MemberState::Serving, 1)], &slots);
         let found: Vec<_> = found.iter().map(|member| (&*member.name, member.gone_seconds)).collect();
-        assert_eq!(found, [("b", Some(2 * HISTORY_STEP.as_secs()))]);
+        assert_eq!(found, [("b", Some(2 * SAMPLE_INTERVAL.as_secs()))]);
         let moments = history(slots, &[(0, samples(&[1, 2, 3, 4])), (2, samples(&[900, 10, 20]))]);
         assert_eq!(moments.iter().map(|moment| moment.sessions).collect::<Vec<_>>(), [11, 22, 3, 4]);
     }

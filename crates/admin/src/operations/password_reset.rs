@@ -3,13 +3,16 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::accounts::MakeReset;
+use stentor_entities::protocol::accounts::CreateReset;
 
-use crate::inputs::Account;
+use crate::inputs::AccountJid;
 use crate::qr::qr_lines;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
-const HOURS: u16 = 24;
+const DEFAULT_HOURS: u16 = 24;
 const HOURS_MAX: u16 = 30 * 24;
 
 /// Create a link to reset a password
@@ -20,16 +23,16 @@ const HOURS_MAX: u16 = 30 * 24;
 #[serde(deny_unknown_fields)]
 pub struct Reset {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// Hours until the link expires
-    #[arg(long, default_value_t = HOURS, value_parser = clap::value_parser!(u16).range(1..=i64::from(HOURS_MAX)))]
+    #[arg(long, default_value_t = DEFAULT_HOURS, value_parser = clap::value_parser!(u16).range(1..=i64::from(HOURS_MAX)))]
     #[serde(default = "hours")]
     #[schemars(range(min = 1, max = HOURS_MAX))]
     pub hours: u16,
 }
 
 fn hours() -> u16 {
-    HOURS
+    DEFAULT_HOURS
 }
 
 /// A link to reset a password.
@@ -43,20 +46,21 @@ pub struct ResetLink {
 
 impl Operation for Reset {
     // The caller could use the link itself. So this needs the same role as a change of the password.
-    const ABOUT: About = About::new("user.reset", Role::Administer, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.reset", AdminRole::Administer, OperationEffect::Changes);
     type Output = ResetLink;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ResetLink> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ResetLink> {
         let Self { jid, hours } = self;
         if !(1..=HOURS_MAX).contains(&hours) {
             return Err(ControlError::bad_request(format!("the link is valid for 1 to {HOURS_MAX} hours")));
         }
-        context.expect_served(jid.domain())?;
-        context.expect_no_provider(jid.domain())?;
+        context.require_served(jid.domain())?;
+        context.require_no_provider(jid.domain())?;
         let web = &context.config().web;
         if web.listen.is_empty() {
             let message =
@@ -64,15 +68,15 @@ impl Operation for Reset {
             return Err(ControlError::not_configured(message));
         }
         let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(ControlError::fault)?;
+        getrandom::fill(&mut random).map_err(ControlError::internal)?;
         let token = data_encoding::HEXLOWER.encode(&random);
-        let ends = Context::now() + u64::from(hours) * 3_600_000;
-        context.tell(&jid, MakeReset { token: token.clone(), ends }).await?;
-        let (local, domain) = (stentor_upload::escaped(jid.local().unwrap_or_default()), jid.domain());
+        let ends = AdminContext::now() + u64::from(hours) * 3_600_000;
+        context.send_request(&jid, CreateReset { token: token.clone(), ends }).await?;
+        let (local, domain) = (stentor_upload::percent_encode(jid.local().unwrap_or_default()), jid.domain());
         Ok(ResetLink { url: format!("{}/reset/{local}@{domain}/{token}", web.url(domain)), hours })
     }
 
-    fn lines(&self, link: &ResetLink) -> Vec<String> {
+    fn format_output(&self, link: &ResetLink) -> Vec<String> {
         let mut lines = qr_lines(&link.url);
         lines.push(link.url.clone());
         lines.push(format!("valid for one new password, and for {} hours", link.hours));

@@ -4,7 +4,10 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{About, Answer, Caller, Context, Effect, Operation, Page, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ResultPage,
+};
 
 /// Show the settings in force, without secrets
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -28,15 +31,16 @@ pub struct SettingEntry {
 }
 
 impl Operation for Settings {
-    const ABOUT: About = About::new("settings", Role::Administer, Effect::Reads).level(1);
-    type Output = Page<SettingEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("settings", AdminRole::Administer, OperationEffect::Reads).level(1);
+    type Output = ResultPage<SettingEntry>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        let waiting = context.process.waiting();
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        let waiting = context.process.settings_needing_restart();
         let entries = context.config().values().into_iter().filter_map(|it| {
             let is_waiting = waiting.contains(&it.name);
             (self.all || is_waiting || !it.is_default).then_some(SettingEntry {
@@ -45,10 +49,10 @@ impl Operation for Settings {
                 is_waiting,
             })
         });
-        Ok(Page::new(entries.collect(), false))
+        Ok(ResultPage::new(entries.collect(), false))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let line = |SettingEntry { name, value, is_waiting }: &SettingEntry| {
             format!("{name} = {value}{}", if *is_waiting { "  (until a restart)" } else { "" })
         };
@@ -63,7 +67,8 @@ pub struct Warnings {}
 
 /// A line of the log.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Warning {
+#[schemars(rename = "Warning")]
+pub struct LogWarning {
     /// When it was written, in the format of RFC 3339.
     pub time: String,
     /// True for an error.
@@ -75,19 +80,21 @@ pub struct Warning {
 }
 
 impl Operation for Warnings {
-    const ABOUT: About = About::new("warnings", Role::Administer, Effect::Reads).level(1);
-    type Output = Page<Warning>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("warnings", AdminRole::Administer, OperationEffect::Reads).level(1);
+    type Output = ResultPage<LogWarning>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        Ok(Page::new(context.process.warnings(), false))
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        Ok(ResultPage::new(context.process.warnings(), false))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        let line = |Warning { time, message, details, .. }: &Warning| format!("{time}  {message}  {details}");
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        let line =
+            |LogWarning { time, message, details, .. }: &LogWarning| format!("{time}  {message}  {details}");
         let lines: Vec<_> = page.entries.iter().map(line).collect();
         if lines.is_empty() { vec!["there was no warning since the start".to_owned()] } else { lines }
     }

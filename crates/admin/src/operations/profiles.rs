@@ -7,14 +7,17 @@ use serde::{Deserialize, Serialize};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, ns, ns::VCARD};
 
-use super::sending::expect_text;
-use crate::inputs::Account;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use super::sending::validate_text;
+use crate::inputs::AccountJid;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// The node of XEP-0172, in which newer clients look for the name.
 const NICK: &str = "http://jabber.org/protocol/nick";
 /// The kinds of picture, by their first bytes.
-const PICTURES: [(&[u8], &str); 4] = [
+const IMAGE_SIGNATURES: [(&[u8], &str); 4] = [
     (b"\x89PNG", "image/png"),
     (b"\xff\xd8\xff", "image/jpeg"),
     (b"GIF8", "image/gif"),
@@ -26,12 +29,13 @@ const PICTURES: [(&[u8], &str); 4] = [
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// The name and the picture of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Profile {
+#[schemars(rename = "Profile")]
+pub struct AccountProfile {
     /// The name.
     pub name: Option<String>,
     /// The picture, in base64.
@@ -41,14 +45,15 @@ pub struct Profile {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("profile.show", Role::Moderate, Effect::Reads).level(3);
-    type Output = Profile;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("profile.show", AdminRole::Moderate, OperationEffect::Reads).level(3);
+    type Output = AccountProfile;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Profile> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<AccountProfile> {
         let card = card(context, &self.jid).await?;
         let items = nick("items").attr("max_items", "1").build();
         let nickname = match context.request_as((&self.jid, None), IqType::Get, &items).await {
@@ -58,14 +63,14 @@ impl Operation for Show {
         };
         let named = ["NICKNAME", "FN"].into_iter().filter_map(|field| Some(card.child(field, VCARD)?.text()));
         let photo = |part| Some(card.child("PHOTO", VCARD)?.child(part, VCARD)?.text());
-        Ok(Profile {
+        Ok(AccountProfile {
             name: nickname.into_iter().chain(named).find(|name| !name.is_empty()),
             picture: photo("BINVAL").map(|text| text.split_whitespace().collect()),
             picture_type: photo("TYPE"),
         })
     }
 
-    fn lines(&self, profile: &Profile) -> Vec<String> {
+    fn format_output(&self, profile: &AccountProfile) -> Vec<String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
         vec![
             format!("name:    {}", shown(&profile.name)),
@@ -79,7 +84,7 @@ impl Operation for Show {
 #[serde(deny_unknown_fields)]
 pub struct Change {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
     /// The name. An empty one removes it
     #[arg(long)]
     pub name: Option<String>,
@@ -89,16 +94,19 @@ pub struct Change {
 }
 
 impl Operation for Change {
-    const ABOUT: About = About::new("profile.change", Role::Administer, Effect::Changes).level(3).large();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("profile.change", AdminRole::Administer, OperationEffect::Changes)
+            .level(3)
+            .large_input();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let old = card(context, &self.jid).await?;
-        let is_kept = |field: &stentor_xml::Node<'_>| match field.name() {
+        let is_kept = |field: &stentor_xml::ElementRef<'_>| match field.name() {
             "FN" | "NICKNAME" => self.name.is_none(),
             "PHOTO" => self.picture.is_none(),
             _ => true,
@@ -106,7 +114,7 @@ impl Operation for Change {
         let mut card =
             old.children().filter(is_kept).fold(ElementBuilder::new("vCard", VCARD), ElementBuilder::child);
         if let Some(name) = self.name.as_deref().filter(|name| !name.is_empty()) {
-            expect_text(name)?;
+            validate_text(name)?;
             card = card.open("FN", VCARD).text(name).close().open("NICKNAME", VCARD).text(name).close();
         }
         if let Some(picture) = self.picture.as_deref().filter(|picture| !picture.is_empty()) {
@@ -124,12 +132,12 @@ impl Operation for Change {
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the profile is changed".to_owned()]
     }
 }
 
-async fn card(context: &Context, account: &BareJid) -> Answer<Element> {
+async fn card(context: &AdminContext, account: &BareJid) -> OperationResult<Element> {
     let empty = ElementBuilder::new("vCard", VCARD).build();
     Ok(context.request_as((account, None), IqType::Get, &empty).await?.unwrap_or(empty))
 }
@@ -138,10 +146,10 @@ fn nick(verb: &str) -> ElementBuilder {
     ElementBuilder::new("pubsub", ns::PUBSUB).open(verb, ns::PUBSUB).attr("node", NICK)
 }
 
-fn media_type(picture: &str) -> Answer<&'static str> {
+fn media_type(picture: &str) -> OperationResult<&'static str> {
     let bytes = BASE64
         .decode(picture.as_bytes())
         .map_err(|_| ControlError::bad_request("the picture is not base64"))?;
-    let kind = PICTURES.iter().find(|(start, _)| bytes.starts_with(start)).map(|(_, kind)| *kind);
+    let kind = IMAGE_SIGNATURES.iter().find(|(start, _)| bytes.starts_with(start)).map(|(_, kind)| *kind);
     kind.ok_or_else(|| ControlError::refused("the picture is no PNG, JPEG, GIF or WebP"))
 }

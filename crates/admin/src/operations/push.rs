@@ -3,22 +3,25 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
-use stentor_xml::{ElementBuilder, Node};
+use stentor_engine::EntityKey;
+use stentor_xml::{ElementBuilder, ElementRef};
 use stentor_xmpp::{IqType, Jid, ns};
 
 use super::devices::age;
 use super::{s2s, server};
-use crate::cli::{Failure, Terminal, duration};
-use crate::inputs::{Account, Domain};
-use crate::{About, Answer, Caller, Context, ControlErrorKind, Effect, Operation, Role, Target};
+use crate::cli::{CliError, CliSession, duration};
+use crate::inputs::{AccountJid, DomainInput};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlErrorKind, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Find out why an account's phones get no push notifications
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// The account's address, such as juliet@example.org
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// A client that can be woken.
@@ -43,33 +46,35 @@ pub struct PushEntry {
 }
 
 impl Operation for Check {
-    const ABOUT: About = About::new("check.push", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("check.push", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = Vec<PushEntry>;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         let query = ElementBuilder::new("clients", ns::PUSH).build();
-        let list = context.request(Key::User(self.jid.0), IqType::Get, &query).await?;
+        let list = context.send_iq(EntityKey::User(self.jid.0), IqType::Get, &query).await?;
         Ok(list.iter().flat_map(|list| list.children()).map(push).collect())
     }
 
-    fn lines(&self, clients: &Self::Output) -> Vec<String> {
-        clients.iter().map(|push| line(push, why_silent(push))).collect()
+    fn format_output(&self, clients: &Self::Output) -> Vec<String> {
+        clients.iter().map(|push| line(push, registration_problem(push))).collect()
     }
 
     /// Also tries to reach each push service.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let clients = terminal.call(&self)?;
-        let status = terminal.call(&server::Status {})?;
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let clients = cli_session.call(&self)?;
+        let status = cli_session.call(&server::Status {})?;
         let hosts = [status.hosts, status.services].concat();
-        let why =
-            |push: &PushEntry| why_silent(push).or_else(|| unreachable(terminal, &push.service, &hosts));
+        let why = |push: &PushEntry| {
+            registration_problem(push).or_else(|| unreachable(cli_session, &push.service, &hosts))
+        };
         let checked: Vec<_> = clients.iter().map(why).collect();
         let checked = || clients.iter().zip(&checked);
-        terminal
+        cli_session
             .output
             .print(&clients, |_| checked().map(|(push, why)| line(push, why.clone())).collect())?;
         if clients.is_empty() {
@@ -77,14 +82,14 @@ impl Operation for Check {
                 "no client of {} has registered for push: an app does so when it logs in, if it may show notifications",
                 self.jid
             );
-            return Err(Failure::new(ControlErrorKind::NotFound, message));
+            return Err(CliError::new(ControlErrorKind::NotFound, message));
         }
         let fault = checked().find_map(|(push, why)| Some(format!("{}: {}", push.resource, why.as_ref()?)));
-        fault.map_or(Ok(()), |why| Err(Failure::new(ControlErrorKind::Refused, why)))
+        fault.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
     }
 }
 
-fn push(item: Node<'_>) -> PushEntry {
+fn push(item: ElementRef<'_>) -> PushEntry {
     let since = |name| item.attribute(name)?.parse().ok().map(age);
     let text = |name| item.attribute(name).unwrap_or_default().to_owned();
     PushEntry {
@@ -104,7 +109,7 @@ fn line(push: &PushEntry, problem: Option<String>) -> String {
 }
 
 /// The problem with a client's registration, if there is one.
-fn why_silent(push: &PushEntry) -> Option<String> {
+fn registration_problem(push: &PushEntry) -> Option<String> {
     let ago = |seconds: Option<u64>| duration(seconds.unwrap_or(0));
     match &push.error {
         Some(error) if push.is_off => Some(format!(
@@ -120,12 +125,12 @@ fn why_silent(push: &PushEntry) -> Option<String> {
 }
 
 /// Why the server of a push service cannot be reached. `None` if it can, or if it is this server.
-fn unreachable(terminal: &mut Terminal, service: &str, hosts: &[String]) -> Option<String> {
+fn unreachable(cli_session: &mut CliSession, service: &str, hosts: &[String]) -> Option<String> {
     let domain = Jid::parse(service).map(|jid| jid.domain().to_owned()).unwrap_or_default();
     if hosts.contains(&domain) {
         return None;
     }
-    match terminal.call(&s2s::Check { domain: Domain(domain.clone()) }) {
+    match cli_session.call(&s2s::Check { domain: DomainInput(domain.clone()) }) {
         Ok(report) => {
             Some(format!("the server of its push service, {domain}, cannot be reached: {}", report.failure?))
         }

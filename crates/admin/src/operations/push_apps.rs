@@ -4,12 +4,13 @@ use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::push::{ListRegistered, Notification, Notify, Verdict};
+use stentor_entities::protocol::push::{ListAppRegistrations, PushNotification, PushRequest, PushVerdict};
 
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::Account;
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::AccountJid;
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// List the apps that get push notifications from this server
@@ -38,24 +39,25 @@ pub struct PushAppEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("push.list", Role::Read, Effect::Reads);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("push.list", AdminRole::Read, OperationEffect::Reads);
     type Output = PushAppList;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<PushAppList> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PushAppList> {
         let entry = |app: &stentor_config::PushAppConfig| PushAppEntry {
             name: app.name.clone(),
             service: app.calls.service.name().to_owned(),
             public_key: context.push_apps.public_key(&app.name),
-            failure: context.push_apps.refusal(&app.name),
+            failure: context.push_apps.last_rejection(&app.name),
         };
         Ok(PushAppList { entries: context.config().push_apps.iter().map(entry).collect() })
     }
 
-    fn lines(&self, list: &PushAppList) -> Vec<String> {
+    fn format_output(&self, list: &PushAppList) -> Vec<String> {
         if list.entries.is_empty() {
             return vec!["the configuration has no [[push_app]]".to_owned()];
         }
@@ -73,19 +75,21 @@ impl Operation for List {
 #[serde(deny_unknown_fields)]
 pub struct Test {
     /// The account's address, such as juliet@example.org
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// The answers for an account's devices.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct PushTested {
+#[schemars(rename = "PushTested")]
+pub struct PushTestReport {
     /// One entry for each device.
-    pub entries: Vec<PushAnswer>,
+    pub entries: Vec<PushTestResult>,
 }
 
 /// A service's answer.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct PushAnswer {
+#[schemars(rename = "PushAnswer")]
+pub struct PushTestResult {
     /// The resource of the client.
     pub resource: String,
     /// Its app.
@@ -97,56 +101,63 @@ pub struct PushAnswer {
 }
 
 impl Operation for Test {
-    const ABOUT: About = About::new("push.test", Role::Administer, Effect::Changes);
-    type Output = PushTested;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("push.test", AdminRole::Administer, OperationEffect::Changes);
+    type Output = PushTestReport;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<PushTested> {
-        let (account, devices) = (self.jid.to_string(), context.tell(&self.jid, ListRegistered {}).await?.0);
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PushTestReport> {
+        let (account, devices) =
+            (self.jid.to_string(), context.send_request(&self.jid, ListAppRegistrations {}).await?.0);
         if devices.is_empty() {
             return Err(ControlError::not_found(format!(
                 "no client of {account} has registered with a [[push_app]]"
             )));
         }
         let last_message_body = Some("Test notification".to_owned());
-        let notification =
-            Notification { kind: "test".to_owned(), account, last_message_body, ..Notification::default() };
-        let calls = devices.into_iter().map(|to| Notify { to, notification: notification.clone() }).map(
+        let notification = PushNotification {
+            kind: "test".to_owned(),
+            account,
+            last_message_body,
+            ..PushNotification::default()
+        };
+        let calls = devices.into_iter().map(|to| PushRequest { to, notification: notification.clone() }).map(
             |call| async move {
-                let (verdict, answer) = context.push_apps.send(&call).await;
+                let (verdict, result) = context.push_apps.send(&call).await;
                 let verdict = match verdict {
-                    Verdict::Accepted => "accepted",
-                    Verdict::Gone => "gone",
-                    Verdict::Later(_) => "later",
-                    Verdict::Misconfigured => "misconfigured",
+                    PushVerdict::Accepted => "accepted",
+                    PushVerdict::Gone => "gone",
+                    PushVerdict::Later(_) => "later",
+                    PushVerdict::Misconfigured => "misconfigured",
                 };
-                PushAnswer {
+                PushTestResult {
                     resource: call.to.resource,
                     app: call.to.app,
                     verdict: verdict.to_owned(),
-                    answer,
+                    answer: result,
                 }
             },
         );
-        Ok(PushTested { entries: join_all(calls).await })
+        Ok(PushTestReport { entries: join_all(calls).await })
     }
 
-    fn lines(&self, tested: &PushTested) -> Vec<String> {
-        let row =
-            |it: &PushAnswer| [&it.resource, &it.app, &it.verdict, &it.answer].map(String::clone).to_vec();
+    fn format_output(&self, tested: &PushTestReport) -> Vec<String> {
+        let row = |it: &PushTestResult| {
+            [&it.resource, &it.app, &it.verdict, &it.answer].map(String::clone).to_vec()
+        };
         table(&["CLIENT", "APP", "VERDICT", "ANSWER"], &tested.entries.iter().map(row).collect::<Vec<_>>())
     }
 
     /// Fails unless each service has accepted its notification.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let tested = terminal.call(&self)?;
-        terminal.output.print(&tested, |tested| self.lines(tested))?;
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let tested = cli_session.call(&self)?;
+        cli_session.output.print(&tested, |tested| self.format_output(tested))?;
         let refused = tested.entries.iter().find(|it| it.verdict != "accepted");
         refused.map_or(Ok(()), |it| {
-            Err(Failure::new(ControlErrorKind::Refused, format!("{}: {}", it.resource, it.answer)))
+            Err(CliError::new(ControlErrorKind::Refused, format!("{}: {}", it.resource, it.answer)))
         })
     }
 }

@@ -6,17 +6,20 @@ use std::str::FromStr;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Key, Query, Rows};
-use stentor_entities::chores::reports::{self, Report};
-use stentor_entities::chores::{Order, timestamp};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+use stentor_entities::admin_tasks::reports::{self, UserReport};
+use stentor_entities::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{Failure, Terminal};
-use crate::inputs::{Domain, Person, text_input};
-use crate::limits::REPORTS_PAGE;
-use crate::listing::{HostList, Listing};
-use crate::walk::{Owners, Walk};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::cli::{CliError, CliSession};
+use crate::inputs::{AccountOrDomainJid, DomainInput, text_input};
+use crate::limits::REPORTS_PAGE_SIZE;
+use crate::listing::{CursorPage, PerHostList};
+use crate::walk::{EntityWalk, WalkTarget};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Names a report: `ID@DOMAIN`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +44,7 @@ impl fmt::Display for ReportId {
     }
 }
 
-text_input!(ReportId, "report", "fe6412345678abcdef01@example.org");
+text_input!(ReportId, "ReportId", "report", "fe6412345678abcdef01@example.org");
 
 /// List the reports of users about spam and abuse, the newest of each domain first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -49,10 +52,10 @@ text_input!(ReportId, "report", "fe6412345678abcdef01@example.org");
 pub struct List {
     /// List only the reports by users of this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// List only the reports about this address
     #[arg(long)]
-    pub about: Option<Person>,
+    pub about: Option<AccountOrDomainJid>,
     /// `next` of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -86,16 +89,16 @@ pub struct ReportEntry {
     pub more_messages: u64,
 }
 
-fn entry(host: &Key, report: Report) -> ReportEntry {
+fn entry(host: &EntityKey, report: UserReport) -> ReportEntry {
     let id = ReportId(report.id(), host.jid().clone()).to_string();
-    let Report { at, reporter, reported, author, reason, comment, messages, more, .. } = report;
+    let UserReport { at, reporter, reported, author, reason, comment, messages, more, .. } = report;
     let (reported, resource) = match reported.split_once('/') {
         Some((bare, resource)) => (bare.to_owned(), Some(resource.to_owned())),
         None => (reported, None),
     };
     ReportEntry {
         id,
-        time: timestamp(at),
+        time: format_timestamp(at),
         reporter,
         reported,
         resource,
@@ -109,32 +112,35 @@ fn entry(host: &Key, report: Report) -> ReportEntry {
 
 /// A host's reports behind an id, and the id of the last one if more may follow.
 async fn page(
-    context: &Context,
-    host: &Key,
+    context: &AdminContext,
+    host: &EntityKey,
     about: Option<&str>,
     after: Option<&str>,
     limit: u32,
-) -> Answer<(Vec<Report>, Option<String>)> {
-    let rows = context.rows(host, vec![reports::page(about, after, limit, Context::now())]).await?;
-    let is_full = matches!(&rows[..], [Rows::Records(records)] if records.len() >= limit as usize);
-    let (found, last) = reports::read(&rows);
+) -> OperationResult<(Vec<UserReport>, Option<String>)> {
+    let query_result = context
+        .read_with_retry(host, vec![reports::page_query(about, after, limit, AdminContext::now())])
+        .await?;
+    let is_full =
+        matches!(&query_result[..], [QueryResult::Records(records)] if records.len() >= limit as usize);
+    let (found, last) = reports::parse_reports(&query_result);
     Ok((found, last.filter(|_| is_full)))
 }
 
-impl HostList for List {
+impl PerHostList for List {
     type Entry = ReportEntry;
 
-    fn probe(&self) -> Vec<Query> {
-        vec![reports::page(self.about.as_deref().map(BareJid::as_str), None, 1, Context::now())]
+    fn probe_queries(&self) -> Vec<StoreQuery> {
+        vec![reports::page_query(self.about.as_deref().map(BareJid::as_str), None, 1, AdminContext::now())]
     }
 
-    async fn page(
+    async fn read_page(
         &self,
-        context: &Context,
-        host: &Key,
+        context: &AdminContext,
+        host: &EntityKey,
         after: Option<&str>,
         limit: u32,
-    ) -> Answer<(Vec<ReportEntry>, Option<String>)> {
+    ) -> OperationResult<(Vec<ReportEntry>, Option<String>)> {
         let (found, next) =
             page(context, host, self.about.as_deref().map(BareJid::as_str), after, limit).await?;
         Ok((found.into_iter().map(|report| entry(host, report)).collect(), next))
@@ -142,20 +148,21 @@ impl HostList for List {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("report.list", Role::Moderate, Effect::Reads).long();
-    type Output = Listing<ReportEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("report.list", AdminRole::Moderate, OperationEffect::Reads).long_running();
+    type Output = CursorPage<ReportEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let scope = context.scope(self.host.as_ref(), caller)?;
-        let limit = self.limit.unwrap_or(REPORTS_PAGE).min(REPORTS_PAGE);
-        Listing::read(context, &self, scope.as_deref(), self.after.as_deref(), Some(limit)).await
+        let limit = self.limit.unwrap_or(REPORTS_PAGE_SIZE).min(REPORTS_PAGE_SIZE);
+        CursorPage::read(context, &self, scope.as_deref(), self.after.as_deref(), Some(limit)).await
     }
 
-    fn lines(&self, listing: &Self::Output) -> Vec<String> {
+    fn format_output(&self, listing: &Self::Output) -> Vec<String> {
         let mut lines = Vec::new();
         for report in &listing.entries {
             let ReportEntry { id, time, reporter, reported, reason, .. } = report;
@@ -171,8 +178,8 @@ impl Operation for List {
         if lines.is_empty() { vec!["there are no reports".to_owned()] } else { lines }
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_listing(self, |list| &mut list.after)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
 }
 
@@ -185,37 +192,46 @@ pub struct Dismiss {
     pub id: Option<ReportId>,
     /// Dismiss all reports about this address instead
     #[arg(long)]
-    pub about: Option<Person>,
+    pub about: Option<AccountOrDomainJid>,
     /// With an address: only the reports by users of this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 /// The result of a dismissal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Dismissed {
+#[schemars(rename = "Dismissed")]
+pub struct DismissedReportCount {
     /// The number of reports that have left the list.
     pub dismissed: u64,
 }
 
 /// Dismisses the reports about an address, at one host or at all. A dry run only counts them.
 pub(super) async fn dismiss_about(
-    context: &Context,
+    context: &AdminContext,
     about: &BareJid,
     scope: Option<&str>,
-    is_dry: bool,
-) -> Answer<u64> {
-    let (about, mut walk, mut count) = (Some(about.as_str()), Walk::new(context, Owners::Hosts, scope), 0);
-    while let Some(hosts) = walk.next().await? {
-        for host in context.having(hosts, &[reports::page(about, None, 1, Context::now())]).await? {
+    is_dry_run: bool,
+) -> OperationResult<u64> {
+    let (about, mut walk, mut count) =
+        (Some(about.as_str()), EntityWalk::new(context, WalkTarget::Hosts, scope), 0);
+    while let Some(hosts) = walk.next_page().await? {
+        for host in context
+            .filter_with_rows(hosts, &[reports::page_query(about, None, 1, AdminContext::now())])
+            .await?
+        {
             let mut after = Some(String::new());
             while let Some(position) = after {
                 let found;
-                (found, after) = page(context, &host, about, Some(&position), REPORTS_PAGE.into()).await?;
+                (found, after) =
+                    page(context, &host, about, Some(&position), REPORTS_PAGE_SIZE.into()).await?;
                 count += found.len() as u64;
-                if !is_dry {
+                if !is_dry_run {
                     context
-                        .order::<u64>(&host, Order::Dismiss(found.iter().map(Report::id).collect()))
+                        .run_task::<u64>(
+                            &host,
+                            AdminCommand::Dismiss(found.iter().map(UserReport::id).collect()),
+                        )
                         .await?;
                 }
             }
@@ -225,32 +241,35 @@ pub(super) async fn dismiss_about(
 }
 
 impl Operation for Dismiss {
-    const ABOUT: About = About::new("report.dismiss", Role::Moderate, Effect::Destroys).long();
-    type Output = Dismissed;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("report.dismiss", AdminRole::Moderate, OperationEffect::Destroys)
+            .long_running();
+    type Output = DismissedReportCount;
 
-    fn target(&self) -> Target {
-        let target = Target::filtered(self.host.as_deref().map(String::as_str));
-        let target = self.about.iter().fold(target, Target::naming);
-        self.id.iter().fold(target, |target, id| target.and_domain(id.1.domain()).detail(id.to_string()))
+    fn target(&self) -> OperationTarget {
+        let target = OperationTarget::filtered(self.host.as_deref().map(String::as_str));
+        let target = self.about.iter().fold(target, OperationTarget::with_audited_account);
+        self.id.iter().fold(target, |target, id| target.with_domain(id.1.domain()).detail(id.to_string()))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Dismissed> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DismissedReportCount> {
         let scope = context.scope(self.host.as_ref(), caller)?;
         let dismissed = match (self.id, self.about) {
             (None, Some(about)) => dismiss_about(context, &about, scope.as_deref(), false).await?,
             (Some(id), None) => {
-                context.expect_served(id.1.domain())?;
-                let count =
-                    context.order(&Key::User(id.1.clone()), Order::Dismiss(vec![id.0.clone()])).await?;
+                context.require_served(id.1.domain())?;
+                let count = context
+                    .run_task(&EntityKey::User(id.1.clone()), AdminCommand::Dismiss(vec![id.0.clone()]))
+                    .await?;
                 let missing = || ControlError::not_found(format!("there is no report {id}, or not any more"));
                 count.filter(|count| *count > 0).ok_or_else(missing)?
             }
             _ => return Err(ControlError::refused("name either a report or an address")),
         };
-        Ok(Dismissed { dismissed })
+        Ok(DismissedReportCount { dismissed })
     }
 
-    fn lines(&self, Dismissed { dismissed }: &Dismissed) -> Vec<String> {
+    fn format_output(&self, DismissedReportCount { dismissed }: &DismissedReportCount) -> Vec<String> {
         vec![format!("dismissed reports: {dismissed}")]
     }
 }

@@ -5,13 +5,16 @@ use std::collections::BTreeMap;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::Rules;
-use stentor_entities::chores::room_defaults;
+use stentor_entities::HostRules;
+use stentor_entities::admin_tasks::room_defaults;
 
-use super::room_settings::{Change, changes};
+use super::room_settings::{SettingAssignment, changes};
 use crate::cli::table;
-use crate::inputs::{Domain, RoomValues};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::inputs::{DomainInput, RoomValues};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Show the settings with which new rooms begin
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -19,7 +22,7 @@ use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Rol
 pub struct Show {
     /// The domain whose rooms are meant [default: the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 /// The settings of a domain's new rooms.
@@ -37,20 +40,25 @@ pub struct RoomDefaults {
 }
 
 /// The host that an operation means. The domain of its rooms names it too.
-fn host(context: &Context, caller: &Caller, named: Option<&Domain>) -> Answer<String> {
-    let named = named.map(|named| Domain(context.host_of(named).unwrap_or_else(|| named.0.clone())));
+fn host(context: &AdminContext, caller: &Caller, named: Option<&DomainInput>) -> OperationResult<String> {
+    let named = named.map(|named| DomainInput(context.host_of(named).unwrap_or_else(|| named.0.clone())));
     Ok(context.scope(named.as_ref(), caller)?.unwrap_or_else(|| context.first_host()))
 }
 
 impl RoomDefaults {
-    fn of(context: &Context, host: String) -> Answer<Self> {
+    fn for_host(context: &AdminContext, host: String) -> OperationResult<Self> {
         let changes =
             context.hosts().domains.rules(&host).map(|rules| rules.room_defaults.clone()).unwrap_or_default();
-        let settings = room_defaults(&changes).map_err(ControlError::fault)?;
-        Ok(Self { host, values: RoomValues::of(&settings), settings, changed: changes.into_keys().collect() })
+        let settings = room_defaults(&changes).map_err(ControlError::internal)?;
+        Ok(Self {
+            host,
+            values: RoomValues::from_texts(&settings),
+            settings,
+            changed: changes.into_keys().collect(),
+        })
     }
 
-    fn lines(&self) -> Vec<String> {
+    fn format_output(&self) -> Vec<String> {
         let mark = |name| if self.changed.contains(name) { "set" } else { "" }.to_owned();
         let rows: Vec<_> =
             self.settings.iter().map(|(name, value)| vec![name.clone(), value.clone(), mark(name)]).collect();
@@ -59,19 +67,20 @@ impl RoomDefaults {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("room.defaults", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.defaults", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = RoomDefaults;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<RoomDefaults> {
-        RoomDefaults::of(context, host(context, caller, self.host.as_ref())?)
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RoomDefaults> {
+        RoomDefaults::for_host(context, host(context, caller, self.host.as_ref())?)
     }
 
-    fn lines(&self, defaults: &RoomDefaults) -> Vec<String> {
-        defaults.lines()
+    fn format_output(&self, defaults: &RoomDefaults) -> Vec<String> {
+        defaults.format_output()
     }
 }
 
@@ -82,10 +91,10 @@ pub struct Set {
     /// Settings as NAME=VALUE, such as membersonly=1. `stentor room defaults` shows the names
     #[arg(required_unless_present = "reset")]
     #[serde(default)]
-    pub settings: Vec<Change>,
+    pub settings: Vec<SettingAssignment>,
     /// The domain whose rooms are meant [default: the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// Forget all earlier changes first
     #[arg(long)]
     #[serde(default)]
@@ -98,23 +107,24 @@ pub struct Set {
 }
 
 impl Operation for Set {
-    const ABOUT: About = About::new("room.set-defaults", Role::Administer, Effect::Changes);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.set-defaults", AdminRole::Administer, OperationEffect::Changes);
     type Output = RoomDefaults;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let names = changes(&self.settings, &self.values)
             .into_iter()
             .map(|change| format!("{:.40}", change.name))
             .take(30);
         let names: Vec<String> = self.reset.then(|| "reset".to_owned()).into_iter().chain(names).collect();
-        Target::filtered(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<RoomDefaults> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RoomDefaults> {
         let host = host(context, caller, self.host.as_ref())?;
-        context.expect_open(&host)?;
+        context.require_open(&host)?;
         let given = changes(&self.settings, &self.values);
-        let change = |rules: &mut Rules| {
+        let change = |rules: &mut HostRules| {
             let mut changes = if self.reset { BTreeMap::new() } else { rules.room_defaults.clone() };
             changes.extend(given.iter().map(|change| (change.name.clone(), change.value.clone())));
             // The values are stored as a room writes them.
@@ -122,11 +132,11 @@ impl Operation for Set {
             rules.room_defaults.retain(|name, _| changes.contains_key(name));
             Ok(())
         };
-        context.keeper.change_rules(&host, change).await?;
-        RoomDefaults::of(context, host)
+        context.catalog_sync.change_rules(&host, change).await?;
+        RoomDefaults::for_host(context, host)
     }
 
-    fn lines(&self, defaults: &RoomDefaults) -> Vec<String> {
-        defaults.lines()
+    fn format_output(&self, defaults: &RoomDefaults) -> Vec<String> {
+        defaults.format_output()
     }
 }

@@ -1,21 +1,24 @@
 //! `stentor room`. The server sends a room the requests that its owners would send.
 
 use std::collections::BTreeMap;
-use stentor_entities::protocol::{Internal, rooms::Found};
+use stentor_entities::protocol::{InternalElement, rooms::CreateRoom};
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
-use super::room_settings::{Change, changes, configuration, settings};
+use super::room_settings::{SettingAssignment, changes, configuration, settings};
 use super::{domains, server};
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::{Account, Domain, Person, Room, RoomValues};
-use crate::range::Range;
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target};
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::{AccountJid, AccountOrDomainJid, DomainInput, RoomJid, RoomValues};
+use crate::range::AddressRange;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage,
+};
 
 const AFFILIATIONS: [&str; 5] = ["owner", "admin", "member", "outcast", "none"];
 
@@ -26,7 +29,7 @@ pub struct List {
     /// List only the rooms of this domain
     #[arg(long)]
     #[schemars(description = "The domain whose rooms are listed [default: the caller's, else the first]")]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// List only the addresses that begin with this text
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
@@ -35,7 +38,7 @@ pub struct List {
     pub limit: Option<u16>,
     /// The last address of the previous page
     #[arg(skip)]
-    pub after: Option<Room>,
+    pub after: Option<RoomJid>,
 }
 
 /// A room in a list.
@@ -48,62 +51,66 @@ pub struct RoomEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("room.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<RoomEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<RoomEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let host = self.host.map(|host| host.0).or_else(|| caller.domain.clone());
         let host = host.unwrap_or_else(|| context.first_host());
-        context.expect_served(&host)?;
-        let Some(service) = context.hosts().rooms_of(&host).and_then(|service| BareJid::parse(service).ok())
+        context.require_served(&host)?;
+        let Some(service) =
+            context.hosts().muc_domain(&host).and_then(|service| BareJid::parse(service).ok())
         else {
-            return Ok(Page::new(Vec::new(), false));
+            return Ok(ResultPage::new(Vec::new(), false));
         };
         let mut set = ElementBuilder::new("query", ns::DISCO_ITEMS).open("set", ns::RESULT_SETS);
         let is_limited = self.limit.is_some();
-        let range = Range::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
+        let range = AddressRange::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
         if is_limited {
             set = set.open("max", ns::RESULT_SETS).text(&range.limit.to_string()).close();
         }
         if let Some(after) = &range.after {
             set = set.open("after", ns::RESULT_SETS).text(after).close();
         }
-        let query = context.request(Key::Service(service), IqType::Get, &set.build()).await?;
+        let query = context.send_iq(EntityKey::Service(service), IqType::Get, &set.build()).await?;
         let items = query.iter().flat_map(Element::children).filter(|item| item.is("item", ns::DISCO_ITEMS));
-        let entry = |item: stentor_xml::Node<'_>| {
+        let entry = |item: stentor_xml::ElementRef<'_>| {
             let name = item.attribute("name").unwrap_or_default().to_owned();
             Some(RoomEntry { jid: item.attribute("jid")?.to_owned(), name })
         };
         let mut entries: Vec<RoomEntry> = items.filter_map(entry).collect();
         let has_more = entries.last().is_some_and(|last| range.contains(&last.jid));
         entries.retain(|room| range.contains(&room.jid));
-        Ok(Page::new(entries, has_more))
+        Ok(ResultPage::new(entries, has_more))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let rows: Vec<_> =
             page.entries.iter().map(|room| vec![room.jid.clone(), room.name.clone()]).collect();
         table(&["ROOM", "NAME"], &rows)
     }
 
     /// Without a domain, it asks for the rooms of each.
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        let hosts = match (&self.host, terminal.call(&server::Status {})?) {
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let hosts = match (&self.host, cli_session.call(&server::Status {})?) {
             (Some(host), _) => vec![host.to_string()],
             (None, status) if status.stored_domains == 0 => status.hosts,
-            (None, _) => domains::all(terminal)?.into_iter().map(|it| it.domain).collect(),
+            (None, _) => domains::all(cli_session)?.into_iter().map(|it| it.domain).collect(),
         };
-        let mut all = Page::new(Vec::new(), false);
+        let mut all = ResultPage::new(Vec::new(), false);
         for host in hosts {
             let mut list =
-                Self { host: Some(Domain(host)), prefix: self.prefix.clone(), limit: None, after: None };
-            all.entries.extend(terminal.pages(&mut list, |list, last| list.after = last.jid.parse().ok())?);
+                Self { host: Some(DomainInput(host)), prefix: self.prefix.clone(), limit: None, after: None };
+            all.entries.extend(
+                cli_session.fetch_all_pages(&mut list, |list, last| list.after = last.jid.parse().ok())?,
+            );
         }
-        terminal.output.print(&all.entries, |_| self.lines(&all))
+        cli_session.output.print(&all.entries, |_| self.format_output(&all))
     }
 }
 
@@ -112,7 +119,7 @@ impl Operation for List {
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The room's address, such as lounge@rooms.example.org
-    pub room: Room,
+    pub room: RoomJid,
 }
 
 /// One room.
@@ -144,27 +151,28 @@ pub struct RoomMember {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("room.show", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.show", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = RoomDetails;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<RoomDetails> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RoomDetails> {
         let room = self.room.0;
-        expect_service(context, &room)?;
+        require_room_service(context, &room)?;
         let mut settings = settings(context, &room).await?;
         // With the password, a reader could enter the room.
-        settings.retain(|name, _| name != "roomsecret" || caller.role > Role::Read);
+        settings.retain(|name, _| name != "roomsecret" || caller.role > AdminRole::Read);
         let mut people = Vec::new();
         for affiliation in ["owner", "admin", "member", "outcast"] {
             let query = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
             let query = query.attr("affiliation", affiliation).build();
-            let answer = context.request(Key::Room(room.clone()), IqType::Get, &query).await?;
-            let jid = |item: stentor_xml::Node<'_>| BareJid::parse(item.attribute("jid")?).ok();
+            let result = context.send_iq(EntityKey::Room(room.clone()), IqType::Get, &query).await?;
+            let jid = |item: stentor_xml::ElementRef<'_>| BareJid::parse(item.attribute("jid")?).ok();
             let affiliation = affiliation.to_owned();
-            people.extend(answer.iter().flat_map(Element::children).filter_map(|item| {
+            people.extend(result.iter().flat_map(Element::children).filter_map(|item| {
                 Some(RoomMember { jid: jid(item)?.to_string(), affiliation: affiliation.clone() })
             }));
         }
@@ -172,8 +180,8 @@ impl Operation for Show {
         for role in ["moderator", "participant", "visitor"] {
             let query = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
             let query = query.attr("role", role).build();
-            let answer = context.request(Key::Room(room.clone()), IqType::Get, &query).await?;
-            for item in answer.iter().flat_map(Element::children) {
+            let result = context.send_iq(EntityKey::Room(room.clone()), IqType::Get, &query).await?;
+            for item in result.iter().flat_map(Element::children) {
                 let Some(jid) = item.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
                 occupants.push(jid.to_string());
                 nicknames.extend(item.attribute("nick").map(|nick| (jid.to_string(), nick.to_owned())));
@@ -183,7 +191,7 @@ impl Operation for Show {
             settings.into_iter().map(|(name, setting)| (name, setting.values.join(", "))).collect();
         Ok(RoomDetails {
             jid: room.to_string(),
-            values: RoomValues::of(&settings),
+            values: RoomValues::from_texts(&settings),
             settings,
             people,
             occupants,
@@ -191,7 +199,7 @@ impl Operation for Show {
         })
     }
 
-    fn lines(&self, room: &RoomDetails) -> Vec<String> {
+    fn format_output(&self, room: &RoomDetails) -> Vec<String> {
         let mut lines = vec![format!("room: {}", room.jid), "settings:".to_owned()];
         lines.extend(room.settings.iter().map(|(name, value)| format!("  {name}={value}")));
         lines.push("people:".to_owned());
@@ -210,27 +218,28 @@ impl Operation for Show {
 #[serde(deny_unknown_fields)]
 pub struct Create {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// The owner's address
     #[arg(long, value_name = "JID")]
-    pub owner: Account,
+    pub owner: AccountJid,
 }
 
 impl Operation for Create {
-    const ABOUT: About = About::new("room.create", Role::Moderate, Effect::Changes).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.create", AdminRole::Moderate, OperationEffect::Changes).level(1);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room).naming(&self.owner)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room).with_audited_account(&self.owner)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        expect_service(context, &self.room)?;
-        context.expect_open(self.room.domain())?;
-        change(context, self.room, Found { owner: self.owner.0 }.to_element()).await
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        require_room_service(context, &self.room)?;
+        context.require_open(self.room.domain())?;
+        change(context, self.room, CreateRoom { owner: self.owner.0 }.to_element()).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the room is created".to_owned()]
     }
 }
@@ -240,21 +249,22 @@ impl Operation for Create {
 #[serde(deny_unknown_fields)]
 pub struct Destroy {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// A text for the room's occupants
     #[arg(long)]
     pub reason: Option<String>,
 }
 
 impl Operation for Destroy {
-    const ABOUT: About = About::new("room.destroy", Role::Moderate, Effect::Destroys).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.destroy", AdminRole::Moderate, OperationEffect::Destroys).level(1);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let mut destroy = ElementBuilder::new("query", ns::MUC_OWNER).open("destroy", ns::MUC_OWNER);
         if let Some(reason) = self.reason {
             destroy = destroy.open("reason", ns::MUC_OWNER).text(&reason).close();
@@ -262,7 +272,7 @@ impl Operation for Destroy {
         change(context, self.room, destroy.build()).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the room is destroyed".to_owned()]
     }
 }
@@ -272,9 +282,9 @@ impl Operation for Destroy {
 #[serde(deny_unknown_fields)]
 pub struct Affiliate {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// The person's address, or a domain for all its users
-    pub person: Person,
+    pub person: AccountOrDomainJid,
     /// The new affiliation
     #[arg(value_parser = AFFILIATIONS)]
     #[schemars(extend("enum" = AFFILIATIONS))]
@@ -282,14 +292,15 @@ pub struct Affiliate {
 }
 
 impl Operation for Affiliate {
-    const ABOUT: About = About::new("room.affiliate", Role::Moderate, Effect::Changes).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.affiliate", AdminRole::Moderate, OperationEffect::Changes).level(1);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room).naming(&self.person).detail(self.affiliation.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room).with_audited_account(&self.person).detail(self.affiliation.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         if !AFFILIATIONS.contains(&self.affiliation.as_str()) {
             return Err(ControlError::bad_request(format!(
                 "an affiliation is one of: {}",
@@ -301,7 +312,7 @@ impl Operation for Affiliate {
         change(context, self.room, query).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the affiliation is changed".to_owned()]
     }
 }
@@ -311,11 +322,11 @@ impl Operation for Affiliate {
 #[schemars(extend("additionalProperties" = false))]
 pub struct Config {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// A setting, such as membersonly=1. Write commas between several values
     #[arg(value_name = "NAME=VALUE", required = true)]
     #[serde(default)]
-    pub settings: Vec<Change>,
+    pub settings: Vec<SettingAssignment>,
     /// The same, with types.
     #[arg(skip)]
     #[serde(flatten)]
@@ -324,37 +335,38 @@ pub struct Config {
 }
 
 impl Operation for Config {
-    const ABOUT: About = About::new("room.config", Role::Moderate, Effect::Changes).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.config", AdminRole::Moderate, OperationEffect::Changes).level(1);
     type Output = Done;
 
     /// A value may be the room's password, so the log has only the names.
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let names: Vec<_> =
             changes(&self.settings, &self.values).into_iter().map(|change| change.name).collect();
-        Target::room(&self.room).detail(names.join(", "))
+        OperationTarget::room(&self.room).detail(names.join(", "))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        expect_service(context, &self.room)?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        require_room_service(context, &self.room)?;
         let form = configuration(context, &self.room, &changes(&self.settings, &self.values)).await?;
         change(context, self.room, form).await
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the settings are changed".to_owned()]
     }
 }
 
 /// Refuses an address that is not at a room service of this server.
-pub(crate) fn expect_service(context: &Context, room: &BareJid) -> Answer<()> {
-    if context.hosts().has_rooms(room.domain()) {
+pub(crate) fn require_room_service(context: &AdminContext, room: &BareJid) -> OperationResult<()> {
+    if context.hosts().is_room_service(room.domain()) {
         return Ok(());
     }
     Err(ControlError::not_found(format!("{} is no room service of this server", room.domain())))
 }
 
-async fn change(context: &Context, room: Room, payload: Element) -> Answer {
-    expect_service(context, &room)?;
-    context.request(Key::Room(room.0), IqType::Set, &payload).await?;
+async fn change(context: &AdminContext, room: RoomJid, payload: Element) -> OperationResult {
+    require_room_service(context, &room)?;
+    context.send_iq(EntityKey::Room(room.0), IqType::Set, &payload).await?;
     Done::OK
 }

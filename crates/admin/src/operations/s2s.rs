@@ -2,22 +2,23 @@
 
 use std::net::IpAddr;
 use std::time::Duration;
-use stentor_entities::protocol::remote::{self, Link, Links};
-use stentor_entities::protocol::{Internal, Request};
+use stentor_entities::protocol::remote::{self, RemoteLinkInfo, RemoteLinkList};
+use stentor_entities::protocol::{InternalElement, InternalRequest};
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key, Reply};
-use stentor_net::federation::{Attempt, Federation, PeerConnection};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_net::federation::{FederationManager, S2sConnectionInfo, S2sProbeResult};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use crate::cli::{Failure, Terminal, duration, table};
-use crate::inputs::Domain;
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, PEER_CONNECT_CHECK, PEER_CONNECT_TIME};
+use crate::cli::{CliError, CliSession, duration, table};
+use crate::inputs::DomainInput;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, PEER_CONNECT_POLL_INTERVAL, PEER_CONNECT_TIMEOUT};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// List the connections with other servers (in a cluster, those of this member)
@@ -44,26 +45,27 @@ pub struct PeerEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("s2s.list", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = Vec<PeerEntry>;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Self::Output> {
-        Ok(peer_connections(context.federation()?))
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        Ok(list_connections(context.federation()?))
     }
 
-    fn lines(&self, connections: &Self::Output) -> Vec<String> {
+    fn format_output(&self, connections: &Self::Output) -> Vec<String> {
         connections_table(connections)
     }
 }
 
-fn peer_connections(federation: &Federation) -> Vec<PeerEntry> {
+fn list_connections(federation: &FederationManager) -> Vec<PeerEntry> {
     // As many as fit into a reply.
     let connections = federation.connections().into_iter().take(CONTROL_PAGE_ENTRIES_MAX);
-    let entry = |connection: PeerConnection| PeerEntry {
+    let entry = |connection: S2sConnectionInfo| PeerEntry {
         domains: connection.domains.into_iter().map(Into::into).collect(),
         is_outgoing: connection.is_outgoing,
         address: connection.address,
@@ -100,14 +102,15 @@ fn proved_by(by_certificate: bool) -> &'static str {
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// The server's domain, such as example.org
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 /// The result of an attempt to reach a domain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct ReachReport {
+#[schemars(rename = "ReachReport")]
+pub struct ReachabilityReport {
     /// The servers that were tried, up to the first that was reached.
-    pub tried: Vec<TriedEntry>,
+    pub tried: Vec<ConnectAttemptEntry>,
     /// True if a certificate proved the domain, and false if DNS did. `None` if the domain was not reached.
     pub by_certificate: Option<bool>,
     /// Why it was not reached.
@@ -116,7 +119,8 @@ pub struct ReachReport {
 
 /// One server of a domain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct TriedEntry {
+#[schemars(rename = "TriedEntry")]
+pub struct ConnectAttemptEntry {
     /// Its name.
     pub host: String,
     /// Its port.
@@ -128,52 +132,58 @@ pub struct TriedEntry {
 }
 
 impl Operation for Check {
-    const ABOUT: About = About::new("s2s.check", Role::Moderate, Effect::Reads).level(1).long();
-    type Output = ReachReport;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.check", AdminRole::Moderate, OperationEffect::Reads)
+            .level(1)
+            .long_running();
+    type Output = ReachabilityReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ReachReport> {
-        Ok(reach_report(context.federation()?.attempt(&context.first_host(), &self.domain).await))
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ReachabilityReport> {
+        Ok(reachability_report(context.federation()?.probe(&context.first_host(), &self.domain).await))
     }
 
-    fn lines(&self, report: &ReachReport) -> Vec<String> {
+    fn format_output(&self, report: &ReachabilityReport) -> Vec<String> {
         let proof =
             report.by_certificate.map(|proof| format!("{} is proved by {}", self.domain, proved_by(proof)));
         report.tried.iter().map(tried).chain(proof).collect()
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        expect_reached(&self.domain, terminal.show(&self)?.failure)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        require_reachable(&self.domain, cli_session.call_and_print(&self)?.failure)
     }
 }
 
 /// The result of an attempt, for the operator.
-pub(super) fn reach_report(attempt: Attempt) -> ReachReport {
-    let tried = attempt.tried.into_iter().map(|tried| TriedEntry {
+pub(super) fn reachability_report(result: S2sProbeResult) -> ReachabilityReport {
+    let tried = result.tried.into_iter().map(|tried| ConnectAttemptEntry {
         host: tried.target.host.into(),
         port: tried.target.port,
         is_direct_tls: tried.target.is_direct,
         failure: tried.failure,
     });
     let tried = tried.collect();
-    match attempt.outcome {
-        Ok(by_certificate) => ReachReport { tried, by_certificate: Some(by_certificate), failure: None },
-        Err(why) => ReachReport { tried, by_certificate: None, failure: Some(why) },
+    match result.outcome {
+        Ok(by_certificate) => {
+            ReachabilityReport { tried, by_certificate: Some(by_certificate), failure: None }
+        }
+        Err(why) => ReachabilityReport { tried, by_certificate: None, failure: Some(why) },
     }
 }
 
-fn tried(server: &TriedEntry) -> String {
-    let TriedEntry { host, port, is_direct_tls, failure } = server;
+fn tried(server: &ConnectAttemptEntry) -> String {
+    let ConnectAttemptEntry { host, port, is_direct_tls, failure } = server;
     let tls = if *is_direct_tls { "direct TLS" } else { "STARTTLS" };
     format!("{host}:{port}, {tls}: {}", failure.as_deref().unwrap_or("reached"))
 }
 
-fn expect_reached(domain: &str, failure: Option<String>) -> Result<(), Failure> {
-    let refused = |why| Failure::new(ControlErrorKind::Refused, format!("{domain} cannot be reached: {why}"));
-    failure.map(refused).map_or(Ok(()), Err)
+fn require_reachable(domain: &str, cli_error: Option<String>) -> Result<(), CliError> {
+    let refused =
+        |why| CliError::new(ControlErrorKind::Refused, format!("{domain} cannot be reached: {why}"));
+    cli_error.map(refused).map_or(Ok(()), Err)
 }
 
 /// Show what waits for another domain, and why
@@ -181,23 +191,24 @@ fn expect_reached(domain: &str, failure: Option<String>) -> Result<(), Failure> 
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("s2s.show", Role::Read, Effect::Reads).level(1).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads).level(1).long_running();
     type Output = PeerDetails;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
-        ask(context, &self.domain, remote::Show {}).await
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PeerDetails> {
+        request_peer_details(context, &self.domain, remote::ListRemoteLinks {}).await
     }
 
-    fn lines(&self, details: &PeerDetails) -> Vec<String> {
-        details.lines(&self.domain)
+    fn format_output(&self, details: &PeerDetails) -> Vec<String> {
+        details.format_output(&self.domain)
     }
 }
 
@@ -206,34 +217,41 @@ impl Operation for Show {
 #[serde(deny_unknown_fields)]
 pub struct Connect {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Connect {
-    const ABOUT: About = About::new("s2s.connect", Role::Moderate, Effect::Changes).level(1).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.connect", AdminRole::Moderate, OperationEffect::Changes)
+            .level(1)
+            .long_running();
     type Output = PeerDetails;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
-        let connect = remote::Connect { from: context.first_host().to_string() };
-        let (mut details, mut waited) = (ask(context, &self.domain, connect).await?, Duration::ZERO);
-        while waited < PEER_CONNECT_TIME && details.links.iter().any(|link| link.state == "connecting") {
-            sleep(PEER_CONNECT_CHECK).await;
-            waited += PEER_CONNECT_CHECK;
-            details = ask(context, &self.domain, remote::Show {}).await?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PeerDetails> {
+        let connect = remote::ConnectRemote { from: context.first_host().to_string() };
+        let (mut details, mut waited) =
+            (request_peer_details(context, &self.domain, connect).await?, Duration::ZERO);
+        while waited < PEER_CONNECT_TIMEOUT && details.links.iter().any(|link| link.state == "connecting") {
+            sleep(PEER_CONNECT_POLL_INTERVAL).await;
+            waited += PEER_CONNECT_POLL_INTERVAL;
+            details = request_peer_details(context, &self.domain, remote::ListRemoteLinks {}).await?;
         }
         Ok(details)
     }
 
-    fn lines(&self, details: &PeerDetails) -> Vec<String> {
-        details.lines(&self.domain)
+    fn format_output(&self, details: &PeerDetails) -> Vec<String> {
+        details.format_output(&self.domain)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        expect_reached(&self.domain, terminal.show(&self)?.links.into_iter().find_map(|link| link.why))
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        require_reachable(
+            &self.domain,
+            cli_session.call_and_print(&self)?.links.into_iter().find_map(|link| link.why),
+        )
     }
 }
 
@@ -242,24 +260,27 @@ impl Operation for Connect {
 #[serde(deny_unknown_fields)]
 pub struct Close {
     /// The domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Close {
-    const ABOUT: About = About::new("s2s.close", Role::Moderate, Effect::Changes).level(1).long();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.close", AdminRole::Moderate, OperationEffect::Changes)
+            .level(1)
+            .long_running();
     type Output = PeerDetails;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<PeerDetails> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<PeerDetails> {
         federation_for(context, &self.domain)?.close(&self.domain);
-        ask(context, &self.domain, remote::Close {}).await
+        request_peer_details(context, &self.domain, remote::CloseRemoteLinks {}).await
     }
 
-    fn lines(&self, details: &PeerDetails) -> Vec<String> {
-        details.lines(&self.domain)
+    fn format_output(&self, details: &PeerDetails) -> Vec<String> {
+        details.format_output(&self.domain)
     }
 }
 
@@ -288,7 +309,7 @@ pub struct PeerLinkEntry {
 }
 
 impl PeerDetails {
-    fn lines(&self, domain: &str) -> Vec<String> {
+    fn format_output(&self, domain: &str) -> Vec<String> {
         let mut lines: Vec<_> = self.links.iter().map(|it| link_line(it, domain)).collect();
         if lines.is_empty() {
             lines.push(format!("nothing waits for {domain}"));
@@ -315,7 +336,10 @@ fn link_line(link: &PeerLinkEntry, domain: &str) -> String {
 }
 
 /// Refuses a domain that this server itself serves. Components have connections.
-pub(super) fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&'a Federation> {
+pub(super) fn federation_for<'a>(
+    context: &'a AdminContext,
+    domain: &str,
+) -> OperationResult<&'a FederationManager> {
     if context.hosts().serves(domain) {
         return Err(ControlError::bad_request(format!(
             "{domain} is served here, so there is no connection to it"
@@ -325,36 +349,37 @@ pub(super) fn federation_for<'a>(context: &'a Context, domain: &str) -> Answer<&
 }
 
 /// Sends a request to the domain's entity, on whichever member it is.
-async fn ask(
-    context: &Context,
-    domain: &Domain,
-    request: impl Request<Answer = Links>,
-) -> Answer<PeerDetails> {
+async fn request_peer_details(
+    context: &AdminContext,
+    domain: &DomainInput,
+    request: impl InternalRequest<Response = RemoteLinkList>,
+) -> OperationResult<PeerDetails> {
     let federation = federation_for(context, domain)?;
-    let links = links(context, domain, request).await?;
-    let mut connections = peer_connections(federation);
+    let list = links(context, domain, request).await?;
+    let mut connections = list_connections(federation);
     connections.retain(|connection| connection.domains.contains(domain));
-    Ok(PeerDetails { links, connections })
+    Ok(PeerDetails { links: list, connections })
 }
 
 /// Asks the entity of another server or of a component.
 pub(super) async fn links(
-    context: &Context,
+    context: &AdminContext,
     domain: &str,
-    request: impl Request<Answer = Links>,
-) -> Answer<Vec<PeerLinkEntry>> {
+    request: impl InternalRequest<Response = RemoteLinkList>,
+) -> OperationResult<Vec<PeerLinkEntry>> {
     let address = BareJid::parse(domain).map_err(ControlError::bad_request)?;
-    let mut request = request.to_order(&address);
+    let mut request = request.to_command(&address);
     request.set_id(Some("operator"));
-    let reply = context.administration.ask(Key::Domain(address), Command::Request(request)).await;
-    let Some(Reply::Answer(answer)) = reply else {
+    let reply =
+        context.administration.request(EntityKey::Domain(address), EntityCommand::Request(request)).await;
+    let Some(CommandReply::Response(response)) = reply else {
         let message = "the member that is connected to this domain does not answer; try again";
         return Err(ControlError::unavailable(message));
     };
-    Ok(Links::within(&answer).into_iter().flat_map(|links| links.all).map(link).collect())
+    Ok(RemoteLinkList::from_stanza(&response).into_iter().flat_map(|list| list.all).map(link).collect())
 }
 
-fn link(Link { from, state, waiting, seconds, why }: Link) -> PeerLinkEntry {
+fn link(RemoteLinkInfo { from, state, waiting, seconds, why }: RemoteLinkInfo) -> PeerLinkEntry {
     PeerLinkEntry {
         from,
         state,

@@ -4,39 +4,43 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::BlockListConfig;
-use stentor_entities::Rules;
+use stentor_entities::HostRules;
 use stentor_xmpp::Jid;
 
 use crate::cli::table;
-use crate::inputs::{Address, Domain};
-use crate::{About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Role, Target};
+use crate::inputs::{AnyJid, DomainInput};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Block another server and its subdomains, at all members. Its connections end
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Block {
     /// The server's domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Block {
-    const ABOUT: About = About::new("s2s.block", Role::Moderate, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.block", AdminRole::Moderate, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         super::s2s::federation_for(context, &self.domain)?;
-        let block = |rules: &mut Rules| {
+        let block = |rules: &mut HostRules| {
             rules.blocked.insert(self.domain.to_string());
             Ok(())
         };
-        context.keeper.change_rules(Rules::ALL, block).await.and(Done::OK)
+        context.catalog_sync.change_rules(HostRules::ALL, block).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec![format!("{} is blocked", self.domain)]
     }
 }
@@ -46,29 +50,30 @@ impl Operation for Block {
 #[serde(deny_unknown_fields)]
 pub struct Unblock {
     /// The server's domain
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 impl Operation for Unblock {
-    const ABOUT: About = About::new("s2s.unblock", Role::Moderate, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.unblock", AdminRole::Moderate, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.domain.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.domain.to_string())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let domain = self.domain.to_string();
         if context.config().federation.blocked.contains(&domain) {
             return Err(ControlError::refused(format!(
                 "the setting federation.blocked has {domain}; remove it there"
             )));
         }
-        let unblock = |rules: &mut Rules| {
+        let unblock = |rules: &mut HostRules| {
             rules.blocked.remove(&domain);
             Ok(())
         };
-        match context.keeper.change_rules(Rules::ALL, unblock).await?.blocked.contains(&domain) {
+        match context.catalog_sync.change_rules(HostRules::ALL, unblock).await?.blocked.contains(&domain) {
             true => Done::OK,
             false => Err(ControlError::not_found(format!(
                 "{domain} is not blocked; `stentor s2s blocked` lists the blocks"
@@ -76,7 +81,7 @@ impl Operation for Unblock {
         }
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec![format!("{} is not blocked any more", self.domain)]
     }
 }
@@ -86,18 +91,19 @@ impl Operation for Unblock {
 #[serde(deny_unknown_fields)]
 pub struct Blocked {
     /// Also say whether a block list has this address
-    pub address: Option<Address>,
+    pub address: Option<AnyJid>,
 }
 
 /// Whom the server refuses.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Blocks {
+#[schemars(rename = "Blocks")]
+pub struct FederationBlocks {
     /// The servers that `s2s.block` has blocked.
     pub servers: Vec<String>,
     /// The servers that the settings block.
     pub servers_in_settings: Vec<String>,
     /// The block lists of the settings.
-    pub lists: Vec<BlockList>,
+    pub lists: Vec<BlockListEntry>,
     /// When one of them last changed (RFC 3339).
     pub changed: Option<String>,
     /// The name of a list that has the address of the request.
@@ -106,7 +112,8 @@ pub struct Blocks {
 
 /// A block list.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct BlockList {
+#[schemars(rename = "BlockList")]
+pub struct BlockListEntry {
     /// Its name.
     pub name: String,
     /// The service from which it comes.
@@ -118,30 +125,35 @@ pub struct BlockList {
 }
 
 impl Operation for Blocked {
-    const ABOUT: About = About::new("s2s.blocked", Role::Read, Effect::Reads).level(3);
-    type Output = Blocks;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("s2s.blocked", AdminRole::Read, OperationEffect::Reads).level(3);
+    type Output = FederationBlocks;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Blocks> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<FederationBlocks> {
         let (hosts, config) = (context.hosts(), context.config());
         let list = |BlockListConfig { name, service, node, .. }| {
             let entries =
                 hosts.block_lists().and_then(|rules| rules.lists.get(&name)).map(|it| it.len() as u64);
-            BlockList { name, service, node, entries }
+            BlockListEntry { name, service, node, entries }
         };
-        Ok(Blocks {
-            servers: hosts.domains.rules(Rules::ALL).iter().flat_map(|it| &it.blocked).cloned().collect(),
+        Ok(FederationBlocks {
+            servers: hosts.domains.rules(HostRules::ALL).iter().flat_map(|it| &it.blocked).cloned().collect(),
             servers_in_settings: config.federation.blocked.clone(),
             lists: config.block_lists.iter().cloned().map(list).collect(),
-            changed: hosts.block_lists().map(|rules| stentor_jobs::Context::timestamp(rules.revision)),
-            listed_in: self.address.as_deref().and_then(|it: &Jid| hosts.list_with(it)).map(str::to_owned),
+            changed: hosts.block_lists().map(|rules| stentor_jobs::JobContext::timestamp(rules.revision)),
+            listed_in: self
+                .address
+                .as_deref()
+                .and_then(|it: &Jid| hosts.find_block_list(it))
+                .map(str::to_owned),
         })
     }
 
-    fn lines(&self, blocks: &Blocks) -> Vec<String> {
+    fn format_output(&self, blocks: &FederationBlocks) -> Vec<String> {
         let servers = |all: &[String], by: &str| {
             all.iter().map(|it| vec![it.clone(), by.to_owned()]).collect::<Vec<_>>()
         };

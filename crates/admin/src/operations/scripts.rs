@@ -7,11 +7,14 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::Hosts;
-use stentor_entities::scripts::{Details, Script};
+use stentor_entities::scripts::{Script, ScriptMetricDetails};
 
 use super::overview;
 use crate::cli::table;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
 /// List the scripts, with their calls, refusals and failures at all members since these started
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -49,25 +52,25 @@ pub struct ScriptEntry {
 impl ScriptEntry {
     /// The scripts of this process.
     pub fn all(hosts: &Hosts) -> Vec<Self> {
-        hosts.scripts.iter().map(|script| Self::of(script)).collect()
+        hosts.scripts.iter().map(|script| Self::from_script(script)).collect()
     }
 
-    fn of(script: &Script) -> Self {
-        let (figures, read) = (&script.figures, |count: &AtomicU64| count.load(Ordering::Relaxed));
-        let Details { failure, tallies } = figures.details();
+    fn from_script(script: &Script) -> Self {
+        let (stats, read) = (&script.metrics, |count: &AtomicU64| count.load(Ordering::Relaxed));
+        let ScriptMetricDetails { failure, counters } = stats.details();
         Self {
             name: script.name.clone(),
             digest: script.digest.clone(),
-            hooks: script.declared.hooks.iter().map(|hook| hook.name().to_owned()).collect(),
-            calls: read(&figures.calls),
-            refusals: read(&figures.refusals),
-            failures: read(&figures.failures),
+            hooks: script.manifest.hooks.iter().map(|hook| hook.name().to_owned()).collect(),
+            calls: read(&stats.calls),
+            refusals: read(&stats.rejections),
+            failures: read(&stats.failures),
             failure,
-            counters: tallies,
+            counters: counters,
         }
     }
 
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         self.calls += other.calls;
         self.refusals += other.refusals;
         self.failures += other.failures;
@@ -77,27 +80,28 @@ impl ScriptEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("script.list", Role::Read, Effect::Reads).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("script.list", AdminRole::Read, OperationEffect::Reads).level(3);
     type Output = ScriptList;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<ScriptList> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<ScriptList> {
         let mut scripts: Vec<ScriptEntry> = Vec::new();
         for entry in
             (overview::Show {}).run(context, caller).await?.members.into_iter().flat_map(|it| it.scripts)
         {
             match scripts.iter_mut().find(|it| (&it.name, &it.digest) == (&entry.name, &entry.digest)) {
-                Some(known) => known.add(entry),
+                Some(known) => known.merge(entry),
                 None => scripts.push(entry),
             }
         }
         Ok(ScriptList { scripts })
     }
 
-    fn lines(&self, list: &ScriptList) -> Vec<String> {
+    fn format_output(&self, list: &ScriptList) -> Vec<String> {
         if list.scripts.is_empty() {
             return vec!["the configuration has no [[script]]".to_owned()];
         }

@@ -5,15 +5,18 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Key};
+use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entities::protocol::is_internal;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, Jid, Kind, MessageType, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaKind, ns};
 
-use super::rooms::expect_service;
-use crate::inputs::{Account, Address, Room};
-use crate::submit::{Accepted, Repeatable};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use super::rooms::require_room_service;
+use crate::inputs::{AccountJid, AnyJid, RoomJid};
+use crate::submit::{IdempotentRequest, SubmissionResult};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Send a message in an account's name
 ///
@@ -22,9 +25,9 @@ use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Rol
 #[serde(deny_unknown_fields)]
 pub struct Send {
     /// The sending account
-    pub from: Account,
+    pub from: AccountJid,
     /// The recipient, who may be on another server
-    pub to: Address,
+    pub to: AnyJid,
     /// The text
     pub text: String,
     /// One more child of the message, as XML with its namespace
@@ -36,26 +39,29 @@ pub struct Send {
 }
 
 impl Operation for Send {
-    const ABOUT: About = About::new("message.send", Role::Administer, Effect::Changes);
-    type Output = Accepted;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("message.send", AdminRole::Administer, OperationEffect::Changes);
+    type Output = SubmissionResult;
 
-    fn target(&self) -> Target {
-        Target::account(&self.from).detail(format!("to {}", self.to))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.from).detail(format!("to {}", self.to))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Accepted> {
-        let key = Key::User(self.from.0.clone());
-        let request = Repeatable::new(key, self.idempotency_key.as_deref(), &self)?;
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<SubmissionResult> {
+        let key = EntityKey::User(self.from.0.clone());
+        let request = IdempotentRequest::new(key, self.idempotency_key.as_deref(), &self)?;
         let mut message = message(MessageType::Chat, &self.text, self.xml.as_deref())?;
-        if let Some(first) = request.first_answer(context).await? {
+        if let Some(first) = request.previous_result(context).await? {
             return Ok(first);
         }
         match context.hosts().entity_of(&self.to) {
             // A limited caller must not learn which accounts another domain has.
-            Some(Key::User(recipient)) if caller.covers(Role::Read, Some(recipient.domain())) => {
-                context.ask(&recipient, Command::Describe).await?;
+            Some(EntityKey::User(recipient))
+                if caller.has_rights(AdminRole::Read, Some(recipient.domain())) =>
+            {
+                context.send_command(&recipient, EntityCommand::Describe).await?;
             }
-            Some(Key::User(_) | Key::Domain(_)) => {}
+            Some(EntityKey::User(_) | EntityKey::Domain(_)) => {}
             Some(_) => {
                 return Err(ControlError::refused("the recipient is no person; for a room, use `room post`"));
             }
@@ -66,8 +72,8 @@ impl Operation for Send {
         request.submit(context, &message).await
     }
 
-    fn lines(&self, accepted: &Accepted) -> Vec<String> {
-        accepted.lines()
+    fn format_output(&self, result: &SubmissionResult) -> Vec<String> {
+        result.lines()
     }
 }
 
@@ -76,7 +82,7 @@ impl Operation for Send {
 #[serde(deny_unknown_fields)]
 pub struct Post {
     /// The room's address
-    pub room: Room,
+    pub room: RoomJid,
     /// The name under which it appears. Nobody in the room may have it
     pub nickname: String,
     /// The text
@@ -90,31 +96,35 @@ pub struct Post {
 }
 
 impl Operation for Post {
-    const ABOUT: About = About::new("room.post", Role::Moderate, Effect::Changes);
-    type Output = Accepted;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.post", AdminRole::Moderate, OperationEffect::Changes);
+    type Output = SubmissionResult;
 
-    fn target(&self) -> Target {
-        Target::room(&self.room).detail(format!("as {}", self.nickname))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room).detail(format!("as {}", self.nickname))
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
-        expect_service(context, &self.room)?;
-        context.expect_open(self.room.domain())?;
-        let request =
-            Repeatable::new(Key::Room(self.room.0.clone()), self.idempotency_key.as_deref(), &self)?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SubmissionResult> {
+        require_room_service(context, &self.room)?;
+        context.require_open(self.room.domain())?;
+        let request = IdempotentRequest::new(
+            EntityKey::Room(self.room.0.clone()),
+            self.idempotency_key.as_deref(),
+            &self,
+        )?;
         let mut message = message(MessageType::Groupchat, &self.text, self.xml.as_deref())?;
         let author = self.room.with_resource(self.nickname.trim());
         message.set_from(Some(
             author.map_err(|why| ControlError::bad_request(format!("the nickname: {why}")))?.into(),
         ));
-        match request.first_answer(context).await? {
+        match request.previous_result(context).await? {
             Some(first) => Ok(first),
             None => request.submit(context, &message).await,
         }
     }
 
-    fn lines(&self, accepted: &Accepted) -> Vec<String> {
-        accepted.lines()
+    fn format_output(&self, result: &SubmissionResult) -> Vec<String> {
+        result.lines()
     }
 }
 
@@ -126,7 +136,7 @@ impl Operation for Post {
 #[serde(deny_unknown_fields)]
 pub struct Publish {
     /// The publishing account
-    pub from: Account,
+    pub from: AccountJid,
     /// The node's name
     pub node: String,
     /// The payload: one element, as XML with its namespace
@@ -140,18 +150,19 @@ pub struct Publish {
 }
 
 impl Operation for Publish {
-    const ABOUT: About = About::new("node.publish", Role::Administer, Effect::Changes);
-    type Output = Accepted;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("node.publish", AdminRole::Administer, OperationEffect::Changes);
+    type Output = SubmissionResult;
 
-    fn target(&self) -> Target {
-        Target::account(&self.from).detail(self.node.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.from).detail(self.node.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Accepted> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SubmissionResult> {
         let (hosts, domain) = (context.hosts(), self.from.domain());
         let service = super::nodes::service(context, domain)?;
-        context.expect_open(domain)?;
-        self.id.iter().chain([&self.node]).try_for_each(|text| expect_text(text))?;
+        context.require_open(domain)?;
+        self.id.iter().chain([&self.node]).try_for_each(|text| validate_text(text))?;
         let publish =
             ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB).attr("node", &self.node);
         let item = self.id.iter().fold(publish.open("item", ns::PUBSUB), |item, id| item.attr("id", id));
@@ -159,21 +170,21 @@ impl Operation for Publish {
         publication.set_from(Some(self.from.to_jid()));
         publication.set_to(Some(Jid::from(service.clone())));
         publication.push(&item.child(element(&self.xml)?.root()).build());
-        let key @ Key::Node(_) = hosts.named_in(&publication, Key::Service(service)) else {
+        let key @ EntityKey::Node(_) = hosts.handler_key(&publication, EntityKey::Service(service)) else {
             return Err(ControlError::bad_request("no node can have this name"));
         };
-        let request = Repeatable::new(key, self.idempotency_key.as_deref(), &self)?;
-        if let Some(first) = request.first_answer(context).await? {
+        let request = IdempotentRequest::new(key, self.idempotency_key.as_deref(), &self)?;
+        if let Some(first) = request.previous_result(context).await? {
             return Ok(first);
         }
-        context.ask(&self.from, Command::Describe).await?;
-        let standing = context.permits(&self.from).await?.standing;
-        standing.may_act().map_err(|stopped| ControlError::refused(stopped.to_string()))?;
+        context.send_command(&self.from, EntityCommand::Describe).await?;
+        let status = context.permits(&self.from).await?.status;
+        status.check_active().map_err(|stopped| ControlError::refused(stopped.to_string()))?;
         request.submit(context, &publication).await
     }
 
-    fn lines(&self, accepted: &Accepted) -> Vec<String> {
-        accepted.lines()
+    fn format_output(&self, result: &SubmissionResult) -> Vec<String> {
+        result.lines()
     }
 }
 
@@ -184,7 +195,7 @@ impl Operation for Publish {
 #[serde(deny_unknown_fields)]
 pub struct SendStanza {
     /// The sending account
-    pub from: Account,
+    pub from: AccountJid,
     /// The message or the request, as XML
     pub xml: String,
     /// A text of your choice. A repeat of a message with the same one does nothing, and gets the first answer
@@ -196,20 +207,21 @@ pub struct SendStanza {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SentStanza {
     /// For a message: its id, once it is on disk.
-    pub message: Option<Accepted>,
+    pub message: Option<SubmissionResult>,
     /// For a request: its result or its error, as XML.
     pub answer: Option<String>,
 }
 
 impl Operation for SendStanza {
-    const ABOUT: About = About::new("stanza.send", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("stanza.send", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = SentStanza;
 
-    fn target(&self) -> Target {
-        Target::account(&self.from)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.from)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<SentStanza> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SentStanza> {
         let stanza = Stanza::parse(&self.xml);
         let mut stanza =
             stanza.map_err(|why| ControlError::bad_request(format!("xml is not one stanza: {why}")))?;
@@ -217,24 +229,27 @@ impl Operation for SendStanza {
             return Err(ControlError::bad_request("the stanza has an element of the server's own"));
         }
         match stanza.kind() {
-            Kind::Message if stanza.to().is_some() => {
-                let request =
-                    Repeatable::new(Key::User(self.from.0.clone()), self.idempotency_key.as_deref(), &self)?;
+            StanzaKind::Message if stanza.to().is_some() => {
+                let request = IdempotentRequest::new(
+                    EntityKey::User(self.from.0.clone()),
+                    self.idempotency_key.as_deref(),
+                    &self,
+                )?;
                 if stanza.id().is_none() {
                     stanza.set_id(Some(&random_id()?));
                 }
                 stanza.set_from(Some(self.from.to_jid()));
-                let accepted = match request.first_answer(context).await? {
+                let accepted = match request.previous_result(context).await? {
                     Some(first) => first,
                     None => request.submit(context, &stanza).await?,
                 };
                 Ok(SentStanza { message: Some(accepted), answer: None })
             }
-            Kind::Iq if matches!(stanza.iq_type(), IqType::Get | IqType::Set) => {
-                let mut answer = context.exchange(&self.from, &stanza).await?;
-                answer.set_id(stanza.id());
-                let answer = String::from_utf8_lossy(&answer.to_bytes()).into_owned();
-                Ok(SentStanza { message: None, answer: Some(answer) })
+            StanzaKind::Iq if matches!(stanza.iq_type(), IqType::Get | IqType::Set) => {
+                let mut result = context.send_iq_as(&self.from, &stanza).await?;
+                result.set_id(stanza.id());
+                let result = String::from_utf8_lossy(&result.to_bytes()).into_owned();
+                Ok(SentStanza { message: None, answer: Some(result) })
             }
             _ => Err(ControlError::refused(
                 "without a client, an account sends only requests, and messages with `to`",
@@ -242,20 +257,20 @@ impl Operation for SendStanza {
         }
     }
 
-    fn lines(&self, sent: &SentStanza) -> Vec<String> {
-        sent.message.iter().flat_map(Accepted::lines).chain(sent.answer.clone()).collect()
+    fn format_output(&self, sent: &SentStanza) -> Vec<String> {
+        sent.message.iter().flat_map(SubmissionResult::lines).chain(sent.answer.clone()).collect()
     }
 }
 
-fn random_id() -> Answer<String> {
+fn random_id() -> OperationResult<String> {
     let mut random = [0; 12];
-    getrandom::fill(&mut random).map_err(ControlError::fault)?;
+    getrandom::fill(&mut random).map_err(ControlError::internal)?;
     Ok(data_encoding::HEXLOWER.encode(&random))
 }
 
 /// A message with a random id, without addresses.
-fn message(kind: MessageType, text: &str, xml: Option<&str>) -> Answer<Stanza> {
-    expect_text(text)?;
+fn message(kind: MessageType, text: &str, xml: Option<&str>) -> OperationResult<Stanza> {
+    validate_text(text)?;
     let mut message = Stanza::message(kind);
     message.set_id(Some(&random_id()?));
     message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
@@ -266,7 +281,7 @@ fn message(kind: MessageType, text: &str, xml: Option<&str>) -> Answer<Stanza> {
 }
 
 /// Refuses a text that would not arrive as it is.
-pub(super) fn expect_text(text: &str) -> Answer<()> {
+pub(super) fn validate_text(text: &str) -> OperationResult<()> {
     let is_allowed = |it: char| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     match text.chars().find(|character| !is_allowed(*character)) {
         _ if text.is_empty() => Err(ControlError::bad_request("a text or a name is empty")),
@@ -278,7 +293,7 @@ pub(super) fn expect_text(text: &str) -> Answer<()> {
     }
 }
 
-fn element(xml: &str) -> Answer<Element> {
+fn element(xml: &str) -> OperationResult<Element> {
     let element = Element::parse(xml, ns::CLIENT);
     let element =
         element.map_err(|error| ControlError::bad_request(format!("xml is not one element: {error}")))?;

@@ -3,14 +3,17 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_config::{Change, Config, Diff};
+use stentor_config::{Config, ConfigDiff, SettingChange};
 use stentor_engine::FormatLevel;
-use stentor_runtime::Administration;
+use stentor_runtime::RuntimeHandle;
 
-use crate::cli::{Failure, Terminal, duration};
-use crate::limits::END_PATIENCE;
-use crate::monitor::{Concern, Subject};
-use crate::{About, Answer, Caller, Context, Done, Effect, Operation, Phase, Role, Target};
+use crate::cli::{CliError, CliSession, duration};
+use crate::limits::SHUTDOWN_TIMEOUT;
+use crate::monitor::{AlertSubject, HealthAlert};
+use crate::{
+    AdminContext, AdminRole, Caller, Done, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget, ServerPhase,
+};
 
 /// Show the state of the running server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -45,7 +48,7 @@ pub struct ServerStatus {
     pub is_upgrading: bool,
     /// What needs attention.
     #[serde(default)]
-    pub concerns: Vec<Concern>,
+    pub concerns: Vec<HealthAlert>,
 }
 
 /// The space for uploaded files.
@@ -59,8 +62,8 @@ pub struct UploadStatus {
 
 impl UploadStatus {
     /// The space for uploads. `None` if no host allows them.
-    pub fn of(administration: &Administration) -> Option<Self> {
-        let hosts = administration.hosts();
+    pub fn collect(runtime_handle: &RuntimeHandle) -> Option<Self> {
+        let hosts = runtime_handle.hosts();
         let has_uploads =
             hosts.web.is_some() && hosts.domains.has_profile(|it| it.uploads.file_bytes_max > 0);
         let space = Some(&hosts.upload_space).filter(|_| has_uploads)?;
@@ -69,16 +72,17 @@ impl UploadStatus {
 }
 
 impl Operation for Status {
-    const ABOUT: About = About::new("status", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = ServerStatus;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ServerStatus> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ServerStatus> {
         let (_, _, sessions) = context.administration.count().await;
-        let (concerns, config) = (context.concerns().await, context.config());
+        let (concerns, config) = (context.alerts().await, context.config());
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             process: std::process::id(),
@@ -86,15 +90,15 @@ impl Operation for Status {
             hosts: config.hosts.iter().map(|host| host.domain.clone()).collect(),
             stored_domains: context.hosts().domains.stored_count() as u64,
             services: services(&config),
-            is_draining: *context.phase.borrow() != Phase::Running,
+            is_draining: *context.phase.borrow() != ServerPhase::Running,
             sessions: Some(sessions as u64),
-            uploads: UploadStatus::of(&context.administration),
+            uploads: UploadStatus::collect(&context.administration),
             is_upgrading: context.administration.level() < FormatLevel::NEWEST,
             concerns,
         })
     }
 
-    fn lines(&self, status: &ServerStatus) -> Vec<String> {
+    fn format_output(&self, status: &ServerStatus) -> Vec<String> {
         let state = if status.is_draining { "stopping" } else { "running" };
         // Scripts read these labels, so they stay.
         let mut lines = vec![
@@ -112,18 +116,22 @@ impl Operation for Status {
         }));
         let unfinished = "upgrade:   not finished, see `stentor cluster upgrade status`";
         lines.extend(status.is_upgrading.then(|| unfinished.to_owned()));
-        lines.extend(status.concerns.iter().map(attention));
+        lines.extend(status.concerns.iter().map(format_alert));
         lines
     }
 }
 
-fn attention(concern: &Concern) -> String {
-    format!("attention: {}", concern.text)
+fn format_alert(health_alert: &HealthAlert) -> String {
+    format!("attention: {}", health_alert.text)
 }
 
 /// The domains of this server that are no hosts.
 fn services(config: &Config) -> Vec<String> {
-    let of_hosts = config.hosts.iter().flat_map(|host| [host.rooms_at(), host.pubsub_at()]).flatten();
+    let of_hosts = config
+        .hosts
+        .iter()
+        .flat_map(|host| [host.effective_rooms_domain(), host.effective_pubsub_domain()])
+        .flatten();
     let components = config.components.secrets.keys().chain(config.components.names.values().flatten());
     of_hosts.chain(components.cloned()).collect()
 }
@@ -141,29 +149,32 @@ pub struct Reload {}
 pub struct ReloadReport {
     /// The settings that changed.
     #[schemars(with = "serde_json::Value")]
-    pub changes: Diff,
+    pub changes: ConfigDiff,
     /// Warnings about the configuration, one on each line.
     pub warnings: Vec<String>,
     /// What needs attention afterwards.
     #[serde(default)]
-    pub concerns: Vec<Concern>,
+    pub concerns: Vec<HealthAlert>,
 }
 
 impl Operation for Reload {
-    const ABOUT: About = About::new("reload", Role::Administer, Effect::Changes).level(1).local();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("reload", AdminRole::Administer, OperationEffect::Changes)
+            .level(1)
+            .local_only();
     type Output = ReloadReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<ReloadReport> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ReloadReport> {
         let report = context.process.reload().await?;
-        Ok(ReloadReport { concerns: context.concerns().await, ..report })
+        Ok(ReloadReport { concerns: context.alerts().await, ..report })
     }
 
-    fn lines(&self, report: &ReloadReport) -> Vec<String> {
-        let line = |change: &Change| format!("  {}: {} -> {}", change.setting, change.old, change.new);
+    fn format_output(&self, report: &ReloadReport) -> Vec<String> {
+        let line = |change: &SettingChange| format!("  {}: {} -> {}", change.setting, change.old, change.new);
         let mut lines = report.warnings.clone();
         let (applied, waiting) = (&report.changes.applied, &report.changes.needs_restart);
         if applied.is_empty() && waiting.is_empty() {
@@ -178,7 +189,9 @@ impl Operation for Reload {
             lines.push("needs a restart:".to_owned());
             lines.extend(waiting.iter().map(line));
         }
-        lines.extend(report.concerns.iter().filter(|it| it.subject != Subject::Settings).map(attention));
+        lines.extend(
+            report.concerns.iter().filter(|it| it.subject != AlertSubject::Settings).map(format_alert),
+        );
         lines
     }
 }
@@ -194,35 +207,42 @@ pub struct Stop {
 }
 
 impl Operation for Stop {
-    const ABOUT: About = About::new("stop", Role::Administer, Effect::Stops).level(1).long().local();
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("stop", AdminRole::Administer, OperationEffect::Stops)
+            .level(1)
+            .long_running()
+            .local_only();
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer {
-        context.phase.send_replace(if self.now { Phase::Ending } else { Phase::Draining });
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        context.phase.send_replace(if self.now { ServerPhase::Ending } else { ServerPhase::Draining });
         Done::OK
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the server is stopping".to_owned()]
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        stop_and_wait(terminal, &self)
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        stop_and_wait(cli_session, &self)
     }
 }
 
 /// Asks the server to stop, and waits until its process has ended. Then another server can use its ports and its
 /// store.
-pub(super) fn stop_and_wait(terminal: &mut Terminal, operation: &impl Operation) -> Result<(), Failure> {
+pub(super) fn stop_and_wait(
+    cli_session: &mut CliSession,
+    operation: &impl Operation,
+) -> Result<(), CliError> {
     // This comes first, since another process may get the same number later.
-    let process = terminal.server_process()?;
-    terminal.call(operation)?;
-    let has_ended = process.is_some_and(|process| process.wait(END_PATIENCE));
-    terminal.output.print(&serde_json::json!({ "done": true, "has_ended": has_ended }), |_| {
+    let process = cli_session.server_process()?;
+    cli_session.call(operation)?;
+    let has_ended = process.is_some_and(|process| process.wait(SHUTDOWN_TIMEOUT));
+    cli_session.output.print(&serde_json::json!({ "done": true, "has_ended": has_ended }), |_| {
         vec![if has_ended { "the server has stopped" } else { "the server is stopping" }.to_owned()]
     })
 }

@@ -3,15 +3,15 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Reply, SessionInfo};
+use stentor_engine::{CommandReply, EntityCommand, SessionInfo};
 use stentor_xmpp::BareJid;
 
-use crate::cli::{Failure, Terminal, duration, table};
-use crate::inputs::{Account, Session};
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_PAGE};
+use crate::cli::{CliError, CliSession, duration, table};
+use crate::inputs::{AccountJid, SessionJid};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_USERS_PAGE_SIZE};
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Page, Role, Target,
-    members,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget, ResultPage, members,
 };
 
 /// List the sessions
@@ -20,10 +20,10 @@ use crate::{
 pub struct List {
     /// List only the sessions of this account
     #[arg(long, value_name = "JID")]
-    pub user: Option<Account>,
+    pub user: Option<AccountJid>,
     /// The last address of the previous page
     #[arg(skip)]
-    pub after: Option<Session>,
+    pub after: Option<SessionJid>,
 }
 
 /// A bound session.
@@ -40,26 +40,27 @@ pub struct SessionEntry {
 }
 
 impl SessionEntry {
-    pub(super) fn of(info: &SessionInfo) -> Self {
+    pub(super) fn from_info(info: &SessionInfo) -> Self {
         Self {
             jid: info.jid.to_string(),
             priority: info.priority,
             peer: info.peer.map(|peer| peer.to_string()),
-            age_seconds: Context::now().saturating_sub(info.since) / 1_000,
+            age_seconds: AdminContext::now().saturating_sub(info.since) / 1_000,
         }
     }
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("session.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<SessionEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("session.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<SessionEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.user.as_ref().map(|user| user.domain()))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.user.as_ref().map(|user| user.domain()))
     }
 
     /// Lists those of one user, or of all that some member has loaded.
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let mut entries = Vec::new();
         let is_named = self.user.is_some();
         let mut is_last = is_named;
@@ -70,7 +71,7 @@ impl Operation for List {
         loop {
             users.retain(|user| is_named || caller.domain.as_ref().is_none_or(|own| own == user.domain()));
             for user in &users {
-                let mut sessions = match of(context, user).await {
+                let mut sessions = match account_sessions(context, user).await {
                     // Some loaded users have no account. They were only loaded because of a request.
                     Err(error) if error.kind == ControlErrorKind::NotFound && !is_named => continue,
                     sessions => sessions?,
@@ -79,39 +80,42 @@ impl Operation for List {
                     sessions.retain(|info| info.jid > *after);
                 }
                 sessions.sort_by(|one, other| one.jid.cmp(&other.jid));
-                entries.extend(sessions.iter().map(SessionEntry::of));
+                entries.extend(sessions.iter().map(SessionEntry::from_info));
                 if entries.len() > CONTROL_PAGE_ENTRIES_MAX {
                     entries.truncate(CONTROL_PAGE_ENTRIES_MAX);
-                    return Ok(Page::new(entries, true));
+                    return Ok(ResultPage::new(entries, true));
                 }
             }
             if is_last {
-                return Ok(Page::new(entries, false));
+                return Ok(ResultPage::new(entries, false));
             }
-            users = members::loaded(&context.administration, behind, LOADED_PAGE).await?;
-            is_last = users.len() < LOADED_PAGE;
+            users = members::loaded(&context.administration, behind, LOADED_USERS_PAGE_SIZE).await?;
+            is_last = users.len() < LOADED_USERS_PAGE_SIZE;
             behind = users.last().cloned();
         }
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
-        show_sessions(&page.entries)
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        format_sessions(&page.entries)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = last.jid.parse().ok())
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list, last| list.after = last.jid.parse().ok())
     }
 }
 
 /// The sessions of an account.
-pub(crate) async fn of(context: &Context, jid: &BareJid) -> Answer<Vec<SessionInfo>> {
-    match context.ask(jid, Command::Sessions).await? {
-        Reply::Sessions(sessions) => Ok(sessions),
+pub(crate) async fn account_sessions(
+    context: &AdminContext,
+    jid: &BareJid,
+) -> OperationResult<Vec<SessionInfo>> {
+    match context.send_command(jid, EntityCommand::ListSessions).await? {
+        CommandReply::Sessions(sessions) => Ok(sessions),
         _ => Ok(Vec::new()),
     }
 }
 
-pub(super) fn show_sessions(sessions: &[SessionEntry]) -> Vec<String> {
+pub(super) fn format_sessions(sessions: &[SessionEntry]) -> Vec<String> {
     let row = |session: &SessionEntry| {
         vec![
             session.jid.clone(),
@@ -129,7 +133,7 @@ pub(super) fn show_sessions(sessions: &[SessionEntry]) -> Vec<String> {
 #[serde(deny_unknown_fields)]
 pub struct Kick {
     /// The session's or the account's address
-    pub jid: Session,
+    pub jid: SessionJid,
     /// A text for the client
     #[arg(long)]
     pub reason: Option<String>,
@@ -137,32 +141,34 @@ pub struct Kick {
 
 /// Sessions that were ended.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Ended {
+#[schemars(rename = "Ended")]
+pub struct EndedSessionCount {
     /// Their number.
     pub ended: u64,
 }
 
 impl Operation for Kick {
-    const ABOUT: About = About::new("session.kick", Role::Moderate, Effect::Changes).level(1);
-    type Output = Ended;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("session.kick", AdminRole::Moderate, OperationEffect::Changes).level(1);
+    type Output = EndedSessionCount;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid.to_bare()).naming(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid.to_bare()).with_audited_account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Ended> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<EndedSessionCount> {
         let text = self.reason.unwrap_or_else(|| "ended by an administrator".to_owned());
         let (user, jid) = (self.jid.to_bare(), self.jid.0);
-        let before = of(context, &user).await?;
+        let before = account_sessions(context, &user).await?;
         let ended = before.iter().filter(|info| jid.is_bare() || jid == info.jid).count() as u64;
         if ended == 0 {
             return Err(ControlError::not_found(format!("there is no session of {jid}")));
         }
-        context.ask(&user, Command::Kick(jid.resource().map(Into::into), text)).await?;
-        Ok(Ended { ended })
+        context.send_command(&user, EntityCommand::Kick(jid.resource().map(Into::into), text)).await?;
+        Ok(EndedSessionCount { ended })
     }
 
-    fn lines(&self, Ended { ended }: &Ended) -> Vec<String> {
+    fn format_output(&self, EndedSessionCount { ended }: &EndedSessionCount) -> Vec<String> {
         vec![format!("sessions ended: {ended}")]
     }
 }

@@ -4,25 +4,28 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
-use stentor_entities::chores::space::Measure;
+use stentor_engine::EntityKey;
+use stentor_entities::admin_tasks::storage_usage::StorageUsage;
 use tokio::sync::Semaphore;
 
 use super::files;
 use crate::cli::table;
-use crate::inputs::Domain;
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, MEASURED_AT_ONCE};
-use crate::walk::{Owners, Walk};
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::inputs::DomainInput;
+use crate::limits::{CONCURRENT_MEASUREMENTS_MAX, CONTROL_PAGE_ENTRIES_MAX};
+use crate::walk::{EntityWalk, WalkTarget};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// The default length of a ranking.
-pub const LARGEST: u16 = 20;
+pub const DEFAULT_LIMIT: u16 = 20;
 
 /// Counts read all the data, so those of one process take turns.
-static TURN: Semaphore = Semaphore::const_new(1);
+static COUNT_LOCK: Semaphore = Semaphore::const_new(1);
 
 fn largest() -> u16 {
-    LARGEST
+    DEFAULT_LIMIT
 }
 
 /// Declares one of the three commands, which have the same input.
@@ -34,23 +37,23 @@ macro_rules! ranking {
         pub struct $name {
             /// Count only at this domain
             #[arg(long)]
-            pub host: Option<Domain>,
+            pub host: Option<DomainInput>,
             /// The length of the list
-            #[arg(long, default_value_t = LARGEST, value_parser = clap::value_parser!(u16).range(1..=500))]
+            #[arg(long, default_value_t = DEFAULT_LIMIT, value_parser = clap::value_parser!(u16).range(1..=500))]
             #[serde(default = "largest")]
             #[schemars(range(min = 1, max = 500))]
             pub limit: u16,
         }
 
         impl Operation for $name {
-            const ABOUT: About = About::new($command, Role::Read, Effect::Reads).level(1).long();
-            type Output = Space;
+            const METADATA: OperationMetadata = OperationMetadata::new($command, AdminRole::Read, OperationEffect::Reads).level(1).long_running();
+            type Output = SpaceReport;
 
-            fn target(&self) -> Target {
-                Target::filtered(self.host.as_deref().map(String::as_str))
+            fn target(&self) -> OperationTarget {
+                OperationTarget::filtered(self.host.as_deref().map(String::as_str))
             }
 
-            async fn run(self, context: &Context, caller: &Caller) -> Answer<Space> {
+            async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<SpaceReport> {
                 let limit = usize::from(self.limit);
                 if !(1..=CONTROL_PAGE_ENTRIES_MAX).contains(&limit) {
                     let message = format!("limit must be from 1 to {CONTROL_PAGE_ENTRIES_MAX}");
@@ -59,15 +62,15 @@ macro_rules! ranking {
                 let scope = context.scope(self.host.as_ref(), caller)?;
                 tokio::select! {
                     space = async {
-                        let _turn = TURN.acquire().await;
+                        let _turn = COUNT_LOCK.acquire().await;
                         $count(context, caller, scope, limit).await
                     } => space,
-                    () = gone(caller) => Err(ControlError::unavailable("nobody waits for the count any more")),
+                    () = wait_for_disconnect(caller) => Err(ControlError::unavailable("nobody waits for the count any more")),
                 }
             }
 
-            fn lines(&self, space: &Space) -> Vec<String> {
-                space.lines($header)
+            fn format_output(&self, space: &SpaceReport) -> Vec<String> {
+                space.format_output($header)
             }
         }
     };
@@ -77,20 +80,21 @@ ranking! {
     /// List the accounts that have the most messages and other data in the store
     ///
     /// This reads all of them, beside the server's other work. On a large server it takes minutes.
-    Accounts, "space.accounts", ["ACCOUNT", "MESSAGES", "SIZE"], of_accounts
+    Accounts, "space.accounts", ["ACCOUNT", "MESSAGES", "SIZE"], rank_accounts
 }
 ranking! {
     /// List the rooms that have the most messages and other data in the store
-    Rooms, "space.rooms", ["ROOM", "MESSAGES", "SIZE"], of_rooms
+    Rooms, "space.rooms", ["ROOM", "MESSAGES", "SIZE"], rank_rooms
 }
 ranking! {
     /// List the accounts whose uploaded files take the most space
-    Files, "space.files", ["ACCOUNT", "FILES", "SIZE"], of_files
+    Files, "space.files", ["ACCOUNT", "FILES", "SIZE"], rank_files
 }
 
 /// Accounts or rooms by their size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Space {
+#[schemars(rename = "Space")]
+pub struct SpaceReport {
     /// The largest first.
     pub entries: Vec<SpaceEntry>,
     /// The number of accounts or rooms that were counted.
@@ -112,8 +116,8 @@ pub struct SpaceEntry {
     pub bytes: u64,
 }
 
-impl Space {
-    fn lines(&self, header: [&str; 3]) -> Vec<String> {
+impl SpaceReport {
+    fn format_output(&self, header: [&str; 3]) -> Vec<String> {
         let rows = self.entries.iter().map(|it| vec![it.jid.clone(), it.count.to_string(), size(it.bytes)]);
         let sum = vec![format!("all {}", self.owners), self.count.to_string(), size(self.bytes)];
         table(&header, &rows.chain([sum]).collect::<Vec<_>>())
@@ -130,34 +134,44 @@ pub(super) fn size(bytes: u64) -> String {
 }
 
 /// Resolves when a caller that wanted to see the progress has left.
-async fn gone(caller: &Caller) {
+async fn wait_for_disconnect(caller: &Caller) {
     match &caller.progress {
         Some(progress) => progress.closed().await,
         None => std::future::pending().await,
     }
 }
 
-async fn of_accounts(
-    context: &Context,
+async fn rank_accounts(
+    context: &AdminContext,
     caller: &Caller,
     scope: Option<String>,
     limit: usize,
-) -> Answer<Space> {
-    rank(context, caller, Walk::new(context, Owners::Accounts, scope.as_deref()), limit).await
+) -> OperationResult<SpaceReport> {
+    rank(context, caller, EntityWalk::new(context, WalkTarget::Accounts, scope.as_deref()), limit).await
 }
 
-async fn of_rooms(context: &Context, caller: &Caller, scope: Option<String>, limit: usize) -> Answer<Space> {
-    rank(context, caller, Walk::new(context, Owners::Rooms, scope.as_deref()), limit).await
+async fn rank_rooms(
+    context: &AdminContext,
+    caller: &Caller,
+    scope: Option<String>,
+    limit: usize,
+) -> OperationResult<SpaceReport> {
+    rank(context, caller, EntityWalk::new(context, WalkTarget::Rooms, scope.as_deref()), limit).await
 }
 
-async fn of_files(context: &Context, _: &Caller, scope: Option<String>, limit: usize) -> Answer<Space> {
-    let ranking = files::of(context)?.ranking(scope, limit).await?;
+async fn rank_files(
+    context: &AdminContext,
+    _: &Caller,
+    scope: Option<String>,
+    limit: usize,
+) -> OperationResult<SpaceReport> {
+    let ranking = files::uploaded_files(context)?.ranking(scope, limit).await?;
     let entries = ranking.largest.into_iter().map(|it| SpaceEntry {
         jid: it.account,
         count: it.files,
         bytes: it.bytes,
     });
-    Ok(Space {
+    Ok(SpaceReport {
         entries: entries.collect(),
         owners: ranking.accounts,
         count: ranking.all.files,
@@ -165,10 +179,15 @@ async fn of_files(context: &Context, _: &Caller, scope: Option<String>, limit: u
     })
 }
 
-async fn rank(context: &Context, caller: &Caller, mut walk: Walk<'_>, limit: usize) -> Answer<Space> {
-    let mut space = Space::default();
-    while let Some(page) = walk.next().await? {
-        for owners in page.chunks(MEASURED_AT_ONCE) {
+async fn rank(
+    context: &AdminContext,
+    caller: &Caller,
+    mut walk: EntityWalk<'_>,
+    limit: usize,
+) -> OperationResult<SpaceReport> {
+    let mut space = SpaceReport::default();
+    while let Some(page) = walk.next_page().await? {
+        for owners in page.chunks(CONCURRENT_MEASUREMENTS_MAX) {
             for entry in try_join_all(owners.iter().map(|owner| measure(context, owner))).await? {
                 (space.owners, space.count) = (space.owners + 1, space.count + entry.count);
                 space.bytes += entry.bytes;
@@ -177,22 +196,22 @@ async fn rank(context: &Context, caller: &Caller, mut walk: Walk<'_>, limit: usi
         }
         space.entries.sort_by(|one, other| (other.bytes, &one.jid).cmp(&(one.bytes, &other.jid)));
         space.entries.truncate(limit);
-        caller.report(format!("counted {}, with {}", space.owners, size(space.bytes)));
+        caller.report_progress(format!("counted {}, with {}", space.owners, size(space.bytes)));
     }
     Ok(space)
 }
 
-async fn measure(context: &Context, owner: &Key) -> Answer<SpaceEntry> {
-    let mut measure = Measure::default();
+async fn measure(context: &AdminContext, owner: &EntityKey) -> OperationResult<SpaceEntry> {
+    let mut storage_usage = StorageUsage::default();
     loop {
-        let queries = measure.queries(owner);
+        let queries = storage_usage.queries(owner);
         if queries.is_empty() {
             return Ok(SpaceEntry {
                 jid: owner.jid().to_string(),
-                count: measure.messages,
-                bytes: measure.bytes,
+                count: storage_usage.messages,
+                bytes: storage_usage.bytes,
             });
         }
-        measure.add(&context.rows(owner, queries).await?);
+        storage_usage.add_results(&context.read_with_retry(owner, queries).await?);
     }
 }

@@ -5,7 +5,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_store::Store;
 
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// Read the whole store, set damaged blocks aside, and name what is lost
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -19,7 +22,8 @@ pub struct Check {
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct CheckReport {
+#[schemars(rename = "CheckReport")]
+pub struct StoreCheckReport {
     /// The rows that were read.
     pub rows: u64,
     /// A sentence for each damage, also for earlier ones that were not dismissed.
@@ -28,32 +32,33 @@ pub struct CheckReport {
 
 impl Check {
     /// Checks an open store. This function blocks.
-    pub fn run_on(&self, store: &Store) -> Answer<CheckReport> {
-        let mut damage = store.repair().map_err(ControlError::fault)?;
+    pub fn run_on(&self, store: &Store) -> OperationResult<StoreCheckReport> {
+        let mut damage = store.repair().map_err(ControlError::internal)?;
         let (rows, unreadable) = if self.files_only { (0, None) } else { store.read_all() };
         damage.extend(unreadable);
-        Ok(CheckReport { rows, damage })
+        Ok(StoreCheckReport { rows, damage })
     }
 }
 
 impl Operation for Check {
-    const ABOUT: About = About::new("store.check", Role::Administer, Effect::Reads)
-        .level(1)
-        .long()
-        .local()
-        .part_of("store check");
-    type Output = CheckReport;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("store.check", AdminRole::Administer, OperationEffect::Reads)
+            .level(1)
+            .long_running()
+            .local_only()
+            .part_of("store check");
+    type Output = StoreCheckReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<CheckReport> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<StoreCheckReport> {
         let store = context.administration.store().clone();
-        tokio::task::spawn_blocking(move || self.run_on(&store)).await.map_err(ControlError::fault)?
+        tokio::task::spawn_blocking(move || self.run_on(&store)).await.map_err(ControlError::internal)?
     }
 
-    fn lines(&self, report: &CheckReport) -> Vec<String> {
+    fn format_output(&self, report: &StoreCheckReport) -> Vec<String> {
         report.damage.iter().cloned().chain([format!("{} rows can be read", report.rows)]).collect()
     }
 }

@@ -4,11 +4,12 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::{Failure, Terminal, table};
-use crate::inputs::Domain;
+use crate::cli::{CliError, CliSession, table};
+use crate::inputs::DomainInput;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, TOKEN_DAYS_MAX, TOKEN_NAME_CHARS_MAX};
 use crate::{
-    About, Answer, Caller, Context, ControlError, Done, Effect, Operation, Page, Role, Target, Token,
+    AdminContext, AdminRole, ApiToken, Caller, ControlError, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget, ResultPage,
 };
 
 /// Create a token for the HTTP API, and print it. It cannot be shown again
@@ -19,25 +20,26 @@ pub struct Create {
     #[schemars(length(min = 1, max = TOKEN_NAME_CHARS_MAX))]
     pub name: String,
     /// What its holder may do
-    #[arg(long, value_enum, default_value_t = Role::Read)]
+    #[arg(long, value_enum, default_value_t = AdminRole::Read)]
     #[serde(default = "reader")]
-    pub role: Role,
+    pub role: AdminRole,
     /// Limit it to this domain, with its rooms and nodes [default: the whole server]
     #[arg(long)]
-    pub domain: Option<Domain>,
+    pub domain: Option<DomainInput>,
     /// Days until it expires [default: it lasts until it is revoked]
     #[arg(long)]
     #[schemars(range(min = 1, max = TOKEN_DAYS_MAX))]
     pub days: Option<u16>,
 }
 
-fn reader() -> Role {
-    Role::Read
+fn reader() -> AdminRole {
+    AdminRole::Read
 }
 
 /// A new token.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
-pub struct Created {
+#[schemars(rename = "Created")]
+pub struct CreatedToken {
     /// Its id, which is no secret.
     pub id: String,
     /// The secret, for the header `Authorization: Bearer`.
@@ -47,15 +49,20 @@ pub struct Created {
 }
 
 impl Operation for Create {
-    const ABOUT: About = About::new("token.create", Role::Administer, Effect::Changes);
-    type Output = Created;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("token.create", AdminRole::Administer, OperationEffect::Changes);
+    type Output = CreatedToken;
 
-    fn target(&self) -> Target {
+    fn target(&self) -> OperationTarget {
         let domain = self.domain.as_deref().map(String::as_str);
-        Target::filtered(domain).detail(format!("{}: {}", self.name, self.role.within(domain)))
+        OperationTarget::filtered(domain).detail(format!(
+            "{}: {}",
+            self.name,
+            self.role.describe_with_domain(domain)
+        ))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Created> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<CreatedToken> {
         if !(1..=TOKEN_NAME_CHARS_MAX).contains(&self.name.chars().count())
             || self.name.contains(char::is_control)
         {
@@ -67,27 +74,31 @@ impl Operation for Create {
                 "a token expires after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
-        let (mut token, text) = Token::new(self.name, self.role, limit(context, caller, self.domain)?)?;
+        let (mut token, text) = ApiToken::new(self.name, self.role, limit(context, caller, self.domain)?)?;
         let wanted = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
         token.expires = wanted.into_iter().chain(caller.expires).min();
         context.store_token(&token).await?;
-        Ok(Created { id: token.id, token: text, expires: token.expires.map(Context::timestamp) })
+        Ok(CreatedToken { id: token.id, token: text, expires: token.expires.map(AdminContext::timestamp) })
     }
 
-    fn created(created: &Created) -> Option<String> {
+    fn created_name(created: &CreatedToken) -> Option<String> {
         Some(created.id.clone())
     }
 
     /// Only the token, so that a script can take it.
-    fn lines(&self, created: &Created) -> Vec<String> {
+    fn format_output(&self, created: &CreatedToken) -> Vec<String> {
         vec![created.token.clone()]
     }
 }
 
 /// The domain to which new rights are limited. Nobody gives more rights than their own.
-pub(super) fn limit(context: &Context, caller: &Caller, named: Option<Domain>) -> Answer<Option<String>> {
+pub(super) fn limit(
+    context: &AdminContext,
+    caller: &Caller,
+    named: Option<DomainInput>,
+) -> OperationResult<Option<String>> {
     let domain = named.map(|domain| domain.0).or_else(|| caller.domain.clone());
-    domain.iter().try_for_each(|domain| context.expect_served(domain))?;
+    domain.iter().try_for_each(|domain| context.require_served(domain))?;
     Ok(domain)
 }
 
@@ -108,7 +119,7 @@ pub struct TokenEntry {
     /// Its name.
     pub name: String,
     /// What its holder may do.
-    pub role: Role,
+    pub role: AdminRole,
     /// The domain to which it is limited.
     pub domain: Option<String>,
     /// When it was created, in the format of RFC 3339.
@@ -118,14 +129,15 @@ pub struct TokenEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("token.list", Role::Administer, Effect::Reads);
-    type Output = Page<TokenEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("token.list", AdminRole::Administer, OperationEffect::Reads);
+    type Output = ResultPage<TokenEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(None)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None)
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let (domain, mut after) = (caller.domain.as_deref(), self.after.unwrap_or_default());
         if after.len() > 64 || !after.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(ControlError::bad_request("after must be the id of a token"));
@@ -133,11 +145,11 @@ impl Operation for List {
         let (mut tokens, mut has_more) = (Vec::new(), true);
         // The next page begins after an entry, so a page of tokens of removed domains cannot be the answer.
         while has_more && tokens.is_empty() {
-            let page = context.tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
+            let page = context.list_tokens(domain, &after, CONTROL_PAGE_ENTRIES_MAX).await?;
             has_more = page.len() == CONTROL_PAGE_ENTRIES_MAX;
             for token in page {
                 after.clone_from(&token.id);
-                if token.created >= context.start_of(token.domain.as_deref()).await? {
+                if token.created >= context.domain_start_time(token.domain.as_deref()).await? {
                     tokens.push(token);
                 }
             }
@@ -147,16 +159,16 @@ impl Operation for List {
             name: token.name,
             role: token.role,
             domain: token.domain,
-            created: Context::timestamp(token.created),
-            expires: token.expires.map(Context::timestamp),
+            created: AdminContext::timestamp(token.created),
+            expires: token.expires.map(AdminContext::timestamp),
         });
-        Ok(Page::new(entries.collect(), has_more))
+        Ok(ResultPage::new(entries.collect(), has_more))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |token: &TokenEntry| {
             let expires = token.expires.clone().unwrap_or_else(|| "never".to_owned());
-            let role = token.role.within(token.domain.as_deref());
+            let role = token.role.describe_with_domain(token.domain.as_deref());
             vec![token.id.clone(), token.name.clone(), role, token.created.clone(), expires]
         };
         table(
@@ -165,8 +177,8 @@ impl Operation for List {
         )
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = Some(last.id.clone()))
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_pages(self, |list, last| list.after = Some(last.id.clone()))
     }
 }
 
@@ -181,27 +193,28 @@ pub struct Revoke {
 impl Revoke {
     /// Somebody may give the whole token. Its secret part must reach neither the audit log nor an error.
     fn id(&self) -> String {
-        self.id.trim_start_matches(Token::PREFIX).chars().take_while(|it| *it != '_').take(16).collect()
+        self.id.trim_start_matches(ApiToken::PREFIX).chars().take_while(|it| *it != '_').take(16).collect()
     }
 }
 
 impl Operation for Revoke {
-    const ABOUT: About = About::new("token.revoke", Role::Administer, Effect::Destroys);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("token.revoke", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::filtered(None).detail(self.id())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None).detail(self.id())
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let found = context.token_with_id(&self.id()).await?;
-        match found.filter(|token| caller.covers(token.role, token.domain.as_deref())) {
+        match found.filter(|token| caller.has_rights(token.role, token.domain.as_deref())) {
             Some(token) if context.revoke_token(&token).await? => Done::OK,
             _ => Err(ControlError::not_found(format!("there is no token {}", self.id()))),
         }
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the token is revoked".to_owned()]
     }
 }

@@ -3,15 +3,20 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Key;
-use stentor_entities::chores::trace::{self, Journey, MESSAGES_MAX, Stage, View, WATCH_MINUTES};
-use stentor_entities::chores::{Order, timestamp};
+use stentor_engine::EntityKey;
+use stentor_entities::admin_tasks::trace::{
+    self, DeliveryStage, MESSAGES_MAX, MessageTrace, TraceView, WATCH_MINUTES,
+};
+use stentor_entities::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_xmpp::BareJid;
 
-use crate::inputs::Person;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::inputs::AccountOrDomainJid;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
-const LAST: u16 = 20;
+const DEFAULT_LIMIT: u16 = 20;
 
 /// Show what became of the last messages between two addresses, without their text
 ///
@@ -21,23 +26,24 @@ const LAST: u16 = 20;
 #[serde(deny_unknown_fields)]
 pub struct Trace {
     /// An account of this server
-    pub jid: Person,
+    pub jid: AccountOrDomainJid,
     /// The other side: an account, a room, or an address of another server
-    pub other: Person,
+    pub other: AccountOrDomainJid,
     /// The number of messages
-    #[arg(long, default_value_t = LAST, value_parser = clap::value_parser!(u16).range(1..=i64::from(MESSAGES_MAX)))]
+    #[arg(long, default_value_t = DEFAULT_LIMIT, value_parser = clap::value_parser!(u16).range(1..=i64::from(MESSAGES_MAX)))]
     #[serde(default = "last")]
     #[schemars(range(min = 1, max = MESSAGES_MAX))]
     pub limit: u16,
 }
 
 fn last() -> u16 {
-    LAST
+    DEFAULT_LIMIT
 }
 
 /// The last messages between two addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Traced {
+#[schemars(rename = "Traced")]
+pub struct TraceReport {
     /// The oldest first.
     pub messages: Vec<TracedMessage>,
     /// True if there may be older ones.
@@ -73,14 +79,15 @@ pub struct TracedStep {
 }
 
 impl Operation for Trace {
-    const ABOUT: About = About::new("trace", Role::Moderate, Effect::Discloses).long();
-    type Output = Traced;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("trace", AdminRole::Moderate, OperationEffect::Discloses).long_running();
+    type Output = TraceReport;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid).detail(self.other.to_string())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.other.to_string())
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Traced> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<TraceReport> {
         let (one, other, limit) = (&*self.jid, &*self.other, u32::from(self.limit));
         if one == other || !(1..=MESSAGES_MAX).contains(&limit) {
             return Err(ControlError::refused(format!(
@@ -97,15 +104,16 @@ impl Operation for Trace {
                 "neither {one} nor {other} is an account or a room of this server"
             )));
         }
-        let (journeys, has_older) = trace::merge(first, second, limit as usize);
+        let (traces, has_older) = trace::merge(first, second, limit as usize);
         let notes = views.into_iter().flatten().flat_map(|view| view.obstacle.into_iter().chain(view.notes));
-        let messages = journeys.into_iter().map(|journey| self.message(journey)).collect();
-        Ok(Traced { messages, has_older, notes: notes.collect() })
+        let messages = traces.into_iter().map(|message_trace| self.message(message_trace)).collect();
+        Ok(TraceReport { messages, has_older, notes: notes.collect() })
     }
 
-    fn lines(&self, traced: &Traced) -> Vec<String> {
-        let mut lines = Vec::from_iter(traced.has_older.then(|| "(there may be older messages)".to_owned()));
-        for TracedMessage { from, to, id, state, steps } in &traced.messages {
+    fn format_output(&self, trace_report: &TraceReport) -> Vec<String> {
+        let mut lines =
+            Vec::from_iter(trace_report.has_older.then(|| "(there may be older messages)".to_owned()));
+        for TracedMessage { from, to, id, state, steps } in &trace_report.messages {
             let id: String = id.iter().map(|id| format!(", id {id}")).collect();
             lines.push(format!("{from} to {to}{id}: {state}"));
             for TracedStep { step, time, reason } in steps {
@@ -113,53 +121,55 @@ impl Operation for Trace {
                 lines.push(format!("  {step:9}  {time:24}  {reason}").trim_end().to_owned());
             }
         }
-        lines.extend(traced.messages.is_empty().then(|| "no message between them is known".to_owned()));
-        lines.extend(traced.notes.iter().map(|note| format!("note: {note}")));
+        lines.extend(trace_report.messages.is_empty().then(|| "no message between them is known".to_owned()));
+        lines.extend(trace_report.notes.iter().map(|note| format!("note: {note}")));
         lines.push(format!("Messages of the next {WATCH_MINUTES} minutes will show with all their times."));
         lines
     }
 }
 
 impl Trace {
-    fn message(&self, journey: Journey) -> TracedMessage {
+    fn message(&self, message_trace: MessageTrace) -> TracedMessage {
         let (from, to) =
-            if journey.is_from_first { (&self.jid, &self.other) } else { (&self.other, &self.jid) };
-        let step = |step: trace::Step| TracedStep {
+            if message_trace.is_from_first { (&self.jid, &self.other) } else { (&self.other, &self.jid) };
+        let step = |step: trace::TraceStep| TracedStep {
             step: name(step.stage).to_owned(),
-            time: step.at.map(timestamp),
+            time: step.at.map(format_timestamp),
             reason: step.reason,
         };
-        let steps: Vec<TracedStep> = journey.steps.into_iter().map(step).collect();
+        let steps: Vec<TracedStep> = message_trace.steps.into_iter().map(step).collect();
         let state = steps.last().map(|last| last.step.clone()).unwrap_or_default();
-        TracedMessage { from: from.to_string(), to: to.to_string(), id: journey.id, state, steps }
+        TracedMessage { from: from.to_string(), to: to.to_string(), id: message_trace.id, state, steps }
     }
 }
 
-fn name(stage: Stage) -> &'static str {
+fn name(stage: DeliveryStage) -> &'static str {
     match stage {
-        Stage::Accepted => "accepted",
-        Stage::Stored => "stored",
-        Stage::Pushed => "pushed",
-        Stage::Waiting => "waiting",
-        Stage::Delivered => "delivered",
-        Stage::Refused => "refused",
+        DeliveryStage::Accepted => "accepted",
+        DeliveryStage::Stored => "stored",
+        DeliveryStage::Pushed => "pushed",
+        DeliveryStage::Waiting => "waiting",
+        DeliveryStage::Delivered => "delivered",
+        DeliveryStage::Refused => "refused",
     }
 }
 
 /// What one side knows. `None` if it is no account or room of this server, or of the caller's domain.
 async fn view(
-    context: &Context,
+    context: &AdminContext,
     caller: &Caller,
     own: &BareJid,
     peer: &BareJid,
     limit: u32,
-) -> Answer<Option<View>> {
+) -> OperationResult<Option<TraceView>> {
     let is_allowed = caller.domain.is_none() || caller.domain == context.host_of(own.domain());
     let (owner, noun) = match context.hosts().entity_of(&own.to_jid()).filter(|_| is_allowed) {
-        Some(owner @ Key::User(_)) => (owner, "account"),
-        Some(owner @ Key::Room(_)) => (owner, "room"),
+        Some(owner @ EntityKey::User(_)) => (owner, "account"),
+        Some(owner @ EntityKey::Room(_)) => (owner, "room"),
         _ => return Ok(None),
     };
-    let view = context.order(&owner, Order::Trace(trace::Trace { peer: peer.to_string(), limit })).await?;
-    Ok(Some(view.unwrap_or_else(|| View::vacant(format!("there is no {noun} {own}")))))
+    let view = context
+        .run_task(&owner, AdminCommand::Trace(trace::TraceCommand { peer: peer.to_string(), limit }))
+        .await?;
+    Ok(Some(view.unwrap_or_else(|| TraceView::nonexistent(format!("there is no {noun} {own}")))))
 }

@@ -7,30 +7,38 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stentor_config::Mechanism;
-use stentor_engine::{Command, Key, Query, Rows};
-use stentor_entities::groups::Imported;
+use stentor_config::MechanismSetting;
+use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
+use stentor_entities::groups::GroupImport;
 use stentor_entities::transfer as stored;
-use stentor_entities::transfer::{credentials_in, export_page, export_queries, key_of, progress_in, request};
-use stentor_entities::{Archive, Role as Served, erasure};
-use stentor_transfer::{Cursor, Kind, Known, Owner, Page, Piece, Portion, Question};
+use stentor_entities::transfer::{
+    export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
+};
+use stentor_entities::{ArchiveRetention, DomainRole as Served, erasure};
+use stentor_transfer::{
+    ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
+    TransferRecordKind,
+};
 use stentor_xmpp::BareJid;
 
-use crate::inputs::Domain;
+use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
-fn read<T: DeserializeOwned>(json: &str) -> Answer<T> {
+fn read<T: DeserializeOwned>(json: &str) -> OperationResult<T> {
     // The error would quote the data.
     serde_json::from_str(json).map_err(|_| ControlError::bad_request("the JSON has another form"))
 }
 
 /// The entity of an owner at a domain that is served, and has that role.
-fn entity(context: &Context, owner: &Owner) -> Answer<Key> {
-    let key = key_of(owner).ok_or_else(|| ControlError::bad_request("the address is invalid"))?;
+fn entity(context: &AdminContext, owner: &TransferOwner) -> OperationResult<EntityKey> {
+    let key = owner_key(owner).ok_or_else(|| ControlError::bad_request("the address is invalid"))?;
     let role = match key {
-        Key::Room(_) => Served::Rooms,
-        Key::Node(_) => Served::Nodes,
+        EntityKey::Room(_) => Served::Rooms,
+        EntityKey::Node(_) => Served::Nodes,
         _ => Served::Accounts,
     };
     match context.hosts().domains.with_role(key.jid().domain(), role) {
@@ -39,8 +47,8 @@ fn entity(context: &Context, owner: &Owner) -> Answer<Key> {
     }
 }
 
-fn group_of(owner: &Owner) -> Option<BareJid> {
-    let Owner::Group(group) = owner else { return None };
+fn group_jid(owner: &TransferOwner) -> Option<BareJid> {
+    let TransferOwner::Group(group) = owner else { return None };
     BareJid::parse(group).ok()
 }
 
@@ -49,12 +57,13 @@ fn group_of(owner: &Owner) -> Option<BareJid> {
 #[serde(deny_unknown_fields)]
 pub struct Describe {
     /// A domain of accounts, rooms or nodes
-    pub domain: Domain,
+    pub domain: DomainInput,
 }
 
 /// The settings of a domain, or the defaults if it is not served.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct DomainFacts {
+#[schemars(rename = "DomainFacts")]
+pub struct DomainImportSettings {
     /// `accounts`, `rooms` or `nodes`. `None` if it is not served.
     pub role: Option<String>,
     /// Days for which messages are archived. Zero means forever, and `None` not at all.
@@ -74,38 +83,42 @@ pub struct DomainFacts {
 }
 
 impl Operation for Describe {
-    const ABOUT: About =
-        About::new("transfer.domain", Role::Administer, Effect::Reads).level(1).local().part_of("import");
-    type Output = DomainFacts;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.domain", AdminRole::Administer, OperationEffect::Reads)
+            .level(1)
+            .local_only()
+            .part_of("import");
+    type Output = DomainImportSettings;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<DomainFacts> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DomainImportSettings> {
         let (hosts, config) = (context.hosts(), context.config());
-        let served = hosts.domains.find(&self.domain);
-        let settings = served.as_ref().and_then(|it| config.settings_of(it.host)).unwrap_or_default();
-        let hash = |mechanism: &Mechanism| match mechanism {
-            Mechanism::ScramSha512 => Some("SHA-512".to_owned()),
-            Mechanism::ScramSha256 => Some("SHA-256".to_owned()),
-            Mechanism::ScramSha1 => Some("SHA-1".to_owned()),
+        let domain_role = hosts.domains.find(&self.domain);
+        let settings = domain_role.as_ref().and_then(|it| config.host_config(it.host)).unwrap_or_default();
+        let hash = |mechanism: &MechanismSetting| match mechanism {
+            MechanismSetting::ScramSha512 => Some("SHA-512".to_owned()),
+            MechanismSetting::ScramSha256 => Some("SHA-256".to_owned()),
+            MechanismSetting::ScramSha1 => Some("SHA-1".to_owned()),
             _ => None,
         };
-        let role = served.as_ref().map(|served| match served.role {
+        let role = domain_role.as_ref().map(|domain_role| match domain_role.role {
             Served::Accounts => "accounts",
             Served::Rooms => "rooms",
             Served::Nodes => "nodes",
         });
-        let archive_days = match served.map(|served| (served.profile.keep, served.profile.archive)) {
-            None | Some((true, Archive::Forever)) => Some(0),
-            Some((true, Archive::Days(days))) => Some(days),
-            Some(_) => None,
-        };
-        Ok(DomainFacts {
+        let archive_days =
+            match domain_role.map(|domain_role| (domain_role.profile.keep, domain_role.profile.archive)) {
+                None | Some((true, ArchiveRetention::Forever)) => Some(0),
+                Some((true, ArchiveRetention::Days(days))) => Some(days),
+                Some(_) => None,
+            };
+        Ok(DomainImportSettings {
             role: role.map(Into::into),
             archive_days,
-            hashes: settings.mechanisms_or(&config.auth).iter().filter_map(hash).collect(),
+            hashes: settings.effective_mechanisms(&config.auth).iter().filter_map(hash).collect(),
             contacts_max: hosts.limits.roster_items_max,
             waiting_max: hosts.limits.offline_messages_max,
             waiting_bytes_max: hosts.limits.offline_bytes_max,
@@ -114,7 +127,7 @@ impl Operation for Describe {
         })
     }
 
-    fn lines(&self, facts: &DomainFacts) -> Vec<String> {
+    fn format_output(&self, facts: &DomainImportSettings) -> Vec<String> {
         vec![json!(facts).to_string()]
     }
 }
@@ -136,40 +149,47 @@ pub struct Import {
 }
 
 impl Operation for Import {
-    const ABOUT: About =
-        About::new("transfer.import", Role::Administer, Effect::Changes).large().local().part_of("import");
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.import", AdminRole::Administer, OperationEffect::Changes)
+            .large_input()
+            .local_only()
+            .part_of("import");
     type Output = Value;
 
-    fn target(&self) -> Target {
-        Target::server().continued(self.is_continued)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().continued(self.is_continued)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
-        let (owner, mut portion): (Owner, Portion) = read(&self.json)?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
+        let (owner, mut batch): (TransferOwner, ImportBatch) = read(&self.json)?;
         let key = entity(context, &owner)?;
-        context.expect_open(key.jid().domain())?;
-        if let Some(group) = group_of(&owner) {
-            return Ok(json!((context.import_group(&group, &portion).await?, false)));
+        context.require_open(key.jid().domain())?;
+        if let Some(group) = group_jid(&owner) {
+            return Ok(json!((context.import_group(&group, &batch).await?, false)));
         }
-        if let Some(Piece::Credentials(credentials)) = portion.pieces.last_mut()
+        if let Some(TransferRecord::Credentials(credentials)) = batch.pieces.last_mut()
             && let Some(password) = credentials.password.take()
-            && let Some(derived) = context.administration.derive(password).await
+            && let Some(derived) = context.administration.derive_keys(password).await
         {
-            *credentials = credentials_in(&derived).ok_or_else(ControlError::failed)?;
+            *credentials = parse_credentials(&derived).ok_or_else(ControlError::failed)?;
         }
-        if let (Key::User(_), Some(renewal)) = (&key, &mut portion.renewal)
-            && renewal.replaced.contains(&Kind::Nodes)
+        if let (EntityKey::User(_), Some(renewal)) = (&key, &mut batch.renewal)
+            && renewal.replaced.contains(&TransferRecordKind::Nodes)
         {
             let rows = context.read(key.clone(), stored::nodes_queries()).await?;
-            renewal.records = stored::nodes_in(&rows).ok_or_else(ControlError::failed)?;
+            renewal.records = stored::parse_node_records(&rows).ok_or_else(ControlError::failed)?;
         }
-        let request = self.written.map_or_else(|| Some(request(&portion)), stored::written_request);
+        let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
         let request = request.ok_or_else(|| ControlError::bad_request("the portion is no JSON"))?;
-        let reply = context.administration.ask(key, request).await;
-        reply.as_ref().and_then(progress_in).map(|progress| json!(progress)).ok_or_else(ControlError::failed)
+        let reply = context.administration.request(key, request).await;
+        reply
+            .as_ref()
+            .and_then(parse_progress)
+            .map(|progress| json!(progress))
+            .ok_or_else(ControlError::failed)
     }
 
-    fn lines(&self, progress: &Value) -> Vec<String> {
+    fn format_output(&self, progress: &Value) -> Vec<String> {
         vec![progress.to_string()]
     }
 }
@@ -177,35 +197,37 @@ impl Operation for Import {
 /// Show what earlier runs of an import have brought
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Earlier {
+#[schemars(rename = "Earlier")]
+pub struct QueryPrevious {
     /// The question, as JSON
     pub json: String,
 }
 
-impl Operation for Earlier {
-    const ABOUT: About = About::new("transfer.earlier", Role::Administer, Effect::Reads)
-        .level(3)
-        .large()
-        .local()
-        .part_of("import");
+impl Operation for QueryPrevious {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.earlier", AdminRole::Administer, OperationEffect::Reads)
+            .level(3)
+            .large_input()
+            .local_only()
+            .part_of("import");
     type Output = Value;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
         let entries = match read(&self.json)? {
-            Question::Owners(domain, cursor) => {
-                return Ok(json!(known_owners(context, &domain, cursor).await?));
+            ImportQuery::Owners(domain, cursor) => {
+                return Ok(json!(imported_owners(context, &domain, cursor).await?));
             }
-            Question::Archived(owner, ids) => {
+            ImportQuery::Archived(owner, ids) => {
                 let rows = context.read(entity(context, &owner)?, vec![stored::archived_query(&ids)]).await?;
-                stored::archived_in(ids, &rows)
+                stored::parse_archived(ids, &rows)
             }
-            Question::Waiting(owner, after) => {
-                let rows = context.read(entity(context, &owner)?, vec![stored::waiting_query()]).await?;
-                let all = stored::waiting_in(&rows);
+            ImportQuery::Waiting(owner, after) => {
+                let rows = context.read(entity(context, &owner)?, vec![stored::offline_query()]).await?;
+                let all = stored::parse_offline(&rows);
                 all.map(|all| {
                     all.filter(|(_, entry)| *entry > after).take(CONTROL_PAGE_ENTRIES_MAX).collect()
                 })
@@ -214,62 +236,73 @@ impl Operation for Earlier {
         entries.map(|entries| json!(entries)).ok_or_else(ControlError::failed)
     }
 
-    fn lines(&self, answer: &Value) -> Vec<String> {
+    fn format_output(&self, answer: &Value) -> Vec<String> {
         vec![answer.to_string()]
     }
 }
 
 /// A page of the imported owners of a host, and the cursor of the next. The stages are accounts, rooms, nodes and groups.
-async fn known_owners(
-    context: &Context,
+async fn imported_owners(
+    context: &AdminContext,
     domain: &str,
-    cursor: Cursor,
-) -> Answer<(Vec<Known>, Option<Cursor>)> {
-    let (hosts, Cursor { stage, after }) = (context.hosts(), cursor);
+    cursor: ExportCursor,
+) -> OperationResult<(Vec<ImportedOwner>, Option<ExportCursor>)> {
+    let (hosts, ExportCursor { stage, after }) = (context.hosts(), cursor);
     let served = BareJid::parse(domain).ok().and_then(|it| hosts.domains.find(it.domain()));
     let Some(host) = served.map(|served| served.host) else { return Ok((Vec::new(), None)) };
-    let (names, keys): (Vec<String>, Vec<Option<Key>>) = match stage {
+    let (names, keys): (Vec<String>, Vec<Option<EntityKey>>) = match stage {
         0 => {
             let after = after.and_then(|jid| BareJid::parse(&jid).ok());
             let page =
                 context.administration.accounts(Some(&host.domain), after, CONTROL_PAGE_ENTRIES_MAX).await;
-            let page = page.map_err(ControlError::fault)?;
-            page.iter().map(|it| (it.address.to_string(), Key::from_parts(it.kind, &it.address))).unzip()
+            let page = page.map_err(ControlError::internal)?;
+            page.iter()
+                .map(|it| (it.address.to_string(), EntityKey::from_parts(it.kind, &it.address)))
+                .unzip()
         }
         1 | 2 => match BareJid::parse(if stage == 1 { &host.rooms } else { &host.nodes }) {
             Ok(service) => {
                 let page = directory(context, &service, after, CONTROL_PAGE_ENTRIES_MAX).await?;
-                page.into_iter().map(|name| (name.clone(), erasure::listed_in(host, &service, &name))).unzip()
+                page.into_iter()
+                    .map(|name| (name.clone(), erasure::listed_entity_key(host, &service, &name)))
+                    .unzip()
             }
             Err(_) => Default::default(),
         },
         _ => {
             let page = context.groups(&host.domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX).await?;
-            let next = page.last().map(|(id, _)| Cursor { stage, after: Some(id.clone()) });
-            let known = page.into_iter().filter_map(|(_, head)| match head.imported? {
-                Imported::Renewable(known) => Some(*known),
-                Imported::Hash(_) => None,
+            let next = page.last().map(|(id, _)| ExportCursor { stage, after: Some(id.clone()) });
+            let imported_owner = page.into_iter().filter_map(|(_, head)| match head.imported? {
+                GroupImport::Renewable(imported_owner) => Some(*imported_owner),
+                GroupImport::Hash(_) => None,
             });
-            return Ok((known.collect(), next));
+            return Ok((imported_owner.collect(), next));
         }
     };
-    let rows = keys.iter().flatten().map(|key| context.rows(key, vec![stored::known_query(key)]));
-    let known = try_join_all(rows).await?.iter().filter_map(|rows| stored::known_in(rows)).collect();
+    let rows =
+        keys.iter().flatten().map(|key| context.read_with_retry(key, vec![stored::import_state_query(key)]));
+    let imported_owner =
+        try_join_all(rows).await?.iter().filter_map(|rows| stored::parse_import_state(rows)).collect();
     let after = names.into_iter().nth(CONTROL_PAGE_ENTRIES_MAX - 1);
-    Ok((known, Some(Cursor { stage: stage + usize::from(after.is_none()), after })))
+    Ok((imported_owner, Some(ExportCursor { stage: stage + usize::from(after.is_none()), after })))
 }
 
 /// A page of the addresses of rooms, or the names of nodes, in the directory of a service.
 async fn directory(
-    context: &Context,
+    context: &AdminContext,
     service: &BareJid,
     after: Option<String>,
     limit: usize,
-) -> Answer<Vec<String>> {
-    let query =
-        Query::Records { collection: erasure::DIRECTORY, after: after.map(Into::into), limit: limit as u32 };
-    match context.administration.read(Key::Service(service.clone()), vec![query]).await.pop() {
-        Some(Rows::Records(records)) => Ok(records.into_iter().map(|record| record.key.into()).collect()),
+) -> OperationResult<Vec<String>> {
+    let query = StoreQuery::Records {
+        collection: erasure::DIRECTORY,
+        after: after.map(Into::into),
+        limit: limit as u32,
+    };
+    match context.administration.read(EntityKey::Service(service.clone()), vec![query]).await.pop() {
+        Some(QueryResult::Records(records)) => {
+            Ok(records.into_iter().map(|record| record.key.into()).collect())
+        }
         _ => Err(ControlError::failed()),
     }
 }
@@ -287,28 +320,29 @@ pub struct File {
 }
 
 impl Operation for File {
-    const ABOUT: About = About::new("transfer.file", Role::Administer, Effect::Changes)
-        .level(1)
-        .long()
-        .large()
-        .local()
-        .part_of("import");
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.file", AdminRole::Administer, OperationEffect::Changes)
+            .level(1)
+            .long_running()
+            .large_input()
+            .local_only()
+            .part_of("import");
     type Output = Value;
 
-    fn target(&self) -> Target {
-        Target::server().continued(self.is_continued)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().continued(self.is_continued)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
         let request = read(&self.json)?;
-        super::files::of(context)?
+        super::files::uploaded_files(context)?
             .transfer(request)
             .await
-            .map(|answer| json!(answer))
+            .map(|result| json!(result))
             .map_err(|why| ControlError::refused(format!("an uploaded file: {why}")))
     }
 
-    fn lines(&self, answer: &Value) -> Vec<String> {
+    fn format_output(&self, answer: &Value) -> Vec<String> {
         vec![answer.to_string()]
     }
 }
@@ -316,9 +350,10 @@ impl Operation for File {
 /// List the rooms or the nodes of a host, as owners of an export
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Listed {
+#[schemars(rename = "Listed")]
+pub struct ListOwners {
     /// The host
-    pub domain: Domain,
+    pub domain: DomainInput,
     /// List its nodes, and not its rooms
     #[arg(long)]
     #[serde(default)]
@@ -328,16 +363,19 @@ pub struct Listed {
     pub after: Option<String>,
 }
 
-impl Operation for Listed {
-    const ABOUT: About =
-        About::new("transfer.list", Role::Administer, Effect::Reads).level(1).local().part_of("export");
+impl Operation for ListOwners {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.list", AdminRole::Administer, OperationEffect::Reads)
+            .level(1)
+            .local_only()
+            .part_of("export");
     type Output = Value;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
         let (hosts, role) = (context.hosts(), if self.is_nodes { Served::Nodes } else { Served::Rooms });
         let Some(service) = hosts.domains.service(&self.domain, role).and_then(|it| BareJid::parse(it).ok())
         else {
@@ -345,13 +383,13 @@ impl Operation for Listed {
         };
         let names = directory(context, &service, self.after, CONTROL_PAGE_ENTRIES_MAX).await?;
         let owner = |name: String| match self.is_nodes {
-            true => Owner::Node { service: service.to_string(), name },
-            false => Owner::Room(name),
+            true => TransferOwner::Node { service: service.to_string(), name },
+            false => TransferOwner::Room(name),
         };
         Ok(json!(names.into_iter().map(owner).collect::<Vec<_>>()))
     }
 
-    fn lines(&self, owners: &Value) -> Vec<String> {
+    fn format_output(&self, owners: &Value) -> Vec<String> {
         vec![owners.to_string()]
     }
 }
@@ -368,26 +406,29 @@ pub struct Export {
 }
 
 impl Operation for Export {
-    const ABOUT: About =
-        About::new("transfer.export", Role::Administer, Effect::Discloses).level(1).local().part_of("export");
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.export", AdminRole::Administer, OperationEffect::Discloses)
+            .level(1)
+            .local_only()
+            .part_of("export");
     type Output = Value;
 
-    fn target(&self) -> Target {
-        Target::server().continued(self.begins.is_none()).detail(self.begins.clone())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().continued(self.begins.is_none()).detail(self.begins.clone())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<Value> {
-        let (owner, cursor): (Owner, Cursor) = read(&self.json)?;
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
+        let (owner, cursor): (TransferOwner, ExportCursor) = read(&self.json)?;
         let key = entity(context, &owner)?;
-        if let Some(group) = group_of(&owner) {
+        if let Some(group) = group_jid(&owner) {
             return Ok(json!(context.export_group(&group).await?));
         }
-        if matches!(owner, Owner::Account(_)) && cursor == Cursor::default() {
-            context.ask(key.jid(), Command::Describe).await?;
+        if matches!(owner, TransferOwner::Account(_)) && cursor == ExportCursor::default() {
+            context.send_command(key.jid(), EntityCommand::Describe).await?;
             // This stores which messages were delivered.
-            context.ask(key.jid(), Command::Settle).await?;
+            context.send_command(key.jid(), EntityCommand::Flush).await?;
         }
-        let mut page = Page { next: Some(cursor), ..Page::default() };
+        let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
         while let Some(cursor) =
             page.next.as_ref().filter(|_| page.pieces.is_empty() && page.unreadable.is_empty())
         {
@@ -397,7 +438,7 @@ impl Operation for Export {
         Ok(json!(page))
     }
 
-    fn lines(&self, page: &Value) -> Vec<String> {
+    fn format_output(&self, page: &Value) -> Vec<String> {
         vec![page.to_string()]
     }
 }

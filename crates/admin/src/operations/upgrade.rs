@@ -4,11 +4,12 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
-use stentor_store::LevelError;
+use stentor_store::FormatLevelError;
 
 use crate::cli::table;
 use crate::{
-    About, Answer, Caller, Context, ControlError, ControlErrorKind, Effect, Operation, Role, Target,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Show the format level, and which members still have an older program
@@ -41,7 +42,7 @@ pub struct MemberLevels {
 }
 
 impl UpgradeReport {
-    fn of(context: &Context) -> Self {
+    fn collect(context: &AdminContext) -> Self {
         let table = context.cluster.as_ref().map(|cluster| cluster.table());
         let members = table.iter().flat_map(|table| table.members().values()).map(|member| MemberLevels {
             name: member.info.name.to_string(),
@@ -50,7 +51,7 @@ impl UpgradeReport {
         });
         let mut members: Vec<_> = members.collect();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let (level, newest_level) = (context.level(), FormatLevel::NEWEST.number());
+        let (level, newest_level) = (context.format_level(), FormatLevel::NEWEST.number());
         Self { level, newest_level, is_finished: level == newest_level, members }
     }
 
@@ -76,18 +77,19 @@ impl UpgradeReport {
 }
 
 impl Operation for Status {
-    const ABOUT: About = About::new("cluster.upgrade.status", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = UpgradeReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<UpgradeReport> {
-        Ok(UpgradeReport::of(context))
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<UpgradeReport> {
+        Ok(UpgradeReport::collect(context))
     }
 
-    fn lines(&self, report: &UpgradeReport) -> Vec<String> {
+    fn format_output(&self, report: &UpgradeReport) -> Vec<String> {
         let row = |MemberLevels { name, lowest_level, highest_level }: &MemberLevels| {
             let levels = (*lowest_level..=*highest_level).map(|level| level.to_string());
             vec![name.clone(), levels.collect::<Vec<_>>().join(", ")]
@@ -108,34 +110,36 @@ impl Operation for Status {
 pub struct Finish {}
 
 impl Operation for Finish {
-    const ABOUT: About = About::new("cluster.upgrade.finish", Role::Administer, Effect::Destroys).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.upgrade.finish", AdminRole::Administer, OperationEffect::Destroys)
+            .level(1);
     type Output = UpgradeReport;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<UpgradeReport> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<UpgradeReport> {
         context.administration.raise_level().await.map_err(|error| match error {
-            LevelError::Unread { .. } => {
+            FormatLevelError::Unsupported { .. } => {
                 ControlError::conflict(format!("{error}. Upgrade or stop them first"))
             }
-            LevelError::Store(_) => {
+            FormatLevelError::Store(_) => {
                 ControlError::unavailable(format!("the store failed: {error}. Run the command again"))
             }
         })?;
         if let Some(cluster) = &context.cluster {
-            crate::upgrade::announce(&context.administration, cluster).await.map_err(|silent| {
+            crate::upgrade::propagate_format_level(&context.administration, cluster).await.map_err(|silent| {
                 let message = format!(
                     "the format level is raised, but {silent} does not answer; members follow by themselves"
                 );
                 ControlError::new(ControlErrorKind::TimedOut, message)
             })?;
         }
-        Ok(UpgradeReport::of(context))
+        Ok(UpgradeReport::collect(context))
     }
 
-    fn lines(&self, report: &UpgradeReport) -> Vec<String> {
+    fn format_output(&self, report: &UpgradeReport) -> Vec<String> {
         vec![report.advice()]
     }
 }

@@ -5,11 +5,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::user_list::List;
-use crate::inputs::Domain;
+use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{About, Answer, Caller, Context, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
-const DAY: u64 = 86_400;
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Count the accounts, and those that were active lately
 ///
@@ -19,12 +22,13 @@ const DAY: u64 = 86_400;
 pub struct Count {
     /// Count only the accounts of this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 /// Numbers of accounts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Counted {
+#[schemars(rename = "Counted")]
+pub struct AccountCounts {
     /// All accounts.
     pub accounts: u64,
     /// Those with a session.
@@ -42,40 +46,46 @@ pub struct Counted {
 }
 
 impl Operation for Count {
-    const ABOUT: About = About::new("user.count", Role::Read, Effect::Reads).level(1).long();
-    type Output = Counted;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.count", AdminRole::Read, OperationEffect::Reads).level(1).long_running();
+    type Output = AccountCounts;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Counted> {
-        let (mut counted, mut after) = (Counted::default(), None);
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountCounts> {
+        let (mut account_counts, mut after) = (AccountCounts::default(), None);
         loop {
             let page = List { host: self.host.clone(), prefix: None, limit: None, after }
                 .run(context, caller)
                 .await?;
             for user in &page.entries {
-                let within = |days| u64::from(user.seen_seconds.is_some_and(|seconds| seconds < days * DAY));
-                counted.accounts += 1;
-                counted.online += u64::from(user.sessions > 0);
-                counted.day += within(1);
-                counted.week += within(7);
-                counted.month += within(30);
-                counted.disabled += u64::from(user.is_disabled);
-                if user.is_disabled && counted.disabled_accounts.len() < CONTROL_PAGE_ENTRIES_MAX {
-                    counted.disabled_accounts.push(user.jid.clone());
+                let within = |days| {
+                    u64::from(user.seen_seconds.is_some_and(|seconds| seconds < days * SECONDS_PER_DAY))
+                };
+                account_counts.accounts += 1;
+                account_counts.online += u64::from(user.sessions > 0);
+                account_counts.day += within(1);
+                account_counts.week += within(7);
+                account_counts.month += within(30);
+                account_counts.disabled += u64::from(user.is_disabled);
+                if user.is_disabled && account_counts.disabled_accounts.len() < CONTROL_PAGE_ENTRIES_MAX {
+                    account_counts.disabled_accounts.push(user.jid.clone());
                 }
             }
             after = page.entries.last().filter(|_| page.has_more).and_then(|last| last.jid.parse().ok());
             if after.is_none() {
-                return Ok(counted);
+                return Ok(account_counts);
             }
-            caller.report(format!("{} accounts are counted", counted.accounts));
+            caller.report_progress(format!("{} accounts are counted", account_counts.accounts));
         }
     }
 
-    fn lines(&self, Counted { accounts, online, day, week, month, disabled, .. }: &Counted) -> Vec<String> {
+    fn format_output(
+        &self,
+        AccountCounts { accounts, online, day, week, month, disabled, .. }: &AccountCounts,
+    ) -> Vec<String> {
         vec![
             format!("accounts:  {accounts}, of which {disabled} are disabled"),
             format!("online:    {online}"),

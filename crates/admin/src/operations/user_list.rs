@@ -3,23 +3,26 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_auth::{Hash, KnownClient};
-use stentor_engine::{Command, Key, Query, Reply, Rows};
-use stentor_entities::protocol::accounts::{ShowState, State};
+use stentor_auth::{HashAlgorithm, KnownClient};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
+use stentor_entities::protocol::accounts::{AccountState, GetAccountState};
 use stentor_entities::user::{DISABLED, collection};
-use stentor_runtime::Administration;
-use stentor_store::Owner;
+use stentor_runtime::RuntimeHandle;
+use stentor_store::RowOwner;
 use stentor_xmpp::BareJid;
 
 use super::devices::age;
-use super::sessions::{self, SessionEntry, show_sessions};
-use crate::cli::{Failure, Terminal, duration, table};
-use crate::inputs::{Account, Domain};
-use crate::range::Range;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Page, Role, Target, members};
+use super::sessions::{self, SessionEntry, format_sessions};
+use crate::cli::{CliError, CliSession, duration, table};
+use crate::inputs::{AccountJid, DomainInput};
+use crate::range::AddressRange;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage, members,
+};
 
 /// The record of the last logout (XEP-0012), in the collection `state`.
-const LAST: &str = "last";
+const LAST_LOGOUT_RECORD: &str = "last";
 /// More devices than an account can have.
 const DEVICES_MAX: u32 = 1_000;
 
@@ -29,7 +32,7 @@ const DEVICES_MAX: u32 = 1_000;
 pub struct List {
     /// List only the accounts of this domain
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
     /// List only the addresses that begin with this text
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
@@ -38,7 +41,7 @@ pub struct List {
     pub limit: Option<u16>,
     /// The last address of the previous page
     #[arg(skip)]
-    pub after: Option<Account>,
+    pub after: Option<AccountJid>,
 }
 
 /// An account in a list.
@@ -60,29 +63,32 @@ pub struct UserEntry {
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("user.list", Role::Read, Effect::Reads).level(1);
-    type Output = Page<UserEntry>;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads).level(1);
+    type Output = ResultPage<UserEntry>;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Self::Output> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
         let administration = &context.administration;
         let host = self.host.map(|host| host.0).or_else(|| caller.domain.clone());
         if let Some(host) = &host {
-            context.expect_served(host)?;
+            context.require_served(host)?;
         }
-        let range = Range::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
-        let list =
-            host.map_or(stentor_store::List::Accounts, |host| stentor_store::List::AccountsOf(host.into()));
+        let range = AddressRange::new(self.prefix, self.after.map(|after| after.to_string()), self.limit)?;
+        let list = host.map_or(stentor_store::OwnerList::Accounts, |host| {
+            stentor_store::OwnerList::AccountsOf(host.into())
+        });
         let after = range
             .after
             .as_deref()
-            .map(|address| list.position(Owner { kind: b'u', address: address.into() }));
+            .map(|address| list.position(RowOwner { kind: b'u', address: address.into() }));
         let (store, limit) = (administration.store().clone(), range.limit);
-        let marks = tokio::task::spawn_blocking(move || store.marks(&list, after.as_ref(), limit + 1)).await;
-        let marks = marks.map_err(ControlError::fault)?.map_err(ControlError::fault)?;
+        let marks =
+            tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
+        let marks = marks.map_err(ControlError::internal)?.map_err(ControlError::internal)?;
         let owners = marks.iter().map(|mark| &mark.owner).filter(|owner| range.contains(&owner.address));
         let has_more = owners.clone().count() > limit;
         let owners = owners.take(limit);
@@ -96,34 +102,43 @@ impl Operation for List {
         let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
         let mut entries = Vec::with_capacity(reading.len());
         for entry in reading {
-            entries.push(entry.await.map_err(ControlError::fault)??);
+            entries.push(entry.await.map_err(ControlError::internal)??);
         }
-        Ok(Page::new(entries, has_more))
+        Ok(ResultPage::new(entries, has_more))
     }
 
-    fn lines(&self, page: &Self::Output) -> Vec<String> {
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let rows: Vec<_> = page.entries.iter().map(user_row).collect();
         table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &rows)
     }
 
-    fn command(self, terminal: &mut Terminal) -> Result<(), Failure> {
-        terminal.show_pages(self, |list, last| list.after = BareJid::parse(&last.jid).ok().map(Account))
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session
+            .print_all_pages(self, |list, last| list.after = BareJid::parse(&last.jid).ok().map(AccountJid))
     }
 }
 
 /// The entry of an account that has so many sessions, if that is known. It is read from the store, so that a list
 /// loads no account.
-async fn entry(administration: &Administration, jid: BareJid, sessions: Option<u64>) -> Answer<UserEntry> {
-    let state = |key: &str| Query::Record { collection: collection::STATE, key: key.into() };
-    let devices = Query::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
-    let rows = administration.read(Key::User(jid.clone()), vec![state(DISABLED), state(LAST), devices]).await;
-    let [Rows::Record(disabled), Rows::Record(last), Rows::Records(devices)] = rows.as_slice() else {
-        return Err(ControlError::fault(format!("the store could not read {jid}")));
+async fn entry(
+    runtime_handle: &RuntimeHandle,
+    jid: BareJid,
+    sessions: Option<u64>,
+) -> OperationResult<UserEntry> {
+    let state = |key: &str| StoreQuery::Record { collection: collection::STATE, key: key.into() };
+    let devices = StoreQuery::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
+    let query_result = runtime_handle
+        .read(EntityKey::User(jid.clone()), vec![state(DISABLED), state(LAST_LOGOUT_RECORD), devices])
+        .await;
+    let [QueryResult::Record(disabled), QueryResult::Record(last), QueryResult::Records(devices)] =
+        query_result.as_slice()
+    else {
+        return Err(ControlError::internal(format!("the store could not read {jid}")));
     };
     let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
     let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
     let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
-    let now = Context::now();
+    let now = AdminContext::now();
     let (is_sessions_unknown, sessions) = (sessions.is_none(), sessions.unwrap_or_default());
     let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
     Ok(UserEntry {
@@ -151,7 +166,7 @@ fn user_row(user: &UserEntry) -> Vec<String> {
 #[serde(deny_unknown_fields)]
 pub struct Show {
     /// The account's address
-    pub jid: Account,
+    pub jid: AccountJid,
 }
 
 /// One account.
@@ -182,23 +197,28 @@ pub struct DisabledEntry {
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("user.show", Role::Read, Effect::Reads).level(1);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.show", AdminRole::Read, OperationEffect::Reads).level(1);
     type Output = UserDetails;
 
-    fn target(&self) -> Target {
-        Target::account(&self.jid)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<UserDetails> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<UserDetails> {
         let jid = self.jid.0;
-        let Reply::Account { contacts, waiting } = context.ask(&jid, Command::Describe).await? else {
+        let CommandReply::Account { contacts, waiting } =
+            context.send_command(&jid, EntityCommand::Describe).await?
+        else {
             return Err(ControlError::not_found(format!("there is no account {jid}")));
         };
-        let sessions = sessions::of(context, &jid).await?.iter().map(SessionEntry::of).collect();
+        let sessions =
+            sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();
         let disabled = disabled(context, &jid).await?;
-        let credential = context.services.credentials.credential(&jid).await.map_err(ControlError::fault)?;
-        let mechanisms = match context.providers.of(jid.domain()) {
-            Some(gate) => vec![format!("by {}", gate.provider.noun())],
+        let credential =
+            context.services.credentials.credential(&jid).await.map_err(ControlError::internal)?;
+        let mechanisms = match context.providers.for_domain(jid.domain()) {
+            Some(gate) => vec![format!("by {}", gate.provider.description())],
             None => credential.into_account().as_ref().map(mechanisms).unwrap_or_default(),
         };
         Ok(UserDetails {
@@ -211,7 +231,7 @@ impl Operation for Show {
         })
     }
 
-    fn lines(&self, user: &UserDetails) -> Vec<String> {
+    fn format_output(&self, user: &UserDetails) -> Vec<String> {
         let mut lines = vec![
             format!("account:           {}", user.jid),
             format!("mechanisms:        {}", user.mechanisms.join(", ")),
@@ -224,7 +244,7 @@ impl Operation for Show {
             lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
         }
         if !user.sessions.is_empty() {
-            lines.extend(show_sessions(&user.sessions).into_iter().map(|line| format!("  {line}")));
+            lines.extend(format_sessions(&user.sessions).into_iter().map(|line| format!("  {line}")));
         }
         lines
     }
@@ -232,13 +252,20 @@ impl Operation for Show {
 
 /// The SASL mechanisms for which a credential has keys.
 pub(super) fn mechanisms(credential: &stentor_auth::Credential) -> Vec<String> {
-    let named =
-        [(Hash::Sha512, "SCRAM-SHA-512"), (Hash::Sha256, "SCRAM-SHA-256"), (Hash::Sha1, "SCRAM-SHA-1")];
-    named.into_iter().filter(|(hash, _)| credential.has(*hash)).map(|(_, name)| name.to_owned()).collect()
+    let named = [
+        (HashAlgorithm::Sha512, "SCRAM-SHA-512"),
+        (HashAlgorithm::Sha256, "SCRAM-SHA-256"),
+        (HashAlgorithm::Sha1, "SCRAM-SHA-1"),
+    ];
+    named
+        .into_iter()
+        .filter(|(hash, _)| credential.has_keys(*hash))
+        .map(|(_, name)| name.to_owned())
+        .collect()
 }
 
 /// `None` if the account is not disabled.
-async fn disabled(context: &Context, jid: &BareJid) -> Answer<Option<DisabledEntry>> {
-    let State { disabled, reason } = context.tell(jid, ShowState {}).await?;
+async fn disabled(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<DisabledEntry>> {
+    let AccountState { disabled, reason } = context.send_request(jid, GetAccountState {}).await?;
     Ok(disabled.map(|since| DisabledEntry { age_seconds: age(since), reason: reason.map(Into::into) }))
 }

@@ -5,11 +5,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_config::WebhookConfig;
-use stentor_entities::webhooks::backlog::Head;
-use stentor_entities::webhooks::{Event, QUEUES, queue_key};
+use stentor_entities::webhooks::backlog::QueueHead;
+use stentor_entities::webhooks::{QUEUE_COUNT, WebhookEvent, queue_key};
 
 use crate::cli::table;
-use crate::{About, Answer, Caller, Context, ControlError, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
 /// List the webhooks, with the events that wait for each, and its last failure
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -48,12 +51,12 @@ pub struct WebhookEntry {
     pub failure: Option<String>,
 }
 
-async fn entry(context: &Context, webhook: &WebhookConfig) -> Answer<WebhookEntry> {
+async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResult<WebhookEntry> {
     let mut heads = Vec::new();
-    for key in (0..QUEUES).filter_map(|number| queue_key(&webhook.name, number)) {
-        let head = Head::read(&context.read(key, Head::queries()).await?);
+    for key in (0..QUEUE_COUNT).filter_map(|number| queue_key(&webhook.name, number)) {
+        let head = QueueHead::from_rows(&context.read(key, QueueHead::queries()).await?);
         heads.push(
-            head.ok_or_else(|| ControlError::fault(format!("a queue of {} is unreadable", webhook.name)))?,
+            head.ok_or_else(|| ControlError::internal(format!("a queue of {} is unreadable", webhook.name)))?,
         );
     }
     let failure = heads.iter().filter_map(|head| head.state.failure.clone()).min();
@@ -61,25 +64,26 @@ async fn entry(context: &Context, webhook: &WebhookConfig) -> Answer<WebhookEntr
         name: webhook.name.clone(),
         receiver: webhook.url.origin().to_owned(),
         events: webhook.events.iter().map(|kind| kind.name().to_owned()).collect(),
-        backlog_events: heads.iter().map(Head::events).sum(),
-        backlog_bytes: heads.iter().map(Head::bytes).sum(),
-        oldest: heads.iter().filter_map(Head::oldest_at).min().map(Context::timestamp),
-        dropped: heads.iter().map(Head::dropped).sum(),
-        delivered: heads.iter().filter_map(|head| head.state.delivered_at).max().map(Context::timestamp),
-        failing_since: failure.as_ref().map(|(since, _)| Context::timestamp(*since)),
+        backlog_events: heads.iter().map(QueueHead::event_count).sum(),
+        backlog_bytes: heads.iter().map(QueueHead::bytes).sum(),
+        oldest: heads.iter().filter_map(QueueHead::oldest_at).min().map(AdminContext::timestamp),
+        dropped: heads.iter().map(QueueHead::dropped_count).sum(),
+        delivered: heads.iter().filter_map(|head| head.state.delivered_at).max().map(AdminContext::timestamp),
+        failing_since: failure.as_ref().map(|(since, _)| AdminContext::timestamp(*since)),
         failure: failure.map(|(_, reason)| reason),
     })
 }
 
 impl Operation for List {
-    const ABOUT: About = About::new("webhook.list", Role::Read, Effect::Reads);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("webhook.list", AdminRole::Read, OperationEffect::Reads);
     type Output = WebhookList;
 
-    fn target(&self) -> Target {
-        Target::server()
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server()
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<WebhookList> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<WebhookList> {
         let mut webhooks = Vec::new();
         for webhook in &context.config().webhooks {
             webhooks.push(entry(context, webhook).await?);
@@ -87,7 +91,7 @@ impl Operation for List {
         Ok(WebhookList { webhooks })
     }
 
-    fn lines(&self, list: &WebhookList) -> Vec<String> {
+    fn format_output(&self, list: &WebhookList) -> Vec<String> {
         if list.webhooks.is_empty() {
             return vec!["the configuration has no [[webhook]]".to_owned()];
         }
@@ -123,7 +127,8 @@ pub struct Test {
 
 /// A receiver has accepted the event.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct WebhookTested {
+#[schemars(rename = "WebhookTested")]
+pub struct WebhookTestResult {
     /// The id of the event.
     pub id: String,
     /// The HTTP status of the answer.
@@ -138,29 +143,35 @@ impl Test {
 }
 
 impl Operation for Test {
-    const ABOUT: About = About::new("webhook.test", Role::Administer, Effect::Changes).long();
-    type Output = WebhookTested;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("webhook.test", AdminRole::Administer, OperationEffect::Changes)
+            .long_running();
+    type Output = WebhookTestResult;
 
-    fn target(&self) -> Target {
-        Target::server().detail(self.name())
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.name())
     }
 
-    async fn run(self, context: &Context, _: &Caller) -> Answer<WebhookTested> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<WebhookTestResult> {
         let name = self.name();
         let unknown = || ControlError::not_found(format!("the configuration has no webhook {name:?}"));
         let endpoint = context.webhooks.endpoint(&name).ok_or_else(unknown)?;
-        let random = getrandom::u64().map_err(ControlError::fault)?;
-        let event =
-            Event::new("webhook.test", &random.to_string(), Context::now(), json!({ "webhook": name }));
+        let random = getrandom::u64().map_err(ControlError::internal)?;
+        let event = WebhookEvent::new(
+            "webhook.test",
+            &random.to_string(),
+            AdminContext::now(),
+            json!({ "webhook": name }),
+        );
         match endpoint.post(std::slice::from_ref(&event)).await {
-            Ok(status) => Ok(WebhookTested { id: event.id, status: status.as_u16() }),
+            Ok(status) => Ok(WebhookTestResult { id: event.id, status: status.as_u16() }),
             Err(failure) => {
                 Err(ControlError::refused(format!("the event was not accepted: {}", failure.reason)))
             }
         }
     }
 
-    fn lines(&self, tested: &WebhookTested) -> Vec<String> {
+    fn format_output(&self, tested: &WebhookTestResult) -> Vec<String> {
         vec![format!("the receiver has accepted the event {} with the status {}", tested.id, tested.status)]
     }
 }

@@ -3,11 +3,14 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::Rules;
+use stentor_entities::HostRules;
 
-use super::announce::checked;
-use crate::inputs::Domain;
-use crate::{About, Answer, Caller, Context, Done, Effect, Operation, Role, Target};
+use super::announce::validate_text;
+use crate::inputs::DomainInput;
+use crate::{
+    AdminContext, AdminRole, Caller, Done, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
 /// Show the message that new accounts get
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -15,32 +18,34 @@ use crate::{About, Answer, Caller, Context, Done, Effect, Operation, Role, Targe
 pub struct Show {
     /// The domain [default: the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 /// The welcome message of a domain.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Welcome {
+#[schemars(rename = "Welcome")]
+pub struct WelcomeMessage {
     /// Its text. It is empty if there is none.
     pub text: String,
 }
 
 impl Operation for Show {
-    const ABOUT: About = About::new("welcome.show", Role::Read, Effect::Reads).level(3);
-    type Output = Welcome;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("welcome.show", AdminRole::Read, OperationEffect::Reads).level(3);
+    type Output = WelcomeMessage;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer<Welcome> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<WelcomeMessage> {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
-        Ok(Welcome {
+        Ok(WelcomeMessage {
             text: context.hosts().domains.rules(&host).map(|it| it.welcome.clone()).unwrap_or_default(),
         })
     }
 
-    fn lines(&self, welcome: &Welcome) -> Vec<String> {
+    fn format_output(&self, welcome: &WelcomeMessage) -> Vec<String> {
         welcome.text.lines().map(str::to_owned).collect()
     }
 }
@@ -56,33 +61,34 @@ pub struct Change {
     pub text: String,
     /// The domain [default: the first]
     #[arg(long)]
-    pub host: Option<Domain>,
+    pub host: Option<DomainInput>,
 }
 
 impl Operation for Change {
-    const ABOUT: About = About::new("welcome.change", Role::Administer, Effect::Changes).level(3);
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("welcome.change", AdminRole::Administer, OperationEffect::Changes).level(3);
     type Output = Done;
 
-    fn target(&self) -> Target {
-        Target::filtered(self.host.as_deref().map(String::as_str))
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
     }
 
-    async fn run(self, context: &Context, caller: &Caller) -> Answer {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
-        context.expect_open(&host)?;
+        context.require_open(&host)?;
         let text = if self.text.trim().is_empty() {
             String::new()
         } else {
-            checked("a welcome message", &self.text)?
+            validate_text("a welcome message", &self.text)?
         };
-        let change = |rules: &mut Rules| {
+        let change = |rules: &mut HostRules| {
             rules.welcome.clone_from(&text);
             Ok(())
         };
-        context.keeper.change_rules(&host, change).await.and(Done::OK)
+        context.catalog_sync.change_rules(&host, change).await.and(Done::OK)
     }
 
-    fn lines(&self, _: &Done) -> Vec<String> {
+    fn format_output(&self, _: &Done) -> Vec<String> {
         vec![
             if self.text.trim().is_empty() {
                 "new accounts get no message"

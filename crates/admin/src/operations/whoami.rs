@@ -4,7 +4,10 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{About, Answer, Caller, Context, Effect, Operation, Role, Target};
+use crate::{
+    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
+    OperationTarget,
+};
 
 /// Show who you are to the server, and your rights
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -13,28 +16,34 @@ pub struct Whoami {}
 
 /// The caller.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct Rights {
+#[schemars(rename = "Rights")]
+pub struct CallerRights {
     /// Its name in the audit log.
     pub name: String,
     /// What it may do.
-    pub role: Role,
+    pub role: AdminRole,
     /// The domain to which it is limited.
     pub domain: Option<String>,
 }
 
 impl Operation for Whoami {
-    const ABOUT: About = About::new("whoami", Role::Read, Effect::Reads);
-    type Output = Rights;
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("whoami", AdminRole::Read, OperationEffect::Reads);
+    type Output = CallerRights;
 
-    fn target(&self) -> Target {
-        Target::filtered(None)
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(None)
     }
 
-    async fn run(self, _: &Context, caller: &Caller) -> Answer<Rights> {
-        Ok(Rights { name: caller.identity.to_string(), role: caller.role, domain: caller.domain.clone() })
+    async fn run(self, _: &AdminContext, caller: &Caller) -> OperationResult<CallerRights> {
+        Ok(CallerRights {
+            name: caller.identity.to_string(),
+            role: caller.role,
+            domain: caller.domain.clone(),
+        })
     }
 
-    fn lines(&self, rights: &Rights) -> Vec<String> {
-        vec![format!("{}: {}", rights.name, rights.role.within(rights.domain.as_deref()))]
+    fn format_output(&self, rights: &CallerRights) -> Vec<String> {
+        vec![format!("{}: {}", rights.name, rights.role.describe_with_domain(rights.domain.as_deref()))]
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::ServerProcess;
-use super::line::{Reply, decode_reply, encode_request};
-use crate::limits::{CONTROL_IDLE, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
-use crate::{About, ControlError};
+use super::codec::{ControlReply, decode_reply, encode_request};
+use crate::limits::{CONTROL_IDLE_TIMEOUT, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
+use crate::{ControlError, OperationMetadata};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
-pub enum ClientError {
+pub enum ControlClientError {
     /// No server listens on the socket.
     #[error(
         "no server is running: nothing answers on {}. To start it, run `stentor serve`, or `systemctl start stentor` if \
@@ -36,13 +36,13 @@ pub enum ClientError {
         "the server has not answered for {0} seconds: it hangs, or is paused. See its log. If somebody has \
          paused it, `kill -CONT` lets it continue"
     )]
-    Silent(u64),
+    TimedOut(u64),
     /// The connection broke. The request may have been carried out or not.
     #[error("the server did not answer: {0}")]
-    Broken(#[from] io::Error),
+    ConnectionLost(#[from] io::Error),
     /// The server refused the request.
     #[error("{0}")]
-    Refused(#[from] ControlError),
+    Rejected(#[from] ControlError),
 }
 
 /// A connection to the running server.
@@ -56,57 +56,59 @@ impl ControlClient {
     ///
     /// # Errors
     /// `NotRunning` and `Forbidden`, with what to do; `Broken` for anything else.
-    pub fn connect(path: &Path) -> Result<Self, ClientError> {
+    pub fn connect(path: &Path) -> Result<Self, ControlClientError> {
         let stream = UnixStream::connect(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
-                ClientError::NotRunning { path: path.to_owned() }
+                ControlClientError::NotRunning { path: path.to_owned() }
             }
-            io::ErrorKind::PermissionDenied => ClientError::Forbidden { path: path.to_owned() },
-            _ => ClientError::Broken(error),
+            io::ErrorKind::PermissionDenied => ControlClientError::Forbidden { path: path.to_owned() },
+            _ => ControlClientError::ConnectionLost(error),
         })?;
-        stream.set_write_timeout(Some(CONTROL_IDLE))?;
+        stream.set_write_timeout(Some(CONTROL_IDLE_TIMEOUT))?;
         Ok(Self { stream: BufReader::new(stream) })
     }
 
     /// The process that listens, if the system knows it.
     pub(crate) fn server_process(self) -> Option<ServerProcess> {
-        ServerProcess::at(self.stream.into_inner())
+        ServerProcess::from_peer(self.stream.into_inner())
     }
 
     /// Sends a request, and waits for the answer as long as the server may take.
     ///
     /// # Errors
     /// `Refused` if the server answered with an error, otherwise `Broken`.
-    pub fn ask(
+    pub fn call(
         &mut self,
-        about: &About,
+        metadata: &OperationMetadata,
         input: Value,
         progress: &dyn Fn(&str),
-    ) -> Result<Value, ClientError> {
-        let request = encode_request(about.name, input);
+    ) -> Result<Value, ControlClientError> {
+        let request = encode_request(metadata.name, input);
         if request.len() > CONTROL_REQUEST_BYTES_MAX {
             let message = format!("the input is larger than {} MiB", CONTROL_REQUEST_BYTES_MAX >> 20);
             return Err(ControlError::refused(message).into());
         }
-        let patience = about.time_limit + CONTROL_IDLE;
+        let timeout = metadata.timeout + CONTROL_IDLE_TIMEOUT;
         let stream = self.stream.get_mut();
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         stream.write_all(&request)?;
         loop {
-            match decode_reply(about.name, &self.line(patience)?)? {
-                Reply::Progress(text) => progress(&text),
-                Reply::Output(output) => return Ok(output),
+            match decode_reply(metadata.name, &self.read_line(timeout)?)? {
+                ControlReply::Progress(text) => progress(&text),
+                ControlReply::Output(output) => return Ok(output),
             }
         }
     }
 
-    fn line(&mut self, patience: Duration) -> Result<Vec<u8>, ClientError> {
+    fn read_line(&mut self, timeout: Duration) -> Result<Vec<u8>, ControlClientError> {
         let mut line = Vec::new();
         // One byte more than allowed distinguishes a line that is too long from one that just fits.
         let mut reply = self.stream.by_ref().take(CONTROL_REPLY_BYTES_MAX as u64 + 1);
         reply.read_until(b'\n', &mut line).map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => ClientError::Silent(patience.as_secs()),
-            _ => ClientError::Broken(error),
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+                ControlClientError::TimedOut(timeout.as_secs())
+            }
+            _ => ControlClientError::ConnectionLost(error),
         })?;
         if line.is_empty() {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -118,9 +120,9 @@ impl ControlClient {
     ///
     /// # Errors
     /// The connection is broken.
-    pub fn into_rest(self) -> Result<impl BufRead, ClientError> {
+    pub fn into_reader(self) -> Result<impl BufRead, ControlClientError> {
         // A backup waits for another one that is being written.
-        self.stream.get_ref().set_read_timeout(Some(crate::limits::CONTROL_LONG))?;
+        self.stream.get_ref().set_read_timeout(Some(crate::limits::CONTROL_LONG_TIMEOUT))?;
         Ok(self.stream)
     }
 }

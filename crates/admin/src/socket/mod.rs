@@ -3,16 +3,16 @@
 //! JSON.
 
 mod client;
-mod desk;
-mod line;
+mod codec;
+mod legacy;
 mod process;
-mod released;
 mod server;
+mod service;
 #[cfg(test)]
 mod tests;
 
-pub use client::{ClientError, ControlClient};
-pub use desk::Desk;
-pub use line::{PROTOCOL_VERSION, fuzz};
+pub use client::{ControlClient, ControlClientError};
+pub use codec::{PROTOCOL_VERSION, fuzz};
 pub(crate) use process::ServerProcess;
-pub use server::{BindError, ControlFuture, ControlHandler, ControlServer};
+pub use server::{ControlBindError, ControlFuture, ControlHandler, ControlServer};
+pub use service::ControlService;

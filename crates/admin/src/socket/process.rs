@@ -11,17 +11,17 @@ pub(crate) struct ServerProcess(std::os::fd::OwnedFd);
 
 #[cfg(target_os = "linux")]
 impl ServerProcess {
-    pub(super) fn at(stream: UnixStream) -> Option<Self> {
+    pub(super) fn from_peer(stream: UnixStream) -> Option<Self> {
         use rustix::process::{PidfdFlags, pidfd_open};
         let credentials = rustix::net::sockopt::socket_peercred(stream).ok()?;
         pidfd_open(credentials.pid, PidfdFlags::empty()).ok().map(Self)
     }
 
     /// Waits until the process has ended. Returns false if that takes too long.
-    pub(crate) fn wait(&self, patience: Duration) -> bool {
+    pub(crate) fn wait(&self, timeout: Duration) -> bool {
         use rustix::event::{PollFd, PollFlags, Timespec, poll};
         let mut waited = [PollFd::new(&self.0, PollFlags::IN)];
-        poll(&mut waited, Timespec::try_from(patience).ok().as_ref()).is_ok_and(|count| count > 0)
+        poll(&mut waited, Timespec::try_from(timeout).ok().as_ref()).is_ok_and(|count| count > 0)
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct ServerProcess(rustix::process::Pid);
 
 #[cfg(not(target_os = "linux"))]
 impl ServerProcess {
-    pub(super) fn at(stream: UnixStream) -> Option<Self> {
+    pub(super) fn from_peer(stream: UnixStream) -> Option<Self> {
         // tokio knows the call of each system.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().ok()?;
         let _entered = runtime.enter();
@@ -43,9 +43,9 @@ impl ServerProcess {
 
     /// Waits until the process has ended. Returns false if that takes too long.
     #[expect(clippy::disallowed_methods, reason = "a command blocks")]
-    pub(crate) fn wait(&self, patience: Duration) -> bool {
+    pub(crate) fn wait(&self, timeout: Duration) -> bool {
         const PAUSE: Duration = Duration::from_millis(20);
-        (0..patience.as_millis() / PAUSE.as_millis()).any(|_| {
+        (0..timeout.as_millis() / PAUSE.as_millis()).any(|_| {
             std::thread::sleep(PAUSE);
             rustix::process::test_kill_process(self.0).is_err()
         })

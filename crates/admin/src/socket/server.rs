@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use stentor_config::limits::SOCKET_NEW;
-use stentor_runtime::Rarely;
+use stentor_config::limits::SOCKET_TEMP_SUFFIX;
+use stentor_runtime::LogThrottle;
 use stentor_store::Store;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -19,16 +19,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::line::{Request, decode_request, encode_progress, encode_reply};
+use super::codec::{ControlRequest, decode_request, encode_progress, encode_reply};
 use crate::limits::{
-    BACKUP_STALL, CONTROL_CONNECTIONS_MAX, CONTROL_IDLE, CONTROL_LINGER, CONTROL_REQUEST_BYTES_MAX,
-    PROGRESS_PAUSE,
+    BACKUP_STALL_TIMEOUT, CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT,
+    CONTROL_REQUEST_BYTES_MAX, PROGRESS_INTERVAL,
 };
 use crate::operations::backup::Stream;
-use crate::{Answer, Caller, ControlError, ControlErrorKind, Operation};
+use crate::{Caller, ControlError, ControlErrorKind, Operation, OperationResult};
 
 /// The answer to a request, as a future.
-pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = Answer<Value>> + Send + 'a>>;
+pub type ControlFuture<'a> = Pin<Box<dyn Future<Output = OperationResult<Value>> + Send + 'a>>;
 
 /// Carries out requests.
 pub trait ControlHandler: Send + Sync + 'static {
@@ -43,7 +43,7 @@ pub trait ControlHandler: Send + Sync + 'static {
 
 /// Why there is no control socket.
 #[derive(Debug, thiserror::Error)]
-pub enum BindError {
+pub enum ControlBindError {
     /// A running server uses it already.
     #[error("a server is already running: it answers on {}", path.display())]
     Running {
@@ -72,32 +72,33 @@ impl ControlServer {
     ///
     /// # Errors
     /// The socket of a running server is not replaced.
-    pub fn bind(path: &Path) -> Result<Self, BindError> {
+    pub fn bind(path: &Path) -> Result<Self, ControlBindError> {
         if std::os::unix::net::UnixStream::connect(path).is_ok() {
-            return Err(BindError::Running { path: path.to_owned() });
+            return Err(ControlBindError::Running { path: path.to_owned() });
         }
-        let listener = listen(path).map_err(|source| BindError::Io { path: path.to_owned(), source })?;
+        let listener =
+            listen(path).map_err(|source| ControlBindError::Io { path: path.to_owned(), source })?;
         Ok(Self { listener, path: path.to_owned() })
     }
 
-    /// Answers requests until `stop` is ready. Then open requests get [`CONTROL_LINGER`] to finish.
+    /// Answers requests until `stop` is ready. Then open requests get [`CONTROL_LINGER_TIMEOUT`] to finish.
     pub async fn run(self, handler: Arc<impl ControlHandler>, stop: impl Future<Output = ()>) {
         let mut connections = JoinSet::new();
-        let mut failed = Rarely::default();
+        let mut failed = LogThrottle::default();
         let mut stop = std::pin::pin!(stop);
         loop {
             tokio::select! {
                 () = &mut stop => break,
-                Some(ended) = connections.join_next(), if !connections.is_empty() => report(ended),
+                Some(ended) = connections.join_next(), if !connections.is_empty() => log_task_failure(ended),
                 accepted = self.listener.accept(), if connections.len() < CONTROL_CONNECTIONS_MAX => match accepted {
                     Ok((stream, _)) => {
-                        connections.spawn(converse(stream, Arc::clone(&handler)));
+                        connections.spawn(serve_connection(stream, Arc::clone(&handler)));
                     }
                     Err(error) => {
                         // Most likely, there are no descriptors left. Trying again at once would only waste processor
                         // time.
-                        if let Some(unsaid) = failed.happened(Instant::now()) {
-                            tracing::warn!(%error, unsaid, "control connection not accepted");
+                        if let Some(suppressed) = failed.check(Instant::now()) {
+                            tracing::warn!(%error, unsaid = suppressed, "control connection not accepted");
                         }
                         sleep(Duration::from_millis(100)).await;
                     }
@@ -105,7 +106,7 @@ impl ControlServer {
             }
         }
         let ended = async { while connections.join_next().await.is_some() {} };
-        if timeout(CONTROL_LINGER, ended).await.is_err() {
+        if timeout(CONTROL_LINGER_TIMEOUT, ended).await.is_err() {
             tracing::warn!("some control requests had not finished and were cut off");
         }
     }
@@ -121,7 +122,7 @@ impl Drop for ControlServer {
 /// The socket gets its name after its mode is set, so nobody else can ever connect.
 fn listen(path: &Path) -> io::Result<UnixListener> {
     let mut new = path.as_os_str().to_owned();
-    new.push(SOCKET_NEW);
+    new.push(SOCKET_TEMP_SUFFIX);
     let new = PathBuf::from(new);
     if new.exists() {
         std::fs::remove_file(&new)?;
@@ -132,13 +133,13 @@ fn listen(path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-fn report(ended: Result<(), tokio::task::JoinError>) {
+fn log_task_failure(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
         tracing::error!(%error, "control connection failed");
     }
 }
 
-async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
+async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>) {
     let mut stream = BufReader::with_capacity(64 << 10, stream);
     if let Err(error) = check_peer(stream.get_ref()) {
         send(&mut stream, &encode_reply(None, Err(error))).await;
@@ -153,8 +154,8 @@ async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
                 return;
             }
         };
-        let (form, is_backup) = (request.form, request.operation == Stream::ABOUT.name);
-        let answer = carry_out(request, &*handler, &mut stream).await;
+        let (form, is_backup) = (request.form, request.operation == Stream::METADATA.name);
+        let answer = execute(request, &*handler, &mut stream).await;
         let store = handler.store().filter(|_| is_backup && answer.is_ok());
         if !send(&mut stream, &encode_reply(form, answer)).await {
             return;
@@ -171,7 +172,7 @@ async fn converse(stream: UnixStream, handler: Arc<impl ControlHandler>) {
 async fn send_backup(store: Store, stream: UnixStream) -> io::Result<()> {
     let mut stream = stream.into_std()?;
     stream.set_nonblocking(false)?;
-    stream.set_write_timeout(Some(BACKUP_STALL))?;
+    stream.set_write_timeout(Some(BACKUP_STALL_TIMEOUT))?;
     tokio::task::spawn_blocking(move || store.export(&mut stream).map(drop).map_err(io::Error::other)).await?
 }
 
@@ -186,12 +187,12 @@ fn check_peer(stream: &UnixStream) -> Result<(), ControlError> {
 }
 
 /// The next request. `None` if the peer has closed the connection, failed, or was silent for too long.
-async fn read_request(stream: &mut BufReader<UnixStream>) -> Option<Answer<Request>> {
+async fn read_request(stream: &mut BufReader<UnixStream>) -> Option<OperationResult<ControlRequest>> {
     let mut line = Vec::new();
     // One byte more than allowed distinguishes a line that is too long from one that just fits.
     let limit = CONTROL_REQUEST_BYTES_MAX as u64 + 1;
     let mut limited = stream.take(limit);
-    let read = timeout(CONTROL_IDLE, limited.read_until(b'\n', &mut line)).await;
+    let read = timeout(CONTROL_IDLE_TIMEOUT, limited.read_until(b'\n', &mut line)).await;
     let is_complete = line.ends_with(b"\n") || line.len() > CONTROL_REQUEST_BYTES_MAX;
     match read {
         Ok(Ok(_)) if is_complete => Some(decode_request(&line)),
@@ -200,21 +201,21 @@ async fn read_request(stream: &mut BufReader<UnixStream>) -> Option<Answer<Reque
 }
 
 /// Carries out a request, and sends its progress meanwhile.
-async fn carry_out(
-    request: Request,
+async fn execute(
+    request: ControlRequest,
     handler: &impl ControlHandler,
     stream: &mut BufReader<UnixStream>,
-) -> Answer<Value> {
+) -> OperationResult<Value> {
     let (sender, mut progress) = watch::channel(String::new());
     let caller = Caller { progress: Some(sender), ..Caller::operator() };
-    let mut answer = handler.handle(&caller, &request.operation, request.input);
-    let mut is_heard = request.form.is_none();
+    let mut result = handler.handle(&caller, &request.operation, request.input);
+    let mut sends_progress = request.form.is_none();
     loop {
         tokio::select! {
-            answer = &mut answer => return answer,
-            () = sleep(PROGRESS_PAUSE), if is_heard => if progress.has_changed().unwrap_or(false) {
+            result = &mut result => return result,
+            () = sleep(PROGRESS_INTERVAL), if sends_progress => if progress.has_changed().unwrap_or(false) {
                 let line = encode_progress(&progress.borrow_and_update());
-                is_heard = send(stream, &line).await;
+                sends_progress = send(stream, &line).await;
             },
         }
     }
@@ -222,5 +223,5 @@ async fn carry_out(
 
 /// Writes a line. Returns whether that was possible.
 async fn send(stream: &mut BufReader<UnixStream>, line: &[u8]) -> bool {
-    matches!(timeout(CONTROL_IDLE, stream.get_mut().write_all(line)).await, Ok(Ok(())))
+    matches!(timeout(CONTROL_IDLE_TIMEOUT, stream.get_mut().write_all(line)).await, Ok(Ok(())))
 }

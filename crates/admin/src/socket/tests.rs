@@ -7,26 +7,26 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
-use super::line::{decode_reply, encode_reply};
+use super::codec::{decode_reply, encode_reply};
 use super::*;
 use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
-use crate::{Caller, ControlError, ControlErrorKind, Entry};
+use crate::{Caller, ControlError, ControlErrorKind, OperationEntry};
 
 /// Remembers its requests. It never answers a request to remove a domain.
 #[derive(Default)]
-struct Fake {
-    asked: Mutex<Vec<(String, Value)>>,
+struct FakeControlHandler {
+    requests: Mutex<Vec<(String, Value)>>,
 }
 
-impl ControlHandler for Fake {
+impl ControlHandler for FakeControlHandler {
     fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a> {
-        self.asked.lock().expect("no panic holds it").push((operation.to_owned(), input));
+        self.requests.lock().expect("no panic holds it").push((operation.to_owned(), input));
         Box::pin(async move {
             match operation {
                 "user.add" | "domain.close" => Ok(json!({ "done": true })),
                 "session.kick" => Ok(json!({ "ended": 2 })),
                 "domain.remove" => {
-                    caller.report("half done");
+                    caller.report_progress("half done");
                     std::future::pending().await
                 }
                 _ => Err(ControlError::not_found("no such account")),
@@ -35,17 +35,17 @@ impl ControlHandler for Fake {
     }
 }
 
-struct Server {
+struct TestControlServer {
     folder: tempfile::TempDir,
-    handler: Arc<Fake>,
+    handler: Arc<FakeControlHandler>,
     stop: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Server {
+impl TestControlServer {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let handler = Arc::new(Fake::default());
+        let handler = Arc::new(FakeControlHandler::default());
         let server = ControlServer::bind(&folder.path().join("s")).expect("bound");
         let (stop, stopped) = oneshot::channel();
         let stopped = async {
@@ -61,7 +61,7 @@ impl Server {
 
     /// Sends `bytes` on a connection of its own. Reads until the server closes the connection, or answers with a
     /// line.
-    async fn raw(&self, bytes: &[u8]) -> String {
+    async fn send_raw(&self, bytes: &[u8]) -> String {
         let mut stream = UnixStream::connect(self.path()).await.expect("connected");
         stream.write_all(bytes).await.expect("written");
         let mut answer = Vec::new();
@@ -72,7 +72,7 @@ impl Server {
 
 #[tokio::test]
 async fn requests_are_carried_out_and_answered() {
-    let server = Server::start();
+    let server = TestControlServer::start();
     let path = server.path();
     let mode = std::fs::metadata(&path).expect("the socket").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
@@ -89,15 +89,15 @@ async fn requests_are_carried_out_and_answered() {
     let answers = tokio::task::spawn_blocking(move || {
         let mut client = ControlClient::connect(&path).expect("connected");
         requests.map(|(name, input)| {
-            let about = &Entry::named(name).expect("it is in the table").about;
-            client.ask(about, input, &|_| {}).map_err(|error| error.to_string())
+            let metadata = &OperationEntry::find(name).expect("it is in the table").metadata;
+            client.call(metadata, input, &|_| {}).map_err(|error| error.to_string())
         })
     });
     let done = Ok(json!({ "done": true }));
     let missing = || Err("no such account".to_owned());
     let expected = [done.clone(), Ok(json!({ "ended": 2 })), done, missing(), missing(), missing()];
     assert_eq!(answers.await.expect("no panic"), expected);
-    assert_eq!(*server.handler.asked.lock().expect("no panic"), asked);
+    assert_eq!(*server.handler.requests.lock().expect("no panic"), asked);
 
     let path = server.path();
     server.stop.send(()).expect("it runs");
@@ -107,7 +107,7 @@ async fn requests_are_carried_out_and_answered() {
 
 #[tokio::test]
 async fn invalid_request_is_refused() {
-    let server = Server::start();
+    let server = TestControlServer::start();
     let long = "x".repeat(CONTROL_REQUEST_BYTES_MAX + 1);
     let cases: [(&[u8], &str); 8] = [
         (b"\n", "EOF while parsing"),
@@ -120,26 +120,26 @@ async fn invalid_request_is_refused() {
         (long.as_bytes(), "longer than "),
     ];
     for (line, expected) in cases {
-        let answer = server.raw(line).await;
+        let answer = server.send_raw(line).await;
         assert!(answer.starts_with("{\"version\":1,\"error\":{\"kind\":\"bad-request\""), "{answer}");
         assert!(answer.contains(expected), "{answer} has no {expected}");
     }
-    assert_eq!(*server.handler.asked.lock().expect("no panic"), []);
+    assert_eq!(*server.handler.requests.lock().expect("no panic"), []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn silent_peer_is_left_and_progress_is_sent() {
-    let server = Server::start();
-    assert_eq!(server.raw(b"{\"version\":1,").await, "", "a silent peer is left");
+    let server = TestControlServer::start();
+    assert_eq!(server.send_raw(b"{\"version\":1,").await, "", "a silent peer is left");
     let request =
         json!({ "version": 1, "request": { "call": { "operation": "domain.remove", "input": {} } } });
-    let answer = server.raw(format!("{request}\n").as_bytes()).await;
+    let answer = server.send_raw(format!("{request}\n").as_bytes()).await;
     assert_eq!(answer, "{\"version\":1,\"progress\":\"half done\"}\n");
 }
 
 #[tokio::test]
 async fn connections_beyond_the_limit_wait() {
-    let server = Server::start();
+    let server = TestControlServer::start();
     let mut held = Vec::new();
     for _ in 0..CONTROL_CONNECTIONS_MAX {
         let mut stream = UnixStream::connect(server.path()).await.expect("connected");
@@ -150,14 +150,14 @@ async fn connections_beyond_the_limit_wait() {
     }
     let mut waiting = UnixStream::connect(server.path()).await.expect("in the backlog");
     waiting.write_all(b"{\"version\":1,\"request\":\"status\"}\n").await.expect("written");
-    let asked = || server.handler.asked.lock().expect("no panic").len();
+    let requests = || server.handler.requests.lock().expect("no panic").len();
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(asked(), CONTROL_CONNECTIONS_MAX);
+    assert_eq!(requests(), CONTROL_CONNECTIONS_MAX);
     held.pop();
     assert!(waiting.read_u8().await.is_ok());
-    assert_eq!(asked(), CONTROL_CONNECTIONS_MAX + 1);
+    assert_eq!(requests(), CONTROL_CONNECTIONS_MAX + 1);
 }
 
 #[tokio::test]
@@ -165,13 +165,13 @@ async fn only_a_dead_socket_is_replaced() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("s");
     drop(std::os::unix::net::UnixListener::bind(&path).expect("bound"));
-    assert!(matches!(ControlClient::connect(&path), Err(ClientError::NotRunning { .. })));
+    assert!(matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. })));
     let server = ControlServer::bind(&path).expect("the dead one is replaced");
-    assert!(matches!(ControlServer::bind(&path), Err(BindError::Running { .. })));
+    assert!(matches!(ControlServer::bind(&path), Err(ControlBindError::Running { .. })));
     assert!(path.exists());
     drop(server);
-    assert!(matches!(ControlClient::connect(&path), Err(ClientError::NotRunning { .. })));
-    assert!(matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(BindError::Io { .. })));
+    assert!(matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. })));
+    assert!(matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(ControlBindError::Io { .. })));
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn too_large_answer_becomes_an_error() {
     let error = decode_reply("status", &line).expect_err("too large");
     assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::Fault, "the answer is too large"));
     let told = ControlError::refused("mistakes");
-    let mistakes = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
-    let line = encode_reply(None, Err(ControlError { mistakes, ..told.clone() }));
+    let diagnostics = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
+    let line = encode_reply(None, Err(ControlError { diagnostics, ..told.clone() }));
     assert_eq!(decode_reply("status", &line), Err(told), "the text of it is worth more");
 }

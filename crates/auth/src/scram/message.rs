@@ -8,7 +8,7 @@ use crate::SaslFailure;
 
 /// `gs2-cbind-flag`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BindingFlag<'a> {
+pub(crate) enum ChannelBindingFlag<'a> {
     /// `n`: the client does not support channel binding.
     Unsupported,
     /// `y`: the client supports it, but thinks that the server does not.
@@ -19,10 +19,10 @@ pub(crate) enum BindingFlag<'a> {
 
 /// `client-first-message`.
 #[derive(Debug)]
-pub(crate) struct ClientFirst<'a> {
+pub(crate) struct ClientFirstMessage<'a> {
     /// `gs2-header`, with both commas.
     pub(crate) gs2_header: &'a str,
-    pub(crate) flag: BindingFlag<'a>,
+    pub(crate) flag: ChannelBindingFlag<'a>,
     pub(crate) authzid: Option<String>,
     /// `client-first-message-bare`.
     pub(crate) bare: &'a str,
@@ -32,7 +32,7 @@ pub(crate) struct ClientFirst<'a> {
 
 /// `client-final-message`.
 #[derive(Debug)]
-pub(crate) struct ClientFinal<'a> {
+pub(crate) struct ClientFinalMessage<'a> {
     /// `client-final-message-without-proof`.
     pub(crate) without_proof: &'a str,
     /// `cbind-input`, decoded.
@@ -43,19 +43,21 @@ pub(crate) struct ClientFinal<'a> {
 
 const MALFORMED: SaslFailure = SaslFailure::MalformedRequest;
 
-impl<'a> ClientFirst<'a> {
+impl<'a> ClientFirstMessage<'a> {
     pub(crate) fn parse(message: &'a [u8]) -> Result<Self, SaslFailure> {
         let message = text(message)?;
         let (flag, rest) = message.split_once(',').ok_or(MALFORMED)?;
         let flag = match flag {
-            "n" => BindingFlag::Unsupported,
-            "y" => BindingFlag::NotOffered,
-            _ => BindingFlag::Used(flag.strip_prefix("p=").filter(|name| is_cb_name(name)).ok_or(MALFORMED)?),
+            "n" => ChannelBindingFlag::Unsupported,
+            "y" => ChannelBindingFlag::NotOffered,
+            _ => ChannelBindingFlag::Used(
+                flag.strip_prefix("p=").filter(|name| is_cb_name(name)).ok_or(MALFORMED)?,
+            ),
         };
         let (authzid, bare) = rest.split_once(',').ok_or(MALFORMED)?;
         let authzid = match authzid {
             "" => None,
-            _ => Some(sasl_name(authzid.strip_prefix("a=").ok_or(MALFORMED)?)?),
+            _ => Some(decode_sasl_name(authzid.strip_prefix("a=").ok_or(MALFORMED)?)?),
         };
         let gs2_header = message.strip_suffix(bare).ok_or(MALFORMED)?;
 
@@ -63,15 +65,15 @@ impl<'a> ClientFirst<'a> {
         let username = match attributes.next().ok_or(MALFORMED)? {
             // RFC 5802 5.1: an unknown mandatory extension makes the authentication fail.
             first if first.starts_with("m=") => return Err(SaslFailure::NotAuthorized),
-            first => sasl_name(first.strip_prefix("n=").ok_or(MALFORMED)?)?,
+            first => decode_sasl_name(first.strip_prefix("n=").ok_or(MALFORMED)?)?,
         };
         let nonce = nonce(attributes.next())?;
-        extensions(attributes)?;
+        validate_extensions(attributes)?;
         Ok(Self { gs2_header, flag, authzid, bare, username, nonce })
     }
 }
 
-impl<'a> ClientFinal<'a> {
+impl<'a> ClientFinalMessage<'a> {
     pub(crate) fn parse(message: &'a [u8]) -> Result<Self, SaslFailure> {
         let message = text(message)?;
         // The proof is base64 and has no comma, so the last comma precedes it.
@@ -81,7 +83,7 @@ impl<'a> ClientFinal<'a> {
         let channel_binding = attributes.next().and_then(|c| c.strip_prefix("c=")).ok_or(MALFORMED)?;
         let channel_binding = base64(channel_binding)?;
         let nonce = nonce(attributes.next())?;
-        extensions(attributes)?;
+        validate_extensions(attributes)?;
         Ok(Self { without_proof, channel_binding, nonce, proof })
     }
 }
@@ -108,7 +110,7 @@ fn nonce(attribute: Option<&str>) -> Result<&str, SaslFailure> {
 }
 
 /// Decodes a `saslname`: `=2C` is a comma, and `=3D` is an equals sign. Any other `=` is an error.
-pub(crate) fn sasl_name(name: &str) -> Result<String, SaslFailure> {
+pub(crate) fn decode_sasl_name(name: &str) -> Result<String, SaslFailure> {
     let mut parts = name.split('=');
     let mut decoded = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -125,15 +127,15 @@ pub(crate) fn sasl_name(name: &str) -> Result<String, SaslFailure> {
 
 /// Checks optional extensions, which are then ignored (RFC 5802 5.1). Each is an `attr-val`, has a name that SCRAM
 /// does not use itself, and appears only once.
-fn extensions<'a>(attributes: impl Iterator<Item = &'a str>) -> Result<(), SaslFailure> {
+fn validate_extensions<'a>(attributes: impl Iterator<Item = &'a str>) -> Result<(), SaslFailure> {
     let mut seen = Vec::new();
     for attribute in attributes {
         let (name, value) = attribute.split_once('=').ok_or(MALFORMED)?;
-        let is_letter = matches!(name.as_bytes(), [letter] if letter.is_ascii_alphabetic());
+        let is_alphabetic = matches!(name.as_bytes(), [character] if character.is_ascii_alphabetic());
         if name == "m" {
             return Err(SaslFailure::NotAuthorized);
         }
-        if !is_letter || value.is_empty() || "anrcsipve".contains(name) || seen.contains(&name) {
+        if !is_alphabetic || value.is_empty() || "anrcsipve".contains(name) || seen.contains(&name) {
             return Err(MALFORMED);
         }
         seen.push(name);

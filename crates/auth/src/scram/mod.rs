@@ -3,7 +3,7 @@
 
 mod message;
 
-pub(crate) use message::sasl_name;
+pub(crate) use message::decode_sasl_name;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -11,11 +11,11 @@ use stentor_xmpp::BareJid;
 
 use crate::channel_binding::{ChannelBindingType, offer_hash};
 use crate::credential::ScramKeys;
-use crate::exchange::{State, Step, identity};
-use crate::hash::Key;
+use crate::exchange::{ExchangeState, SaslStep, identity};
+use crate::hash::SecretKey;
 use crate::limits::NONCE_RANDOM_BYTES;
-use crate::{Found, Hash, Offer, SaslFailure, ServerSecret};
-use message::{BindingFlag, ClientFinal, ClientFirst};
+use crate::{CredentialLookup, HashAlgorithm, MechanismOffer, SaslFailure, ServerSecret};
+use message::{ChannelBindingFlag, ClientFinalMessage, ClientFirstMessage};
 
 /// The server's part of a nonce. It must be used for one exchange only.
 #[derive(Debug)]
@@ -42,30 +42,30 @@ impl ServerNonce {
 }
 
 /// The state before the client's first message.
-pub(crate) struct Start {
-    pub(crate) hash: Hash,
+pub(crate) struct ScramStart {
+    pub(crate) hash: HashAlgorithm,
     pub(crate) is_plus: bool,
-    pub(crate) offer: Offer,
+    pub(crate) offer: MechanismOffer,
     pub(crate) nonce: ServerNonce,
     pub(crate) secret: ServerSecret,
 }
 
 /// The state while the keys are looked up.
-pub(crate) struct LookUp {
-    start: Start,
+pub(crate) struct ScramLookup {
+    start: ScramStart,
     pub(crate) identity: BareJid,
     /// The value that the client must send in `c=`: `gs2-header` and the channel binding data.
-    binding_input: Key,
+    binding_input: SecretKey,
     client_first_bare: String,
     /// Both parts of the nonce.
     nonce: String,
 }
 
 /// The state before the client's final message.
-pub(crate) struct Challenged {
-    hash: Hash,
+pub(crate) struct ScramChallenge {
+    hash: HashAlgorithm,
     identity: BareJid,
-    binding_input: Key,
+    binding_input: SecretKey,
     nonce: String,
     /// `AuthMessage` up to the comma before the client's final message.
     messages: String,
@@ -73,30 +73,30 @@ pub(crate) struct Challenged {
     is_known: bool,
 }
 
-impl Start {
-    pub(crate) fn client_first(self, message: &[u8]) -> Result<(State, Step), SaslFailure> {
-        let first = ClientFirst::parse(message)?;
+impl ScramStart {
+    pub(crate) fn on_client_first(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+        let first = ClientFirstMessage::parse(message)?;
         let binding = self.binding(first.flag)?;
         let identity = identity(&first.username, first.authzid.as_deref(), &self.offer.domain)?;
         let mut binding_input = first.gs2_header.as_bytes().to_vec();
         binding_input.extend_from_slice(binding);
-        let look_up = LookUp {
-            binding_input: Key::new(binding_input),
+        let scram_lookup = ScramLookup {
+            binding_input: SecretKey::new(binding_input),
             client_first_bare: first.bare.to_owned(),
             nonce: format!("{}{}", first.nonce, self.nonce.0),
             identity: identity.clone(),
             start: self,
         };
-        Ok((State::ScramLookUp(Box::new(look_up)), Step::NeedCredentials { identity }))
+        Ok((ExchangeState::ScramLookup(Box::new(scram_lookup)), SaslStep::NeedCredentials { identity }))
     }
 
     /// The channel binding data. Empty without channel binding (RFC 5802 6).
-    fn binding(&self, flag: BindingFlag<'_>) -> Result<&[u8], SaslFailure> {
+    fn binding(&self, flag: ChannelBindingFlag<'_>) -> Result<&[u8], SaslFailure> {
         match flag {
             // The client supports channel binding, but did not see it in the offer. So an attacker has removed it.
-            BindingFlag::NotOffered if self.offer.offers_plus() => Err(SaslFailure::NotAuthorized),
-            BindingFlag::NotOffered | BindingFlag::Unsupported if !self.is_plus => Ok(&[]),
-            BindingFlag::Used(name) if self.is_plus => ChannelBindingType::ALL
+            ChannelBindingFlag::NotOffered if self.offer.offers_plus() => Err(SaslFailure::NotAuthorized),
+            ChannelBindingFlag::NotOffered | ChannelBindingFlag::Unsupported if !self.is_plus => Ok(&[]),
+            ChannelBindingFlag::Used(name) if self.is_plus => ChannelBindingType::ALL
                 .into_iter()
                 .find(|kind| kind.name() == name)
                 .and_then(|kind| self.offer.bindings.data(kind))
@@ -107,11 +107,11 @@ impl Start {
     }
 }
 
-impl LookUp {
-    pub(crate) fn credentials(self, found: Found) -> (State, Step) {
-        let Start { hash, offer, secret, .. } = self.start;
+impl ScramLookup {
+    pub(crate) fn on_credentials(self, lookup: CredentialLookup) -> (ExchangeState, SaslStep) {
+        let ScramStart { hash, offer, secret, .. } = self.start;
         let fake = secret.fake_keys(hash, &self.identity, offer.iterations);
-        let (credential, exists) = found.into_parts();
+        let (credential, exists) = lookup.into_parts();
         // In both cases one set of keys is copied and both are dropped, so the time is the same.
         let real = credential.keys(hash).filter(|_| exists);
         let is_known = real.is_some();
@@ -120,9 +120,9 @@ impl LookUp {
         let mut server_first = format!("r={},s={salt},i={}", self.nonce, keys.iterations.get());
         if offer.downgrade_protection {
             server_first.push_str(",h=");
-            server_first.push_str(&STANDARD.encode(hash_of(&offer, hash).as_bytes()));
+            server_first.push_str(&STANDARD.encode(downgrade_protection_hash(&offer, hash).as_bytes()));
         }
-        let challenged = Challenged {
+        let challenge = ScramChallenge {
             hash,
             identity: self.identity,
             binding_input: self.binding_input,
@@ -131,34 +131,34 @@ impl LookUp {
             keys,
             is_known,
         };
-        (State::ScramChallenged(Box::new(challenged)), Step::Challenge(server_first.into_bytes()))
+        (ExchangeState::ScramChallenged(Box::new(challenge)), SaslStep::Challenge(server_first.into_bytes()))
     }
 }
 
-fn hash_of(offer: &Offer, hash: Hash) -> Key {
+fn downgrade_protection_hash(offer: &MechanismOffer, hash: HashAlgorithm) -> SecretKey {
     let mechanisms: Vec<_> = offer.mechanisms().iter().map(|mechanism| mechanism.name()).collect();
     let bindings: Vec<_> = offer.channel_bindings().into_iter().map(ChannelBindingType::name).collect();
     offer_hash(hash, &mechanisms, &bindings)
 }
 
-impl Challenged {
-    pub(crate) fn client_final(self, message: &[u8]) -> Result<(State, Step), SaslFailure> {
-        let last = ClientFinal::parse(message)?;
+impl ScramChallenge {
+    pub(crate) fn on_client_final(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+        let last = ClientFinalMessage::parse(message)?;
         let auth_message: [&[u8]; 2] = [self.messages.as_bytes(), last.without_proof.as_bytes()];
-        let proven = self.keys.proven(|stored_key| {
+        let proven = self.keys.verify_proof(|stored_key| {
             let signature = self.hash.hmac(stored_key.as_bytes(), &auth_message);
             let client_key = signature.xor(&last.proof);
-            stored_key.is(self.hash.digest(client_key.as_bytes()).as_bytes())
+            stored_key.constant_time_eq(self.hash.digest(client_key.as_bytes()).as_bytes())
         });
         let server_key = proven.filter(|_| last.proof.len() == self.hash.output_bytes());
-        let is_binding = self.binding_input.is(&last.channel_binding);
-        let is_nonce = Key::new(self.nonce.into_bytes()).is(last.nonce.as_bytes());
+        let is_binding = self.binding_input.constant_time_eq(&last.channel_binding);
+        let is_nonce = SecretKey::new(self.nonce.into_bytes()).constant_time_eq(last.nonce.as_bytes());
         let Some(server_key) = server_key.filter(|_| is_binding & is_nonce & self.is_known) else {
             return Err(SaslFailure::NotAuthorized);
         };
         let signature = self.hash.hmac(server_key.as_bytes(), &auth_message);
         let data = format!("v={}", STANDARD.encode(signature.as_bytes())).into_bytes();
-        Ok((State::Done, Step::Success { identity: self.identity, data: Some(data) }))
+        Ok((ExchangeState::Done, SaslStep::Success { identity: self.identity, data: Some(data) }))
     }
 }
 
@@ -173,12 +173,12 @@ mod tests {
         let check = |is_known| {
             let client_first = "n,,n=user,r=abc";
             let mut exchange = start(&tls(Default::default()), "SCRAM-SHA-1", "srv");
-            exchange.response(client_first.as_bytes());
-            let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
-            let last = client_final(Hash::Sha1, "pencil", client_first, &server_first, b"");
-            let State::ScramChallenged(mut challenged) = exchange.into_state() else { panic!() };
+            exchange.on_response(client_first.as_bytes());
+            let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
+            let last = client_final(HashAlgorithm::Sha1, "pencil", client_first, &server_first, b"");
+            let ExchangeState::ScramChallenged(mut challenged) = exchange.into_state() else { panic!() };
             challenged.is_known = is_known;
-            challenged.client_final(last.as_bytes()).is_ok()
+            challenged.on_client_final(last.as_bytes()).is_ok()
         };
         assert!(check(true));
         assert!(!check(false));
@@ -186,20 +186,20 @@ mod tests {
 
     #[test]
     fn name_without_account_tries_its_stringprep_form() {
-        for (typed, found, account) in [
-            ("straße", vec![Found::nobody()], "strasse"),
-            ("οδος", vec![Found::nobody()], "οδοσ"),
+        for (typed, lookup, account) in [
+            ("straße", vec![CredentialLookup::not_found()], "strasse"),
+            ("οδος", vec![CredentialLookup::not_found()], "οδοσ"),
             ("straße", Vec::new(), "straße"),
         ] {
             let client_first = format!("n,,n={typed},r=abc");
             let mut exchange = start(&tls(Default::default()), "SCRAM-SHA-1", "srv");
-            exchange.response(client_first.as_bytes());
-            for found in found {
-                assert!(matches!(exchange.credentials(Ok(found)), Step::NeedCredentials { .. }));
+            exchange.on_response(client_first.as_bytes());
+            for lookup in lookup {
+                assert!(matches!(exchange.on_credentials(Ok(lookup)), SaslStep::NeedCredentials { .. }));
             }
-            let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
-            let last = client_final(Hash::Sha1, "pencil", &client_first, &server_first, b"");
-            let Step::Success { identity, .. } = exchange.response(last.as_bytes()) else { panic!() };
+            let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
+            let last = client_final(HashAlgorithm::Sha1, "pencil", &client_first, &server_first, b"");
+            let SaslStep::Success { identity, .. } = exchange.on_response(last.as_bytes()) else { panic!() };
             assert_eq!(identity.local(), Some(account));
         }
     }

@@ -75,8 +75,8 @@ fn malformed_client_first_message_is_refused() {
 fn valid_client_first_message_names_the_account() {
     let offer = tls(ChannelBindings::default());
     let check = |message: &str, expected: &str| {
-        let step = start(&offer, "SCRAM-SHA-256", "srv").response(message.as_bytes());
-        let Step::NeedCredentials { identity } = step else { panic!("{message}: {step:?}") };
+        let step = start(&offer, "SCRAM-SHA-256", "srv").on_response(message.as_bytes());
+        let SaslStep::NeedCredentials { identity } = step else { panic!("{message}: {step:?}") };
         assert_eq!(identity.as_str(), expected, "{message}");
     };
     check("n,,n=user,r=abc", "user@example.org");
@@ -93,13 +93,13 @@ fn valid_client_first_message_names_the_account() {
 fn wrong_client_final_message_is_refused() {
     let offer = tls(ChannelBindings::default());
     let mut exchange = start(&offer, "SCRAM-SHA-256", "srv");
-    exchange.response(CLIENT_FIRST.as_bytes());
-    let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
-    let right = client_final(Hash::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
+    exchange.on_response(CLIENT_FIRST.as_bytes());
+    let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
+    let right = client_final(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
     let answer = |message: &[u8]| {
         run(start(&offer, "SCRAM-SHA-256", "srv"), &[CLIENT_FIRST.as_bytes(), message], Some(&pencil()))
     };
-    assert!(matches!(answer(right.as_bytes()), Step::Success { .. }));
+    assert!(matches!(answer(right.as_bytes()), SaslStep::Success { .. }));
 
     let (without_proof, proof) = right.split_once(",p=").unwrap();
     let check = |section: &str, message: String, expected: SaslFailure| {
@@ -133,13 +133,14 @@ fn wrong_client_final_message_is_refused() {
 
     // The proof fits, but other parts do not.
     for wrong in ["c=biws,r=abc", "c=biws,r=srv", "c=biws,r=srvabc", "c=biws,r=abcsrv2", "c=eSws,r=abcsrv"] {
-        let message = with_proof(Hash::Sha256, "pencil", CLIENT_FIRST, &server_first, wrong);
+        let message = with_proof(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, wrong);
         check("5.1: another nonce or header, proved", message, NotAuthorized);
     }
-    let extended = with_proof(Hash::Sha256, "pencil", CLIENT_FIRST, &server_first, "c=biws,r=abcsrv,x=1");
-    assert!(matches!(answer(extended.as_bytes()), Step::Success { .. }));
+    let extended =
+        with_proof(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, "c=biws,r=abcsrv,x=1");
+    assert!(matches!(answer(extended.as_bytes()), SaslStep::Success { .. }));
 
-    let other = client_final(Hash::Sha256, "pencils", CLIENT_FIRST, &server_first, b"");
+    let other = client_final(HashAlgorithm::Sha256, "pencils", CLIENT_FIRST, &server_first, b"");
     check("3: another password", other, NotAuthorized);
     // A replay: the same message with another nonce of the server.
     let messages = [CLIENT_FIRST.as_bytes(), right.as_bytes()];
@@ -161,16 +162,17 @@ fn channel_binding_must_match_flag_and_mechanism() {
         let mechanism = format!("SCRAM-SHA-512{plus}");
         let client_first = format!("{flag},,n=user,r=abc");
         let mut exchange = start(&offer, &mechanism, "srv");
-        let answer = match exchange.response(client_first.as_bytes()) {
-            Step::NeedCredentials { .. } => {
-                let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
-                let last = client_final(Hash::Sha512, "pencil", &client_first, &server_first, data);
-                exchange.response(last.as_bytes())
+        let answer = match exchange.on_response(client_first.as_bytes()) {
+            SaslStep::NeedCredentials { .. } => {
+                let server_first =
+                    challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
+                let last = client_final(HashAlgorithm::Sha512, "pencil", &client_first, &server_first, data);
+                exchange.on_response(last.as_bytes())
             }
             step => step,
         };
         let answer = match answer {
-            Step::Success { .. } => Ok(()),
+            SaslStep::Success { .. } => Ok(()),
             step => Err(failure(step)),
         };
         assert_eq!(answer, expected, "{mechanism} {flag} {data:?}");
@@ -207,7 +209,7 @@ fn foreign_authorization_identity_is_refused() {
             Some(&pencil()),
         );
         match (step, expected) {
-            (Step::Success { identity, .. }, None) => assert_eq!(identity.as_str(), "user@example.org"),
+            (SaslStep::Success { identity, .. }, None) => assert_eq!(identity.as_str(), "user@example.org"),
             (step, expected) => assert_eq!(Some(failure(step)), expected, "{authzid:?}"),
         }
         if authzid.is_empty() {
@@ -216,7 +218,7 @@ fn foreign_authorization_identity_is_refused() {
         let client_first = format!("n,a={authzid},n=user,r=abc");
         let step = run(start(&offer, "SCRAM-SHA-1", "srv"), &[client_first.as_bytes()], Some(&pencil()));
         match (step, expected) {
-            (Step::Challenge(_), None) => {}
+            (SaslStep::Challenge(_), None) => {}
             (step, expected) => assert_eq!(Some(failure(step)), expected, "{authzid:?}"),
         }
     };
@@ -260,10 +262,10 @@ fn malformed_plain_message_is_refused() {
 #[test]
 fn mechanism_that_is_not_offered_is_refused() {
     let tls = tls(ChannelBindings::default());
-    let clear = Offer::new(&Settings::default(), DOMAIN, Security::Clear);
-    let check = |offer: &Offer, name: &str, expected: SaslFailure| {
+    let clear = MechanismOffer::new(&SaslSettings::default(), DOMAIN, StreamSecurity::Clear);
+    let check = |offer: &MechanismOffer, name: &str, expected: SaslFailure| {
         let nonce = ServerNonce::from_random([0; limits::NONCE_RANDOM_BYTES]);
-        assert_eq!(Exchange::start(offer, name, nonce, &secret()).unwrap_err(), expected, "{name}");
+        assert_eq!(SaslExchange::start(offer, name, nonce, &secret()).unwrap_err(), expected, "{name}");
     };
     for name in ["", "LOGIN", "DIGEST-MD5", "CRAM-MD5", "plain", "SCRAM-SHA-224", "SCRAM-SHA-1-PLUS-PLUS"] {
         check(&tls, name, InvalidMechanism);
@@ -284,36 +286,50 @@ fn message_out_of_turn_never_succeeds() {
     let begin = || start(&offer, "SCRAM-SHA-256", "srv");
 
     let mut exchange = begin();
-    assert_eq!(failure(exchange.credentials(Ok(Found::Account(pencil())))), TemporaryAuthFailure);
-    assert_eq!(failure(exchange.response(CLIENT_FIRST.as_bytes())), MalformedRequest);
+    assert_eq!(
+        failure(exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))),
+        TemporaryAuthFailure
+    );
+    assert_eq!(failure(exchange.on_response(CLIENT_FIRST.as_bytes())), MalformedRequest);
 
     // A message while the look-up is under way.
     let mut exchange = begin();
-    exchange.response(CLIENT_FIRST.as_bytes());
-    assert_eq!(failure(exchange.response(CLIENT_FIRST.as_bytes())), MalformedRequest);
-    assert_eq!(failure(exchange.credentials(Ok(Found::Account(pencil())))), TemporaryAuthFailure);
+    exchange.on_response(CLIENT_FIRST.as_bytes());
+    assert_eq!(failure(exchange.on_response(CLIENT_FIRST.as_bytes())), MalformedRequest);
+    assert_eq!(
+        failure(exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))),
+        TemporaryAuthFailure
+    );
 
     let mut exchange = begin();
-    exchange.response(CLIENT_FIRST.as_bytes());
-    assert_eq!(failure(exchange.credentials(Err(Fault::new("the disk")))), TemporaryAuthFailure);
-    assert_eq!(failure(exchange.credentials(Ok(Found::Account(pencil())))), TemporaryAuthFailure);
+    exchange.on_response(CLIENT_FIRST.as_bytes());
+    assert_eq!(
+        failure(exchange.on_credentials(Err(AuthBackendError::new("the disk")))),
+        TemporaryAuthFailure
+    );
+    assert_eq!(
+        failure(exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))),
+        TemporaryAuthFailure
+    );
 
     // The right message again, after success.
     let mut exchange = begin();
-    exchange.response(CLIENT_FIRST.as_bytes());
-    let server_first = challenge(exchange.credentials(Ok(Found::Account(pencil()))));
-    let last = client_final(Hash::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
-    assert!(matches!(exchange.response(last.as_bytes()), Step::Success { .. }));
-    assert_eq!(failure(exchange.response(last.as_bytes())), MalformedRequest);
+    exchange.on_response(CLIENT_FIRST.as_bytes());
+    let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
+    let last = client_final(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
+    assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Success { .. }));
+    assert_eq!(failure(exchange.on_response(last.as_bytes())), MalformedRequest);
 
     // No initial response, after the end.
-    assert_eq!(failure(exchange.initial(None)), MalformedRequest);
+    assert_eq!(failure(exchange.on_initial_response(None)), MalformedRequest);
 
     // The result of one exchange's password check, passed to another exchange.
     let mut asked = start(&offer, "PLAIN", "srv");
-    asked.response(b"\0user\0pencil");
-    let Step::Verify(check) = asked.credentials(Ok(Found::Account(pencil()))) else { panic!() };
-    assert_eq!(failure(begin().verified(check.run())), TemporaryAuthFailure);
+    asked.on_response(b"\0user\0pencil");
+    let SaslStep::Verify(check) = asked.on_credentials(Ok(CredentialLookup::Account(pencil()))) else {
+        panic!()
+    };
+    assert_eq!(failure(begin().on_password_verdict(check.run())), TemporaryAuthFailure);
 }
 
 /// RFC 5802 9 does not mention this, but Openfire OF-1381 and OF-3258 show why it matters. An account that does not
@@ -323,20 +339,22 @@ fn unknown_accounts_look_like_known_ones() {
     let offer = tls(bindings());
     let first = |mechanism: &str, secret: &ServerSecret, client_first: &str, found: Option<Credential>| {
         let nonce = ServerNonce::from_text("srv").unwrap();
-        let mut exchange = Exchange::start(&offer, mechanism, nonce, secret).unwrap();
-        exchange.response(client_first.as_bytes());
-        let server_first = challenge(exchange.credentials(Ok(found.into())));
+        let mut exchange = SaslExchange::start(&offer, mechanism, nonce, secret).unwrap();
+        exchange.on_response(client_first.as_bytes());
+        let server_first = challenge(exchange.on_credentials(Ok(found.into())));
         (server_first, exchange)
     };
     let iterations = Iterations::default();
     let known = Credential::derive("pencil", &Salts::from_random([[7; 16]; 3]), iterations).unwrap();
     let mut salts = std::collections::BTreeSet::new();
-    for (mechanism, hash) in
-        [("SCRAM-SHA-1", Hash::Sha1), ("SCRAM-SHA-256", Hash::Sha256), ("SCRAM-SHA-512", Hash::Sha512)]
-    {
+    for (mechanism, hash) in [
+        ("SCRAM-SHA-1", HashAlgorithm::Sha1),
+        ("SCRAM-SHA-256", HashAlgorithm::Sha256),
+        ("SCRAM-SHA-512", HashAlgorithm::Sha512),
+    ] {
         let (real, mut exchange) = first(mechanism, &secret(), CLIENT_FIRST, Some(known.clone()));
         let wrong = client_final(hash, "wrong", CLIENT_FIRST, &real, b"");
-        assert_eq!(failure(exchange.response(wrong.as_bytes())), NotAuthorized);
+        assert_eq!(failure(exchange.on_response(wrong.as_bytes())), NotAuthorized);
 
         let (fake, mut exchange) = first(mechanism, &secret(), CLIENT_FIRST, None);
         assert_eq!(real.len(), fake.len());
@@ -344,7 +362,7 @@ fn unknown_accounts_look_like_known_ones() {
         assert_eq!(shape(&real), shape(&fake));
         assert!(fake.contains(",i=10000,"));
         let any = client_final(hash, "pencil", CLIENT_FIRST, &fake, b"");
-        assert_eq!(failure(exchange.response(any.as_bytes())), NotAuthorized);
+        assert_eq!(failure(exchange.on_response(any.as_bytes())), NotAuthorized);
 
         // The same salt for the same account, and other salts for another name or another secret.
         assert_eq!(first(mechanism, &secret(), CLIENT_FIRST, None).0, fake);
@@ -362,13 +380,13 @@ fn unknown_accounts_look_like_known_ones() {
 fn debug_output_shows_no_client_data() {
     let offer = tls(bindings());
     let mut exchange = start(&offer, "PLAIN", "srv");
-    let mut shown = vec![format!("{:?}", exchange.response(b"\0user\0pencil")), format!("{exchange:?}")];
-    shown.push(format!("{:?}", exchange.credentials(Ok(Found::Account(pencil())))));
+    let mut shown = vec![format!("{:?}", exchange.on_response(b"\0user\0pencil")), format!("{exchange:?}")];
+    shown.push(format!("{:?}", exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))));
     shown.push(format!("{exchange:?}"));
     let mut exchange = start(&offer, "SCRAM-SHA-1", "srv");
-    exchange.response(b"n,,n=user,r=pencil");
+    exchange.on_response(b"n,,n=user,r=pencil");
     shown.push(format!("{exchange:?}"));
-    shown.push(format!("{:?}", exchange.credentials(Ok(Found::Account(pencil())))));
+    shown.push(format!("{:?}", exchange.on_credentials(Ok(CredentialLookup::Account(pencil())))));
     shown.push(format!("{exchange:?} {offer:?}"));
     let bytes = format!("{:?}", b"pencil").replace(['[', ']'], "");
     for text in shown {

@@ -25,45 +25,45 @@ pub(crate) fn bindings() -> ChannelBindings {
     ChannelBindings::new(Some([9; 32]), Some(vec![8; 32]))
 }
 
-pub(crate) fn tls(bindings: ChannelBindings) -> Offer {
-    let mut settings = Settings::default();
-    settings.families.push(Family::Plain);
-    Offer::new(&settings, DOMAIN, Security::Tls { bindings, client: None })
+pub(crate) fn tls(bindings: ChannelBindings) -> MechanismOffer {
+    let mut settings = SaslSettings::default();
+    settings.families.push(MechanismFamily::Plain);
+    MechanismOffer::new(&settings, DOMAIN, StreamSecurity::Tls { bindings, client: None })
 }
 
-pub(crate) fn start(offer: &Offer, mechanism: &str, nonce: &str) -> Exchange {
+pub(crate) fn start(offer: &MechanismOffer, mechanism: &str, nonce: &str) -> SaslExchange {
     let nonce = ServerNonce::from_text(nonce).unwrap();
-    Exchange::start(offer, mechanism, nonce, &secret()).unwrap()
+    SaslExchange::start(offer, mechanism, nonce, &secret()).unwrap()
 }
 
 /// Runs an exchange with these messages to its end. Its look-ups get `found`.
-pub(crate) fn run(mut exchange: Exchange, messages: &[&[u8]], found: Option<&Credential>) -> Step {
-    let mut step = Step::Challenge(Vec::new());
+pub(crate) fn run(mut exchange: SaslExchange, messages: &[&[u8]], found: Option<&Credential>) -> SaslStep {
+    let mut step = SaslStep::Challenge(Vec::new());
     for message in messages {
-        step = exchange.response(message);
-        if matches!(step, Step::NeedCredentials { .. }) {
-            step = exchange.credentials(Ok(found.cloned().into()));
+        step = exchange.on_response(message);
+        if matches!(step, SaslStep::NeedCredentials { .. }) {
+            step = exchange.on_credentials(Ok(found.cloned().into()));
         }
-        if let Step::Verify(check) = step {
-            step = exchange.verified(check.run());
+        if let SaslStep::Verify(check) = step {
+            step = exchange.on_password_verdict(check.run());
         }
-        if matches!(step, Step::Failure(_) | Step::Success { .. }) {
+        if matches!(step, SaslStep::Failure(_) | SaslStep::Success { .. }) {
             return step;
         }
     }
     step
 }
 
-pub(crate) fn failure(step: Step) -> SaslFailure {
+pub(crate) fn failure(step: SaslStep) -> SaslFailure {
     match step {
-        Step::Failure(failure) => failure,
+        SaslStep::Failure(failure) => failure,
         other => panic!("{other:?}"),
     }
 }
 
 /// A SCRAM client's final message, with this password and channel binding data.
 pub(crate) fn client_final(
-    hash: Hash,
+    hash: HashAlgorithm,
     password: &str,
     client_first: &str,
     server_first: &str,
@@ -86,7 +86,7 @@ pub(crate) fn value_of<'a>(message: &'a str, name: &str) -> &'a str {
 
 /// A final message with any content, and the right proof for it.
 pub(crate) fn with_proof(
-    hash: Hash,
+    hash: HashAlgorithm,
     password: &str,
     client_first: &str,
     server_first: &str,
@@ -103,9 +103,9 @@ pub(crate) fn with_proof(
     format!("{without_proof},p={}", STANDARD.encode(client_key.xor(signature.as_bytes()).as_bytes()))
 }
 
-pub(crate) fn challenge(step: Step) -> String {
+pub(crate) fn challenge(step: SaslStep) -> String {
     match step {
-        Step::Challenge(data) => String::from_utf8(data).unwrap(),
+        SaslStep::Challenge(data) => String::from_utf8(data).unwrap(),
         other => panic!("{other:?}"),
     }
 }

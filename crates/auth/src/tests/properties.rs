@@ -7,11 +7,11 @@ use super::*;
 const CLIENT_FIRST: &str = "p=tls-exporter,,n=user,r=abc";
 
 /// An exchange after its challenge, and the message that makes it succeed.
-fn challenged(credential: &Credential) -> (Exchange, String) {
+fn challenged(credential: &Credential) -> (SaslExchange, String) {
     let mut exchange = start(&tls(bindings()), "SCRAM-SHA-1-PLUS", "srv");
-    exchange.response(CLIENT_FIRST.as_bytes());
-    let server_first = challenge(exchange.credentials(Ok(Found::Account(credential.clone()))));
-    let last = client_final(Hash::Sha1, "pencil", CLIENT_FIRST, &server_first, &[9; 32]);
+    exchange.on_response(CLIENT_FIRST.as_bytes());
+    let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(credential.clone()))));
+    let last = client_final(HashAlgorithm::Sha1, "pencil", CLIENT_FIRST, &server_first, &[9; 32]);
     (exchange, last)
 }
 
@@ -28,8 +28,8 @@ proptest! {
             _ => { bytes.remove(at); }
         }
         prop_assume!(bytes != last.as_bytes());
-        prop_assert!(matches!(exchange.response(&bytes), Step::Failure(_)));
-        prop_assert!(matches!(exchange.response(last.as_bytes()), Step::Failure(_)));
+        prop_assert!(matches!(exchange.on_response(&bytes), SaslStep::Failure(_)));
+        prop_assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Failure(_)));
     }
 
     #[test]
@@ -38,19 +38,19 @@ proptest! {
         let (without_proof, right) = last.split_once(",p=").unwrap();
         let proof = STANDARD.encode(proof);
         prop_assume!(proof != right);
-        let step = exchange.response(format!("{without_proof},p={proof}").as_bytes());
-        prop_assert!(matches!(step, Step::Failure(SaslFailure::NotAuthorized)));
+        let step = exchange.on_response(format!("{without_proof},p={proof}").as_bytes());
+        prop_assert!(matches!(step, SaslStep::Failure(SaslFailure::NotAuthorized)));
     }
 
     #[test]
     fn an_unknown_account_never_succeeds(password in "[a-z]{1,8}") {
         let mut exchange = start(&tls(bindings()), "SCRAM-SHA-1-PLUS", "srv");
-        exchange.response(CLIENT_FIRST.as_bytes());
-        let server_first = challenge(exchange.credentials(Ok(Found::nobody())));
+        exchange.on_response(CLIENT_FIRST.as_bytes());
+        let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::not_found())));
         // With fewer iterations than requested, the proof is still wrong.
         let quick = server_first.replace("i=10000", "i=1");
-        let last = client_final(Hash::Sha1, &password, CLIENT_FIRST, &quick, &[9; 32]);
-        prop_assert!(matches!(exchange.response(last.as_bytes()), Step::Failure(SaslFailure::NotAuthorized)));
+        let last = client_final(HashAlgorithm::Sha1, &password, CLIENT_FIRST, &quick, &[9; 32]);
+        prop_assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Failure(SaslFailure::NotAuthorized)));
     }
 }
 
@@ -60,11 +60,12 @@ fn disabled_account_is_told_to_its_owner_alone() {
         [("pencil", SaslFailure::AccountDisabled), ("crayon", SaslFailure::NotAuthorized)]
     {
         let mut exchange = start(&tls(bindings()), "SCRAM-SHA-1-PLUS", "srv");
-        exchange.response(CLIENT_FIRST.as_bytes());
-        let server_first = challenge(exchange.credentials(Ok(Found::Disabled(credential().clone()))));
-        let last = client_final(Hash::Sha1, password, CLIENT_FIRST, &server_first, &[9; 32]);
-        let step = exchange.response(last.as_bytes());
-        assert!(matches!(step, Step::Failure(failure) if failure == expected), "{password}: {step:?}");
+        exchange.on_response(CLIENT_FIRST.as_bytes());
+        let server_first =
+            challenge(exchange.on_credentials(Ok(CredentialLookup::Disabled(credential().clone()))));
+        let last = client_final(HashAlgorithm::Sha1, password, CLIENT_FIRST, &server_first, &[9; 32]);
+        let step = exchange.on_response(last.as_bytes());
+        assert!(matches!(step, SaslStep::Failure(failure) if failure == expected), "{password}: {step:?}");
     }
 }
 

@@ -7,10 +7,10 @@ use super::*;
 use crate::channel_binding::offer_hash;
 use crate::credential::ScramKeys;
 
-struct Vector<'a> {
+struct ScramTestVector<'a> {
     mechanism: &'a str,
-    hash: Hash,
-    offer: Offer,
+    hash: HashAlgorithm,
+    offer: MechanismOffer,
     nonce: &'a str,
     salt: &'a str,
     client_first: &'a str,
@@ -19,7 +19,7 @@ struct Vector<'a> {
     server_final: &'a str,
 }
 
-fn credential(hash: Hash, salt: &str) -> Credential {
+fn credential(hash: HashAlgorithm, salt: &str) -> Credential {
     let salt = STANDARD.decode(salt).unwrap();
     let keys = ScramKeys::derive(hash, b"pencil", salt.clone(), Iterations::new(4_096).unwrap());
     let json = format!(
@@ -32,32 +32,34 @@ fn credential(hash: Hash, salt: &str) -> Credential {
     Credential::from_json(&json).unwrap()
 }
 
-fn check(vector: Vector<'_>) {
+fn check(vector: ScramTestVector<'_>) {
     let mut exchange = start(&vector.offer, vector.mechanism, vector.nonce);
-    let Step::NeedCredentials { identity } = exchange.initial(Some(vector.client_first.as_bytes())) else {
+    let SaslStep::NeedCredentials { identity } =
+        exchange.on_initial_response(Some(vector.client_first.as_bytes()))
+    else {
         panic!("{}", vector.mechanism)
     };
     assert_eq!(identity.as_str(), "user@example.org");
-    let step = exchange.credentials(Ok(Found::Account(credential(vector.hash, vector.salt))));
+    let step = exchange.on_credentials(Ok(CredentialLookup::Account(credential(vector.hash, vector.salt))));
     assert_eq!(challenge(step), vector.server_first);
-    let Step::Success { identity, data } = exchange.response(vector.client_final.as_bytes()) else {
+    let SaslStep::Success { identity, data } = exchange.on_response(vector.client_final.as_bytes()) else {
         panic!("{}", vector.mechanism)
     };
     assert_eq!(identity.as_str(), "user@example.org");
     assert_eq!(data.as_deref(), Some(vector.server_final.as_bytes()));
 }
 
-fn unprotected() -> Offer {
-    let settings = Settings { downgrade_protection: false, ..Settings::default() };
+fn unprotected() -> MechanismOffer {
+    let settings = SaslSettings { downgrade_protection: false, ..SaslSettings::default() };
     let bindings = ChannelBindings::default();
-    Offer::new(&settings, DOMAIN, Security::Tls { bindings, client: None })
+    MechanismOffer::new(&settings, DOMAIN, StreamSecurity::Tls { bindings, client: None })
 }
 
 #[test]
 fn rfc_5802_section_5() {
-    check(Vector {
+    check(ScramTestVector {
         mechanism: "SCRAM-SHA-1",
-        hash: Hash::Sha1,
+        hash: HashAlgorithm::Sha1,
         offer: unprotected(),
         nonce: "3rfcNHYJY1ZVvWVs7j",
         salt: "QSXCR+Q6sek8bf92",
@@ -70,9 +72,9 @@ fn rfc_5802_section_5() {
 
 #[test]
 fn rfc_7677_section_3() {
-    check(Vector {
+    check(ScramTestVector {
         mechanism: "SCRAM-SHA-256",
-        hash: Hash::Sha256,
+        hash: HashAlgorithm::Sha256,
         offer: unprotected(),
         nonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
         salt: "W22ZaJ0SNY7soEsUEjb6gQ==",
@@ -89,15 +91,18 @@ fn rfc_7677_section_3() {
 fn xep_0474_example() {
     let nonce = "12C4CD5C-E38E-4A98-8F6D-15C38F51CCC6";
     let server_nonce = "a09117a6-ac50-4f2f-93f1-93799c2bddf6";
-    let settings = Settings { families: vec![Family::Scram(Hash::Sha1)], ..Settings::default() };
+    let settings = SaslSettings {
+        families: vec![MechanismFamily::Scram(HashAlgorithm::Sha1)],
+        ..SaslSettings::default()
+    };
     let bindings = ChannelBindings {
         tls_exporter: Some(b"THIS IS FAKE CB DATA".to_vec()),
         tls_server_end_point: Some(vec![8; 32]),
     };
-    let offer = Offer::new(&settings, DOMAIN, Security::Tls { bindings, client: None });
-    check(Vector {
+    let offer = MechanismOffer::new(&settings, DOMAIN, StreamSecurity::Tls { bindings, client: None });
+    check(ScramTestVector {
         mechanism: "SCRAM-SHA-1-PLUS",
-        hash: Hash::Sha1,
+        hash: HashAlgorithm::Sha1,
         offer,
         nonce: server_nonce,
         salt: "QSXCR+Q6sek8bf92",
@@ -117,8 +122,8 @@ fn xep_0474_example() {
 #[test]
 fn xep_0474_hash() {
     let check = |mechanisms: &[&str], bindings: &[&str], text: &str| {
-        let hash = offer_hash(Hash::Sha256, mechanisms, bindings);
-        assert!(hash.is(Hash::Sha256.digest(text.as_bytes()).as_bytes()), "{text:?}");
+        let hash = offer_hash(HashAlgorithm::Sha256, mechanisms, bindings);
+        assert!(hash.constant_time_eq(HashAlgorithm::Sha256.digest(text.as_bytes()).as_bytes()), "{text:?}");
     };
     check(&["PLAIN"], &[], "PLAIN");
     check(&["SCRAM-SHA-1", "PLAIN"], &[], "PLAIN\u{1e}SCRAM-SHA-1");

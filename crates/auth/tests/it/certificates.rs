@@ -7,8 +7,9 @@ use rcgen::{
 };
 use sha2::{Digest, Sha256, Sha384};
 use stentor_auth::{
-    CertificateError, ChannelBindings, ClientIdentities, Credential, Exchange, Found, Mechanism, Offer,
-    SaslFailure, Security, ServerNonce, ServerSecret, Settings, Step, tls_server_end_point,
+    CertificateError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, Mechanism,
+    MechanismOffer, SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret,
+    StreamSecurity, tls_server_end_point,
 };
 
 const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
@@ -24,28 +25,28 @@ fn certificate(common_name: &str, names: Vec<SanType>) -> Vec<u8> {
     params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
 }
 
-fn offer(der: &[u8]) -> Offer {
+fn offer(der: &[u8]) -> MechanismOffer {
     let client = Some(ClientIdentities::from_certificate(der, []).unwrap());
     let bindings = ChannelBindings::default();
-    Offer::new(&Settings::default(), "example.org", Security::Tls { bindings, client })
+    MechanismOffer::new(&SaslSettings::default(), "example.org", StreamSecurity::Tls { bindings, client })
 }
 
 /// Logs in by EXTERNAL, with these names in the certificate and this authorization identity. Returns the account.
 fn log_in(names: Vec<SanType>, authzid: &str) -> Result<String, SaslFailure> {
     let offer = offer(&certificate("user@example.org", names));
     let nonce = ServerNonce::from_random([0; 18]);
-    let mut exchange = Exchange::start(&offer, "EXTERNAL", nonce, &ServerSecret::new([0; 32]))?;
+    let mut exchange = SaslExchange::start(&offer, "EXTERNAL", nonce, &ServerSecret::new([0; 32]))?;
     assert_eq!(offer.mechanisms()[0], Mechanism::External);
-    match exchange.initial(Some(authzid.as_bytes())) {
-        Step::NeedCredentials { identity } => {
-            match exchange.credentials(Ok(Found::Account(Credential::default()))) {
-                Step::Success { identity: authorized, data: None } if authorized == identity => {
+    match exchange.on_initial_response(Some(authzid.as_bytes())) {
+        SaslStep::NeedCredentials { identity } => {
+            match exchange.on_credentials(Ok(CredentialLookup::Account(Credential::default()))) {
+                SaslStep::Success { identity: authorized, data: None } if authorized == identity => {
                     Ok(identity.as_str().to_owned())
                 }
                 step => panic!("{step:?}"),
             }
         }
-        Step::Failure(failure) => Err(failure),
+        SaslStep::Failure(failure) => Err(failure),
         step => panic!("{step:?}"),
     }
 }
@@ -113,12 +114,15 @@ fn missing_account_is_refused() {
     let offer = offer(&certificate("", vec![address("user@example.org")]));
     let begin = || {
         let nonce = ServerNonce::from_random([0; 18]);
-        Exchange::start(&offer, "EXTERNAL", nonce, &ServerSecret::new([0; 32])).unwrap()
+        SaslExchange::start(&offer, "EXTERNAL", nonce, &ServerSecret::new([0; 32])).unwrap()
     };
     let mut exchange = begin();
-    assert!(matches!(exchange.initial(None), Step::Challenge(data) if data.is_empty()));
-    assert!(matches!(exchange.response(b""), Step::NeedCredentials { .. }));
-    assert!(matches!(exchange.credentials(Ok(Found::nobody())), Step::Failure(SaslFailure::NotAuthorized)));
+    assert!(matches!(exchange.on_initial_response(None), SaslStep::Challenge(data) if data.is_empty()));
+    assert!(matches!(exchange.on_response(b""), SaslStep::NeedCredentials { .. }));
+    assert!(matches!(
+        exchange.on_credentials(Ok(CredentialLookup::not_found())),
+        SaslStep::Failure(SaslFailure::NotAuthorized)
+    ));
 }
 
 /// An otherName of the right type names an account only if its value is exactly one tagged UTF8String.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use stentor_auth::{
-    Credential, CredentialError, Credentials, Fault, Found, Hash, Iterations, Lookup, Salts, ServerNonce,
-    ServerSecret, limits,
+    AuthBackendError, Credential, CredentialError, CredentialFuture, CredentialLookup, CredentialSource,
+    HashAlgorithm, Iterations, Salts, ServerNonce, ServerSecret, limits,
 };
 use stentor_xmpp::BareJid;
 
@@ -20,14 +20,18 @@ fn stored_credential_is_read_back() {
     let json = derive("pencil").to_json();
     let read = Credential::from_json(&json).unwrap();
     assert_eq!(read.to_json(), json);
-    assert!([Hash::Sha1, Hash::Sha256, Hash::Sha512].into_iter().all(|hash| read.has(hash)));
+    assert!(
+        [HashAlgorithm::Sha1, HashAlgorithm::Sha256, HashAlgorithm::Sha512]
+            .into_iter()
+            .all(|hash| read.has_keys(hash))
+    );
     assert!(json.starts_with(
         r#"{"v":1,"SHA-1":{"salt":"AQEBAQEBAQEBAQEBAQEBAQ==","iterations":10000,"stored_key":""#
     ));
     assert!(json.len() < limits::CREDENTIAL_BYTES_MAX);
     assert!(!json.contains("pencil"));
     assert_eq!(Credential::default().to_json(), r#"{"v":1}"#);
-    assert!(!Credential::from_json(r#"{"v":1}"#).unwrap().has(Hash::Sha1));
+    assert!(!Credential::from_json(r#"{"v":1}"#).unwrap().has_keys(HashAlgorithm::Sha1));
 }
 
 #[test]
@@ -73,14 +77,15 @@ fn malformed_credentials_are_refused() {
     check(&"[".repeat(4_000), json);
     check(&" ".repeat(4_097), |error| matches!(error, CredentialError::TooLong));
     check(r#"{"v":2}"#, |error| matches!(error, CredentialError::Version(2)));
-    let keys_error = |error: &CredentialError| matches!(error, CredentialError::Keys(Hash::Sha1));
+    let keys_error = |error: &CredentialError| matches!(error, CredentialError::Keys(HashAlgorithm::Sha1));
     check(&keys("", "4096", &key, &key), keys_error);
     check(&keys("A", "4096", &key, &key), keys_error);
     check(&keys(&"A".repeat(172), "4096", &key, &key), keys_error);
     check(&keys("AA==", "4096", "", &key), keys_error);
     check(&keys("AA==", "4096", &key, &"A".repeat(44)), keys_error);
-    let count =
-        |error: &CredentialError| matches!(error, CredentialError::Iterations { hash: Hash::Sha1, .. });
+    let count = |error: &CredentialError| {
+        matches!(error, CredentialError::Iterations { hash: HashAlgorithm::Sha1, .. })
+    };
     for iterations in ["0", "1", "4095", "1000001", "4294967295"] {
         check(&keys("AA==", iterations, &key, &key), count);
     }
@@ -116,14 +121,14 @@ fn debug_output_shows_no_secret() {
 
 /// A directory with one account. For every other domain it reports a fault. The test uses it as a trait object, and
 /// drops it before it reads the answer.
-struct One;
+struct SingleAccountSource;
 
-impl Credentials for One {
-    fn credential(&self, account: &BareJid) -> Lookup {
+impl CredentialSource for SingleAccountSource {
+    fn credential(&self, account: &BareJid) -> CredentialFuture {
         let answer = match (account.local(), account.domain()) {
-            (_, domain) if domain != "example.org" => Err(Fault::new("no such directory")),
-            (Some("user"), _) => Ok(Found::Account(Credential::default())),
-            _ => Ok(Found::nobody()),
+            (_, domain) if domain != "example.org" => Err(AuthBackendError::new("no such directory")),
+            (Some("user"), _) => Ok(CredentialLookup::Account(Credential::default())),
+            _ => Ok(CredentialLookup::not_found()),
         };
         Box::pin(async move { answer })
     }
@@ -132,15 +137,15 @@ impl Credentials for One {
 #[test]
 fn credentials_can_be_used_as_trait_object() {
     let look_up = |account: &str| {
-        let credentials: Arc<dyn Credentials> = Arc::new(One);
-        let mut lookup = credentials.credential(&BareJid::parse(account).unwrap());
-        drop(credentials);
+        let source: Arc<dyn CredentialSource> = Arc::new(SingleAccountSource);
+        let mut lookup = source.credential(&BareJid::parse(account).unwrap());
+        drop(source);
         match lookup.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(answer) => answer.map(|found| matches!(found, Found::Account(_))),
+            Poll::Ready(answer) => answer.map(|found| matches!(found, CredentialLookup::Account(_))),
             Poll::Pending => panic!("it is ready"),
         }
     };
     assert_eq!(look_up("user@example.org"), Ok(true));
     assert_eq!(look_up("other@example.org"), Ok(false));
-    assert_eq!(look_up("user@example.net"), Err(Fault::new("no such directory")));
+    assert_eq!(look_up("user@example.net"), Err(AuthBackendError::new("no such directory")));
 }

@@ -1,43 +1,62 @@
 //! The mechanisms that the server offers, and how it announces them.
 
-use stentor_auth::{ChannelBindingType, ChannelBindings, Family, Hash, Offer, Security, Settings};
+use stentor_auth::{
+    ChannelBindingType, ChannelBindings, HashAlgorithm, MechanismFamily, MechanismOffer, SaslSettings,
+    StreamSecurity,
+};
 
-fn tls(exporter: bool, end_point: bool) -> Security {
+fn tls(exporter: bool, end_point: bool) -> StreamSecurity {
     let bindings = ChannelBindings::new(exporter.then_some([1; 32]), end_point.then(|| vec![2; 32]));
-    Security::Tls { bindings, client: None }
+    StreamSecurity::Tls { bindings, client: None }
 }
 
-fn of(families: &[Family]) -> Settings {
-    Settings { families: families.to_vec(), ..Settings::default() }
+fn settings_with(families: &[MechanismFamily]) -> SaslSettings {
+    SaslSettings { families: families.to_vec(), ..SaslSettings::default() }
 }
 
 #[test]
 fn mechanisms_are_offered_in_preferred_order() {
-    let check = |settings: &Settings, security: Security, expected: &[&str]| {
-        let offer = Offer::new(settings, "example.org", security);
+    let check = |settings: &SaslSettings, security: StreamSecurity, expected: &[&str]| {
+        let offer = MechanismOffer::new(settings, "example.org", security);
         let names: Vec<_> = offer.mechanisms().iter().map(|mechanism| mechanism.name()).collect();
         assert_eq!(names, expected, "{settings:?}");
     };
-    let default = Settings::default();
+    let default = SaslSettings::default();
     let plus = ["SCRAM-SHA-512-PLUS", "SCRAM-SHA-256-PLUS", "SCRAM-SHA-1-PLUS"];
     let bare = ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1"];
-    check(&default, Security::Clear, &[]);
+    check(&default, StreamSecurity::Clear, &[]);
     check(&default, tls(true, true), &[plus, bare].concat());
     check(&default, tls(true, false), &[plus, bare].concat());
     check(&default, tls(false, true), &[plus, bare].concat());
     check(&default, tls(false, false), &bare);
-    let settings = Settings { channel_binding: false, ..Settings::default() };
+    let settings = SaslSettings { channel_binding: false, ..SaslSettings::default() };
     check(&settings, tls(true, true), &bare);
-    let settings = of(&[Family::Scram(Hash::Sha512), Family::Scram(Hash::Sha256), Family::Plain]);
+    let settings = settings_with(&[
+        MechanismFamily::Scram(HashAlgorithm::Sha512),
+        MechanismFamily::Scram(HashAlgorithm::Sha256),
+        MechanismFamily::Plain,
+    ]);
     check(&settings, tls(false, false), &["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]);
-    check(&settings, Security::Clear, &[]);
-    check(&of(&[Family::Scram(Hash::Sha1)]), tls(true, true), &["SCRAM-SHA-1-PLUS", "SCRAM-SHA-1"]);
+    check(&settings, StreamSecurity::Clear, &[]);
+    check(
+        &settings_with(&[MechanismFamily::Scram(HashAlgorithm::Sha1)]),
+        tls(true, true),
+        &["SCRAM-SHA-1-PLUS", "SCRAM-SHA-1"],
+    );
     // RFC 6120 6.3.3: the server lists mechanisms in order of preference. The operator sets that order.
-    let settings = of(&[Family::Plain, Family::Scram(Hash::Sha1), Family::Scram(Hash::Sha512)]);
+    let settings = settings_with(&[
+        MechanismFamily::Plain,
+        MechanismFamily::Scram(HashAlgorithm::Sha1),
+        MechanismFamily::Scram(HashAlgorithm::Sha512),
+    ]);
     check(&settings, tls(false, false), &["PLAIN", "SCRAM-SHA-1", "SCRAM-SHA-512"]);
     let bound = ["PLAIN", "SCRAM-SHA-1-PLUS", "SCRAM-SHA-512-PLUS", "SCRAM-SHA-1", "SCRAM-SHA-512"];
     check(&settings, tls(true, true), &bound);
-    let settings = of(&[Family::Scram(Hash::Sha256), Family::Plain, Family::Scram(Hash::Sha1)]);
+    let settings = settings_with(&[
+        MechanismFamily::Scram(HashAlgorithm::Sha256),
+        MechanismFamily::Plain,
+        MechanismFamily::Scram(HashAlgorithm::Sha1),
+    ]);
     let bound = ["SCRAM-SHA-256-PLUS", "SCRAM-SHA-1-PLUS", "SCRAM-SHA-256", "PLAIN", "SCRAM-SHA-1"];
     check(&settings, tls(true, true), &bound);
 }
@@ -46,28 +65,28 @@ fn mechanisms_are_offered_in_preferred_order() {
 #[test]
 fn channel_bindings_are_announced_if_usable() {
     use ChannelBindingType::{TlsExporter, TlsServerEndPoint};
-    let check = |settings: &Settings, security: Security, expected: &[ChannelBindingType]| {
-        assert_eq!(Offer::new(settings, "example.org", security).channel_bindings(), expected);
+    let check = |settings: &SaslSettings, security: StreamSecurity, expected: &[ChannelBindingType]| {
+        assert_eq!(MechanismOffer::new(settings, "example.org", security).channel_bindings(), expected);
     };
-    let default = Settings::default();
+    let default = SaslSettings::default();
     check(&default, tls(true, true), &[TlsExporter, TlsServerEndPoint]);
     check(&default, tls(false, true), &[TlsServerEndPoint]);
     check(&default, tls(true, false), &[TlsExporter]);
     check(&default, tls(false, false), &[]);
-    check(&default, Security::Clear, &[]);
-    check(&Settings { channel_binding: false, ..Settings::default() }, tls(true, true), &[]);
-    check(&of(&[Family::Plain]), tls(true, true), &[]);
+    check(&default, StreamSecurity::Clear, &[]);
+    check(&SaslSettings { channel_binding: false, ..SaslSettings::default() }, tls(true, true), &[]);
+    check(&settings_with(&[MechanismFamily::Plain]), tls(true, true), &[]);
 }
 
 #[test]
 fn offer_is_written_as_stream_features() {
-    let check = |settings: Settings, security: Security, expected: &str| {
+    let check = |settings: SaslSettings, security: StreamSecurity, expected: &str| {
         let mut out = String::new();
-        Offer::new(&settings, "example.org", security).write_features(&mut out);
+        MechanismOffer::new(&settings, "example.org", security).write_features(&mut out);
         assert_eq!(out, expected);
     };
-    let settings = || of(&[Family::Scram(Hash::Sha256), Family::Plain]);
-    check(settings(), Security::Clear, "");
+    let settings = || settings_with(&[MechanismFamily::Scram(HashAlgorithm::Sha256), MechanismFamily::Plain]);
+    check(settings(), StreamSecurity::Clear, "");
     check(
         settings(),
         tls(false, false),

@@ -7,8 +7,8 @@ use sasl::common::scram::{DeriveError, ScramProvider, Sha1, Sha256};
 use sasl::common::{ChannelBinding, Password};
 use sha2::{Digest, Sha512};
 use stentor_auth::{
-    ChannelBindings, Credential, Exchange, Family, Found, Iterations, Offer, Salts, SaslFailure, Security,
-    ServerNonce, ServerSecret, Settings, Step, limits,
+    ChannelBindings, Credential, CredentialLookup, Iterations, MechanismFamily, MechanismOffer, Salts,
+    SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret, StreamSecurity, limits,
 };
 
 /// SHA-512 for SCRAM. The `sasl` crate has no provider for it.
@@ -44,34 +44,36 @@ fn credential(password: &str) -> Credential {
     Credential::derive(password, &salts, Iterations::new(limits::ITERATIONS_MIN).unwrap()).unwrap()
 }
 
-fn offer(exporter: Option<[u8; 32]>) -> Offer {
+fn offer(exporter: Option<[u8; 32]>) -> MechanismOffer {
     let bindings = ChannelBindings::new(exporter, None);
-    let mut settings = Settings::default();
-    settings.families.push(Family::Plain);
-    Offer::new(&settings, "example.org", Security::Tls { bindings, client: None })
+    let mut settings = SaslSettings::default();
+    settings.families.push(MechanismFamily::Plain);
+    MechanismOffer::new(&settings, "example.org", StreamSecurity::Tls { bindings, client: None })
 }
 
 /// Logs in to an account with the password `pencil`. Returns the account.
-fn log_in(offer: &Offer, client: &mut dyn sasl::client::Mechanism) -> Result<String, SaslFailure> {
+fn log_in(offer: &MechanismOffer, client: &mut dyn sasl::client::Mechanism) -> Result<String, SaslFailure> {
     log_in_to(&credential("pencil"), offer, client)
 }
 
 fn log_in_to(
     credential: &Credential,
-    offer: &Offer,
+    offer: &MechanismOffer,
     client: &mut dyn sasl::client::Mechanism,
 ) -> Result<String, SaslFailure> {
     let nonce = ServerNonce::from_random([5; limits::NONCE_RANDOM_BYTES]);
-    let mut exchange = Exchange::start(offer, client.name(), nonce, &ServerSecret::new([0; 32]))?;
-    let mut step = exchange.initial(Some(&client.initial()));
+    let mut exchange = SaslExchange::start(offer, client.name(), nonce, &ServerSecret::new([0; 32]))?;
+    let mut step = exchange.on_initial_response(Some(&client.initial()));
     loop {
         step = match step {
-            Step::Challenge(data) => exchange.response(&client.response(&data).unwrap()),
-            Step::NeedCredentials { .. } => exchange.credentials(Ok(Found::Account(credential.clone()))),
-            Step::Verify(check) => exchange.verified(check.run()),
-            Step::AskProvider(_) => panic!("the offer has no provider"),
-            Step::Failure(failure) => return Err(failure),
-            Step::Success { identity, data } => {
+            SaslStep::Challenge(data) => exchange.on_response(&client.response(&data).unwrap()),
+            SaslStep::NeedCredentials { .. } => {
+                exchange.on_credentials(Ok(CredentialLookup::Account(credential.clone())))
+            }
+            SaslStep::Verify(check) => exchange.on_password_verdict(check.run()),
+            SaslStep::CheckWithProvider(_) => panic!("the offer has no provider"),
+            SaslStep::Failure(failure) => return Err(failure),
+            SaslStep::Success { identity, data } => {
                 // The client checks the server's signature.
                 client.success(&data.unwrap_or_default()).unwrap();
                 return Ok(identity.as_str().to_owned());

@@ -2,26 +2,28 @@
 //!
 //! This module decides where an event goes, what happens while a slot moves, what to do when a member is lost, and
 //! who gets an answer. The server runs it with actors and sockets, the simulator with a loop. Both implement
-//! [`Driver`], and call the decisions by [`Driver::decide`]. The arbiter's data is in [`ArbiterState`].
+//! [`ArbiterDriver`], and call the decisions by [`ArbiterDriver::decide`]. The arbiter's data is in [`ArbiterState`].
 
-mod asks;
 mod broadcasts;
 mod driver;
-mod load;
+mod frame_batch;
 mod members;
 mod moving;
 mod releasing;
+mod requests;
 mod routing;
 mod state;
 mod waiting;
 
-pub use asks::{Asker, Asks};
-pub use driver::{Driver, Handed, NoRoom, Noted, Report, Timer, ToArbiter, ToEntity};
-pub use load::{Load, open, rerouted};
-pub use members::{ToMember, by_arbiter};
+pub use driver::{
+    ArbiterDriver, ArbiterReport, ArbiterTimer, MailboxResult, MetricEvent, RejectReason, ToArbiter, ToEntity,
+};
+pub use frame_batch::{FrameBatch, rerouted, unpack};
+pub use members::{ToMember, group_by_arbiter};
+pub use requests::{PendingRequests, Requester};
 pub use state::{ArbiterState, arbiter_of};
-pub(crate) use waiting::{Attaching, is_overtaken};
-pub use waiting::{HandOvers, Round};
+pub use waiting::{ArbiterBarrier, HandoverProgress};
+pub(crate) use waiting::{PendingAttachments, is_overtaken};
 
 /// The decisions of an arbiter, which its driver carries out.
 pub struct Arbiter<'a, D>(&'a mut D);

@@ -1,18 +1,21 @@
 //! Handles entities, sessions and waiting events when slots move between members.
 
-use super::driver::{Driver, Noted, Report, ToArbiter, ToEntity};
-use super::waiting::Round;
+use super::driver::{ArbiterDriver, ArbiterReport, MetricEvent, ToArbiter, ToEntity};
+use super::waiting::ArbiterBarrier;
 use super::{Arbiter, arbiter_of};
-use crate::unattended::without_session;
-use crate::wire::Source;
+use crate::detached_streams::detached_stream_events;
+use crate::wire::EventSource;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use stentor_engine::{Attach, Event, Key, MemberId, Reply, SessionKey, Slot, Table, ToSession};
+use stentor_engine::{
+    CommandReply, EntityEvent, EntityKey, MemberId, RoutingTable, SessionHandover, SessionKey, Slot,
+    ToSession,
+};
 
-impl<D: Driver> Arbiter<'_, D> {
+impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Installs a newer table. Entities of lost slots are dropped with their waiting effects, and their questions
     /// fail. Sessions attach to the next owners of their users. Waiting events are routed again.
-    pub(super) fn install(&mut self, table: Arc<Table>) {
+    pub(super) fn install_table(&mut self, table: Arc<RoutingTable>) {
         let version = table.version();
         let moved = self.0.state().slots.install(table);
         if !moved.lost.is_empty() {
@@ -20,97 +23,102 @@ impl<D: Driver> Arbiter<'_, D> {
             let state = self.0.state();
             let (number, arbiters) = (state.number, state.arbiters);
             let is_lost = |slot| moved.lost.contains(&slot) && arbiter_of(slot, arbiters) == number;
-            self.0.asks().handed_in(is_lost).into_iter().for_each(|ask| self.answer(ask, Reply::Failed));
+            self.0
+                .requests()
+                .delivered_in(is_lost)
+                .into_iter()
+                .for_each(|ask| self.deliver_reply(ask, CommandReply::Failed));
         }
         for slot in moved.lost {
-            self.0.state().retiring.forget(slot);
-            self.hand_over_unattended(slot);
+            self.0.state().retiring.remove(slot);
+            self.hand_over_detached_streams(slot);
         }
         for (key, event) in moved.declined {
-            self.0.note(Noted::Overtaken);
+            self.0.record_metric(MetricEvent::Overtaken);
             self.decline(&key, event);
         }
         for (key, event) in moved.released {
-            self.admit(Source::Member, key, event);
+            self.admit(EventSource::Member, key, event);
         }
         for (key, event) in self.0.state().returned.take(version) {
-            self.dispatch(Source::Member, key, event);
+            self.dispatch(EventSource::Member, key, event);
         }
         let now = self.0.now();
-        for (key, events) in self.0.state().unattended.moved(now, &moved.slots) {
-            self.0.note(Noted::StreamCut);
-            events.into_iter().for_each(|event| self.dispatch(Source::Member, key.clone(), event));
+        for (key, events) in self.0.state().detached_streams.on_slots_moved(now, &moved.slots) {
+            self.0.record_metric(MetricEvent::StreamInterrupted);
+            events.into_iter().for_each(|event| self.dispatch(EventSource::Member, key.clone(), event));
         }
-        self.attach_sessions(version, &moved.slots, moved.gone);
+        self.attach_sessions(version, &moved.slots, moved.removed_members);
         self.report_handed_over();
     }
 
     /// Makes the sessions of these slots attach to the next owners. All arbiters are notified once all of them have
     /// attached, and all messages that removed members had not accepted were sent again.
-    fn attach_sessions(&mut self, version: u64, slots: &HashSet<Slot>, gone: BTreeSet<MemberId>) {
+    fn attach_sessions(&mut self, version: u64, slots: &HashSet<Slot>, removed: BTreeSet<MemberId>) {
         let sessions = self.0.sessions_in(|slot| slots.contains(&slot));
         for serial in &sessions {
-            self.0.tell_session(*serial, ToSession::Reattach);
+            self.0.send_to_session(*serial, ToSession::Reattach);
         }
-        self.0.state().attaching.begin(version, sessions, gone);
-        self.tell_attached();
+        self.0.state().attaching.begin(version, sessions, removed);
+        self.notify_attached();
     }
 
     /// A session of this arbiter has attached to its user's new owner, or has ended.
-    pub fn session_attached(&mut self, serial: u64) {
-        self.0.state().attaching.done(serial);
-        self.tell_attached();
+    pub fn on_session_attached(&mut self, serial: u64) {
+        self.0.state().attaching.on_attached(serial);
+        self.notify_attached();
     }
 
     /// Notifies all arbiters behind the attachments, because some of these pass through other arbiters.
-    pub(super) fn tell_attached(&mut self) {
+    pub(super) fn notify_attached(&mut self) {
         let state = self.0.state();
         let (arbiter, arbiters, table) = (state.number, state.arbiters, state.slots.table().version());
         while let Some(version) = self.0.state().attaching.take_attached() {
             (0..arbiters)
-                .for_each(|to| self.0.to_arbiter(to, ToArbiter::Attached { arbiter, table, version }));
+                .for_each(|to| self.0.send_to_arbiter(to, ToArbiter::Attached { arbiter, table, version }));
             self.0.flush();
         }
     }
 
     /// The sessions of `arbiter` have attached up to this version. Their messages that pass through this arbiter have
     /// arrived.
-    pub(super) fn attached(&mut self, arbiter: u16, table: u64, version: u64) {
-        self.0.state().hand_overs.said(arbiter, table, version);
+    pub(super) fn on_arbiter_attached(&mut self, arbiter: u16, table: u64, version: u64) {
+        self.0.state().handovers.record(arbiter, table, version);
         self.report_handed_over();
     }
 
     fn report_handed_over(&mut self) {
         let state = self.0.state();
         let arbiter = state.number;
-        if let Some(version) = state.hand_overs.take(state.slots.table().version()) {
+        if let Some(version) = state.handovers.take_completed(state.slots.table().version()) {
             // Behind the messages that passed through this arbiter.
             self.0.flush();
-            self.0.report(Report::HandedOver { arbiter, version });
+            self.0.report(ArbiterReport::HandedOver { arbiter, version });
         }
     }
 
     /// A member cannot be reached. Sessions of its users end here, so that their clients resume where they can.
-    pub(super) fn unreachable(&mut self, member: MemberId) {
+    pub(super) fn on_member_unreachable(&mut self, member: MemberId) {
         let table = Arc::clone(self.0.state().slots.table());
         for serial in self.0.sessions_in(|slot| table.owner(slot).member == Some(member)) {
-            self.0.lose_session(serial);
+            self.0.abort_session(serial);
         }
     }
 
     /// All members have handed over their sessions of these slots.
-    pub(super) fn gathered(&mut self, slots: &[Slot]) {
+    pub(super) fn on_gathered(&mut self, slots: &[Slot]) {
         let state = self.0.state();
         let is_first = state.number == 0;
         let gathered: BTreeSet<Slot> =
-            slots.iter().copied().filter(|slot| state.slots.gathers(*slot)).collect();
-        self.0
-            .tell_entities(|key| gathered.contains(&key.slot()).then_some(ToEntity::Event(Event::Gathered)));
-        for (key, event) in self.0.state().slots.gathered(slots.iter().copied()) {
-            self.admit(Source::Member, key, event);
+            slots.iter().copied().filter(|slot| state.slots.is_gathering(*slot)).collect();
+        self.0.notify_entities(|key| {
+            gathered.contains(&key.slot()).then_some(ToEntity::Event(EntityEvent::ReattachComplete))
+        });
+        for (key, event) in self.0.state().slots.finish_gathering(slots.iter().copied()) {
+            self.admit(EventSource::Member, key, event);
         }
         if is_first {
-            self.0.wake(gathered);
+            self.0.preload(gathered);
         }
     }
 
@@ -121,53 +129,58 @@ impl<D: Driver> Arbiter<'_, D> {
         let here = slots.iter().copied().filter(|slot| arbiter_of(*slot, arbiters) == number);
         let mut begun: HashMap<Slot, usize> =
             state.slots.quiesce(here).into_iter().map(|slot| (slot, 0)).collect();
-        self.0.tell_entities(|key| {
+        self.0.notify_entities(|key| {
             *begun.get_mut(&key.slot())? += 1;
             Some(ToEntity::Retire)
         });
         let retiring = &mut self.0.state().retiring;
         begun.into_iter().for_each(|(slot, entities)| retiring.begin(slot, entities));
-        self.report_quiet();
+        self.report_quiesced();
     }
 
     /// Hands over the streams that have no session to the slot's current owner.
-    fn hand_over_unattended(&mut self, slot: Slot) {
+    fn hand_over_detached_streams(&mut self, slot: Slot) {
         let state = self.0.state();
-        for (key, stream) in state.unattended.take(slot, state.slots.table()) {
-            self.0.note(Noted::StreamMoved);
-            for event in without_session(self.0.next_session(), stream) {
-                self.admit(Source::Member, key.clone(), event);
+        for (key, stream) in state.detached_streams.take(slot, state.slots.table()) {
+            self.0.record_metric(MetricEvent::StreamMoved);
+            for event in detached_stream_events(self.0.next_session_key(), stream) {
+                self.admit(EventSource::Member, key.clone(), event);
             }
         }
     }
 
     /// An entity has ended and is no longer loaded, because its slot is to move, because it was idle, or both. If the
     /// slot is to move, `streams` has the managed streams of its clients. The slot may have moved already.
-    pub fn ended(&mut self, key: &Key, streams: Vec<(Option<SessionKey>, Attach)>) {
-        self.0.state().retiring.ended(key.slot());
-        self.report_quiet();
+    pub fn on_entity_stopped(
+        &mut self,
+        key: &EntityKey,
+        streams: Vec<(Option<SessionKey>, SessionHandover)>,
+    ) {
+        self.0.state().retiring.on_entity_stopped(key.slot());
+        self.report_quiesced();
         if streams.is_empty() {
             return;
         }
         let state = self.0.state();
-        state.unattended.retired(key, streams);
-        if !state.slots.quiesces(key.slot()) {
-            self.hand_over_unattended(key.slot());
+        state.detached_streams.retired(key, streams);
+        if !state.slots.is_quiescing(key.slot()) {
+            self.hand_over_detached_streams(key.slot());
             self.0.flush();
         }
     }
 
     /// Reports slots whose entities have ended. While effects wait for the lease, no slot is quiet.
-    pub(super) fn report_quiet(&mut self) {
+    pub(super) fn report_quiesced(&mut self) {
         let mut any = false;
         while self.0.state().stalled.is_empty()
-            && let Some(slot) = self.0.state().retiring.take_quiet()
+            && let Some(slot) = self.0.state().retiring.take_quiesced()
         {
             self.finish_broadcasts(slot);
             // Behind the messages of the slot's entities, because some of these pass through other arbiters.
             let arbiters = self.0.state().arbiters;
-            let round = Round::new(usize::from(arbiters));
-            (0..arbiters).for_each(|to| self.0.to_arbiter(to, ToArbiter::Quiet(slot, round.clone())));
+            let barrier = ArbiterBarrier::new(usize::from(arbiters));
+            (0..arbiters)
+                .for_each(|to| self.0.send_to_arbiter(to, ToArbiter::Quiesced(slot, barrier.clone())));
             any = true;
         }
         if any {
@@ -176,10 +189,10 @@ impl<D: Driver> Arbiter<'_, D> {
     }
 
     /// All messages of this slot's entities have arrived here, and were sent on.
-    pub(super) fn quiet(&mut self, slot: Slot, round: &Round) {
+    pub(super) fn on_quiesced(&mut self, slot: Slot, barrier: &ArbiterBarrier) {
         self.0.flush();
-        if round.is_last() {
-            self.0.report(Report::Quiet(slot));
+        if barrier.is_last() {
+            self.0.report(ArbiterReport::Quiesced(slot));
         }
     }
 }

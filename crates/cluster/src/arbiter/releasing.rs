@@ -1,31 +1,33 @@
 //! Sends the effects of entities, and delivers answers to those who asked.
 
-use super::asks::Whose;
-use super::driver::{Driver, Noted, Timer};
+use super::driver::{ArbiterDriver, ArbiterTimer, MetricEvent};
+use super::requests::RequestOrigin;
 use super::{Arbiter, ToMember};
-use crate::wire::Source;
+use crate::wire::EventSource;
 use bytes::Bytes;
-use stentor_engine::{Ask, Epoch, Key, MemberId, Output, Reply, Sent};
+use stentor_engine::{CommandReply, EntityKey, Epoch, MemberId, OutgoingEffect, RequestId, ShellOutput};
 
-impl<D: Driver> Arbiter<'_, D> {
+impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Carries out the outputs of an entity's shell, in order.
-    pub fn carry_out(&mut self, owner: &Key, epoch: Epoch, outputs: Vec<Output>) {
+    pub fn execute(&mut self, owner: &EntityKey, epoch: Epoch, outputs: Vec<ShellOutput>) {
         for output in outputs {
             match output {
-                Output::Write(set) => {
-                    let offer =
-                        set.leads().filter(|offer| self.takes_offers(&offer.recipient, 0).is_some()).cloned();
+                ShellOutput::Write(set) => {
+                    let offer = set
+                        .offer_made()
+                        .filter(|offer| self.epoch_for_offer(&offer.recipient, 0).is_some())
+                        .cloned();
                     self.0.write(set, offer);
                 }
-                Output::Load(queries) => self.0.ask_store(owner, epoch, queries, None),
-                Output::Timer(after, token) => {
-                    self.0.after(after, Timer::Entity(owner.clone(), epoch, token));
+                ShellOutput::Load(queries) => self.0.query_store(owner, epoch, queries, None),
+                ShellOutput::Timer(after, token) => {
+                    self.0.set_timer(after, ArbiterTimer::Entity(owner.clone(), epoch, token));
                 }
-                Output::Sent(sent) if self.0.state().stalled.is_empty() && self.0.may_release() => {
-                    self.sent(owner, epoch, sent);
+                ShellOutput::Send(sent) if self.0.state().stalled.is_empty() && self.0.may_release() => {
+                    self.release(owner, epoch, sent);
                 }
-                Output::Sent(sent) => {
-                    self.0.note(Noted::Withheld);
+                ShellOutput::Send(sent) => {
+                    self.0.record_metric(MetricEvent::Withheld);
                     self.0.state().stalled.push(owner.clone(), epoch, sent);
                 }
             }
@@ -34,11 +36,11 @@ impl<D: Driver> Arbiter<'_, D> {
 
     /// The epoch of an entity of this member, unless an offer to it could overtake an event that waits here. `version`
     /// is that of the table by which the offer was sent.
-    pub fn takes_offers(&mut self, key: &Key, version: u64) -> Option<Epoch> {
+    pub fn epoch_for_offer(&mut self, key: &EntityKey, version: u64) -> Option<Epoch> {
         let state = self.0.state();
         state
             .slots
-            .open(key.slot())
+            .open_epoch(key.slot())
             .filter(|_| state.stalled.is_empty() && version <= state.table().version())
     }
 
@@ -47,63 +49,71 @@ impl<D: Driver> Arbiter<'_, D> {
         while self.0.may_release()
             && let Some((owner, epoch, sent)) = self.0.state().stalled.pop()
         {
-            self.0.note(Noted::Released);
-            self.sent(&owner, epoch, sent);
+            self.0.record_metric(MetricEvent::Released);
+            self.release(&owner, epoch, sent);
         }
-        self.report_quiet();
+        self.report_quiesced();
     }
 
-    fn sent(&mut self, owner: &Key, epoch: Epoch, sent: Sent) {
-        match self.0.state().broadcasts.takes(owner, &sent) {
-            true => self.enqueue(owner, epoch, sent),
-            false => self.send_now(owner, epoch, sent),
+    fn release(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
+        match self.0.state().broadcasts.must_queue(owner, &effect) {
+            true => self.enqueue(owner, epoch, effect),
+            false => self.send_now(owner, epoch, effect),
         }
     }
 
-    pub(super) fn send_now(&mut self, owner: &Key, epoch: Epoch, sent: Sent) {
+    pub(super) fn send_now(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
         let slot = owner.slot();
         if self.0.state().slots.is_stale(slot, epoch) {
             // The slot has moved, and this effect comes from the entity's old mailbox.
             return;
         }
-        self.0.leaves(owner, epoch, &sent);
-        match sent {
-            Sent::Event(key, event) => self.dispatch(Source::Entity(slot, epoch), key, event),
-            Sent::Broadcast(_) => self.enqueue(owner, epoch, sent),
-            Sent::Session(session, message) => self.tell_session(owner, epoch, session, message),
-            Sent::Reply(ask, reply) => self.answer(ask, reply),
-            Sent::Query(token, queries) => self.0.ask_store(owner, epoch, queries, Some(token)),
-            Sent::Peer(order) => self.0.order(owner, epoch, order),
-            Sent::Derive(token, password) => self.0.derive(owner, epoch, token, password),
-            Sent::Call(request) => self.0.note(Noted::Called(request)),
-            Sent::Unreadable(value) => self.0.note(Noted::Unreadable(owner.clone(), value)),
-            Sent::LimitReached(text) => self.0.note(Noted::LimitReached(owner.clone(), text)),
-            Sent::Reported(report) => self.0.note(Noted::Reported(report)),
+        self.0.on_effect_sent(owner, epoch, &effect);
+        match effect {
+            OutgoingEffect::Event(key, event) => self.dispatch(EventSource::Entity(slot, epoch), key, event),
+            OutgoingEffect::Broadcast(_) => self.enqueue(owner, epoch, effect),
+            OutgoingEffect::Session(session, message) => self.send_to_session(owner, epoch, session, message),
+            OutgoingEffect::Reply(ask, reply) => self.deliver_reply(ask, reply),
+            OutgoingEffect::Query(token, queries) => self.0.query_store(owner, epoch, queries, Some(token)),
+            OutgoingEffect::Peer(order) => self.0.send_peer_command(owner, epoch, order),
+            OutgoingEffect::DeriveKeys(token, password) => self.0.derive_keys(owner, epoch, token, password),
+            OutgoingEffect::Call(request) => self.0.record_metric(MetricEvent::ServerCall(request)),
+            OutgoingEffect::Unreadable(value) => {
+                self.0.record_metric(MetricEvent::Unreadable(owner.clone(), value))
+            }
+            OutgoingEffect::LimitReached(text) => {
+                self.0.record_metric(MetricEvent::LimitReached(owner.clone(), text))
+            }
+            OutgoingEffect::AbuseReport(report) => self.0.record_metric(MetricEvent::Reported(report)),
         }
     }
 
     /// Delivers an entity's answer to the asker, in this process or at another member.
-    pub(super) fn answer(&mut self, ask: Ask, reply: Reply) {
-        match self.0.asks().take(ask) {
-            Some(Whose::Here(asker)) => self.0.reply(asker, reply),
-            Some(Whose::Member(member, ask)) => self.0.to_member(member, ToMember::Reply(ask, reply)),
+    pub(super) fn deliver_reply(&mut self, request_id: RequestId, reply: CommandReply) {
+        match self.0.requests().take(request_id) {
+            Some(RequestOrigin::Local(requester)) => self.0.reply(requester, reply),
+            Some(RequestOrigin::Member(member, request_id)) => {
+                self.0.send_to_member(member, ToMember::Reply(request_id, reply))
+            }
             None => {}
         }
     }
 
-    /// Asks another member a question that is for the member itself. If too many questions are open, `asker` is
+    /// Asks another member a question that is for the member itself. If too many questions are open, `requester` is
     /// dropped.
-    pub fn ask_member(&mut self, member: MemberId, asker: D::Asker, question: Bytes) {
-        if let Some(ask) = self.0.asks().enter(asker) {
-            self.0.asks().went_to(ask, Some(member));
-            self.0.to_member(member, ToMember::Question(ask, question));
+    pub fn send_member_request(&mut self, member: MemberId, requester: D::Requester, request: Bytes) {
+        if let Some(ask) = self.0.requests().register(requester) {
+            self.0.requests().set_responder(ask, Some(member));
+            self.0.send_to_member(member, ToMember::Request(ask, request));
         }
     }
 
     /// Another member has answered, or the question could not be sent.
-    pub(super) fn answered(&mut self, ask: Ask, answer: Option<Bytes>) {
-        if let (Some(Whose::Here(asker)), Some(answer)) = (self.0.asks().take(ask), answer) {
-            self.0.answer(asker, answer);
+    pub(super) fn on_member_response(&mut self, request_id: RequestId, answer: Option<Bytes>) {
+        if let (Some(RequestOrigin::Local(requester)), Some(answer)) =
+            (self.0.requests().take(request_id), answer)
+        {
+            self.0.deliver_member_response(requester, answer);
         }
     }
 }

@@ -1,47 +1,47 @@
 //! The data of an arbiter.
 
-use super::broadcasts::Broadcasts;
-use super::waiting::{Attaching, HandOvers, Retiring, Returned, Stalled};
-use crate::Slots;
-use crate::unattended::Unattended;
+use super::broadcasts::BroadcastQueues;
+use super::waiting::{HandoverProgress, PendingAttachments, RetiringSlots, ReturnedEvents, StalledEffects};
+use crate::SlotRouter;
+use crate::detached_streams::DetachedStreams;
 use std::sync::Arc;
-use stentor_engine::{MemberId, Slot, Table};
+use stentor_engine::{MemberId, RoutingTable, Slot};
 
 /// The arbiter's copy of the routing table, the events that wait for it, and the sessions that are to be handed over.
 #[derive(Debug)]
 pub struct ArbiterState {
     pub(super) number: u16,
     pub(super) arbiters: u16,
-    pub(super) slots: Slots,
-    pub(super) attaching: Attaching,
+    pub(super) slots: SlotRouter,
+    pub(super) attaching: PendingAttachments,
     /// The arbiters' reports about their sessions.
-    pub(super) hand_overs: HandOvers,
-    pub(super) retiring: Retiring,
-    pub(super) unattended: Unattended,
+    pub(super) handovers: HandoverProgress,
+    pub(super) retiring: RetiringSlots,
+    pub(super) detached_streams: DetachedStreams,
     /// True if the timer is set that removes the records of old sessions.
-    pub(super) is_forgetting: bool,
-    pub(super) stalled: Stalled,
-    pub(super) broadcasts: Broadcasts,
+    pub(super) is_expiry_scheduled: bool,
+    pub(super) stalled: StalledEffects,
+    pub(super) broadcasts: BroadcastQueues,
     /// Events that wait for a newer table, also those from other arbiters.
-    pub(super) returned: Returned,
+    pub(super) returned: ReturnedEvents,
 }
 
 impl ArbiterState {
     /// The data of arbiter `number` of `arbiters`. `table` is the first table, in which every slot of this member is
     /// open.
-    pub fn new(number: u16, arbiters: u16, me: MemberId, table: Arc<Table>) -> Self {
+    pub fn new(number: u16, arbiters: u16, me: MemberId, table: Arc<RoutingTable>) -> Self {
         Self {
             number,
             arbiters,
-            slots: Slots::new(me, table),
-            attaching: Attaching::default(),
-            hand_overs: HandOvers::new(usize::from(arbiters)),
-            retiring: Retiring::default(),
-            unattended: Unattended::default(),
-            is_forgetting: false,
-            stalled: Stalled::default(),
-            broadcasts: Broadcasts::default(),
-            returned: Returned::default(),
+            slots: SlotRouter::new(me, table),
+            attaching: PendingAttachments::default(),
+            handovers: HandoverProgress::new(usize::from(arbiters)),
+            retiring: RetiringSlots::default(),
+            detached_streams: DetachedStreams::default(),
+            is_expiry_scheduled: false,
+            stalled: StalledEffects::default(),
+            broadcasts: BroadcastQueues::default(),
+            returned: ReturnedEvents::default(),
         }
     }
 
@@ -61,7 +61,7 @@ impl ArbiterState {
     }
 
     /// The table as this arbiter knows it.
-    pub fn table(&self) -> &Arc<Table> {
+    pub fn table(&self) -> &Arc<RoutingTable> {
         self.slots.table()
     }
 }

@@ -7,15 +7,17 @@ use core::time::Duration;
 use foca::{Notification, PeriodicParams, Runtime, Timer};
 use std::collections::BinaryHeap;
 
-use super::identity::Identity;
+use super::identity::GossipIdentity;
 use super::{PREFIX_BYTES, seal};
-use crate::limits::{GOSSIP_DATAGRAM_BYTES_MAX, GOSSIP_PROBE, GOSSIP_PROBE_ANSWER, GOSSIP_SUSPICION};
+use crate::limits::{
+    GOSSIP_DATAGRAM_BYTES_MAX, GOSSIP_PROBE_INTERVAL, GOSSIP_PROBE_TIMEOUT, GOSSIP_SUSPICION_TIMEOUT,
+};
 
 const MESSAGE_BYTES_MAX: NonZeroUsize =
     NonZeroUsize::new(GOSSIP_DATAGRAM_BYTES_MAX - seal::OVERHEAD_BYTES - PREFIX_BYTES).unwrap();
 
 /// How long a dead member is remembered. Another member may still report it as alive during that time.
-const REMEMBER_DOWN: Duration = Duration::from_secs(3_600);
+const DOWN_MEMBER_TTL: Duration = Duration::from_secs(3_600);
 
 /// foca's settings for a cluster of this size. Only the number of times that news is passed on depends on the size.
 pub(super) fn config(members: usize) -> foca::Config {
@@ -23,11 +25,11 @@ pub(super) fn config(members: usize) -> foca::Config {
     // below this number.
     let rounds = usize::BITS - members.leading_zeros() + 4;
     foca::Config {
-        probe_period: GOSSIP_PROBE,
-        probe_rtt: GOSSIP_PROBE_ANSWER,
-        suspect_to_down_after: GOSSIP_SUSPICION,
+        probe_period: GOSSIP_PROBE_INTERVAL,
+        probe_rtt: GOSSIP_PROBE_TIMEOUT,
+        suspect_to_down_after: GOSSIP_SUSPICION_TIMEOUT,
         max_transmissions: u8::try_from(rounds).ok().and_then(NonZeroU8::new).unwrap_or(NonZeroU8::MAX),
-        remove_down_after: Some(REMEMBER_DOWN),
+        remove_down_after: Some(DOWN_MEMBER_TTL),
         max_packet_size: MESSAGE_BYTES_MAX,
         notify_down_members: true,
         // `Gossip` itself announces this member to the members of the routing table.
@@ -43,38 +45,38 @@ pub(super) fn config(members: usize) -> foca::Config {
 
 /// foca's timers by time. Timers of the same time are in foca's own order.
 #[derive(Debug, Default)]
-pub(super) struct Timers {
-    heap: BinaryHeap<Reverse<(Duration, Timer<Identity>)>>,
+pub(super) struct FocaTimers {
+    heap: BinaryHeap<Reverse<(Duration, Timer<GossipIdentity>)>>,
 }
 
-impl Timers {
-    pub(super) fn due(&self) -> Option<Duration> {
+impl FocaTimers {
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
         self.heap.peek().map(|Reverse((due, _))| *due)
     }
 
     /// The next timer that is due.
-    pub(super) fn take(&mut self, now: Duration) -> Option<Timer<Identity>> {
-        self.due().filter(|due| *due <= now)?;
+    pub(super) fn pop_due(&mut self, now: Duration) -> Option<Timer<GossipIdentity>> {
+        self.next_deadline().filter(|due| *due <= now)?;
         self.heap.pop().map(|Reverse((_, timer))| timer)
     }
 }
 
 /// Collects the messages and timers that foca requests during one call.
-pub(super) struct Collect<'a> {
+pub(super) struct FocaRuntime<'a> {
     pub(super) now: Duration,
-    pub(super) timers: &'a mut Timers,
+    pub(super) timers: &'a mut FocaTimers,
     pub(super) sends: Vec<(SocketAddr, Vec<u8>)>,
 }
 
-impl Runtime<Identity> for Collect<'_> {
+impl Runtime<GossipIdentity> for FocaRuntime<'_> {
     /// Ignored, because `Gossip` compares foca's whole list of members instead.
-    fn notify(&mut self, _: Notification<'_, Identity>) {}
+    fn notify(&mut self, _: Notification<'_, GossipIdentity>) {}
 
-    fn send_to(&mut self, to: Identity, data: &[u8]) {
+    fn send_to(&mut self, to: GossipIdentity, data: &[u8]) {
         self.sends.push((to.address, data.to_vec()));
     }
 
-    fn submit_after(&mut self, event: Timer<Identity>, after: Duration) {
+    fn submit_after(&mut self, event: Timer<GossipIdentity>, after: Duration) {
         self.timers.heap.push(Reverse((self.now + after, event)));
     }
 }

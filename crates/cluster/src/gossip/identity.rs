@@ -10,7 +10,7 @@ use stentor_engine::MemberId;
 
 /// A member as gossip knows it. The cluster need not be named: a datagram of another cluster cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
+pub(super) struct GossipIdentity {
     /// The id of the member's incarnation.
     pub(super) member: MemberId,
     /// The address at which it receives datagrams.
@@ -19,14 +19,14 @@ pub(super) struct Identity {
     pub(super) generation: u32,
 }
 
-impl Identity {
+impl GossipIdentity {
     /// The IPv6 scope is removed. It means nothing on another machine, and one address would look like two.
     pub(super) fn new(member: MemberId, address: SocketAddr) -> Self {
         Self { member, address: SocketAddr::new(address.ip(), address.port()), generation: 0 }
     }
 }
 
-impl foca::Identity for Identity {
+impl foca::Identity for GossipIdentity {
     type Addr = SocketAddr;
 
     fn renew(&self) -> Option<Self> {
@@ -46,7 +46,7 @@ impl foca::Identity for Identity {
 
 /// Why a message cannot be read or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum CodecError {
+pub(super) enum GossipCodecError {
     /// The message ends too early, or has an unknown value.
     #[error("malformed")]
     Malformed,
@@ -69,12 +69,16 @@ const TURN_UNDEAD: u8 = 11;
 
 /// Reads and writes foca's messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Codec;
+pub(super) struct GossipCodec;
 
-impl foca::Codec<Identity> for Codec {
-    type Error = CodecError;
+impl foca::Codec<GossipIdentity> for GossipCodec {
+    type Error = GossipCodecError;
 
-    fn encode_header(&mut self, header: &Header<Identity>, buf: impl BufMut) -> Result<(), CodecError> {
+    fn encode_header(
+        &mut self,
+        header: &Header<GossipIdentity>,
+        buf: impl BufMut,
+    ) -> Result<(), GossipCodecError> {
         let mut bytes = Vec::with_capacity(64);
         write_identity(&header.src, &mut bytes);
         bytes.put_u16(header.src_incarnation);
@@ -83,39 +87,43 @@ impl foca::Codec<Identity> for Codec {
         put(&bytes, buf)
     }
 
-    fn decode_header(&mut self, mut buf: impl Buf) -> Result<Header<Identity>, CodecError> {
+    fn decode_header(&mut self, mut buf: impl Buf) -> Result<Header<GossipIdentity>, GossipCodecError> {
         Ok(Header {
             src: read_identity(&mut buf)?,
-            src_incarnation: buf.try_get_u16().map_err(|_| CodecError::Malformed)?,
+            src_incarnation: buf.try_get_u16().map_err(|_| GossipCodecError::Malformed)?,
             dst: read_identity(&mut buf)?,
             message: read_message(&mut buf)?,
         })
     }
 
-    fn encode_member(&mut self, member: &Member<Identity>, buf: impl BufMut) -> Result<(), CodecError> {
+    fn encode_member(
+        &mut self,
+        member: &Member<GossipIdentity>,
+        buf: impl BufMut,
+    ) -> Result<(), GossipCodecError> {
         let mut bytes = Vec::with_capacity(40);
         write_member(member, &mut bytes);
         put(&bytes, buf)
     }
 
-    fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<Identity>, CodecError> {
+    fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<GossipIdentity>, GossipCodecError> {
         read_member(&mut buf)
     }
 }
 
-fn put(bytes: &[u8], mut buf: impl BufMut) -> Result<(), CodecError> {
+fn put(bytes: &[u8], mut buf: impl BufMut) -> Result<(), GossipCodecError> {
     if buf.remaining_mut() < bytes.len() {
-        return Err(CodecError::NoRoom);
+        return Err(GossipCodecError::NoRoom);
     }
     buf.put_slice(bytes);
     Ok(())
 }
 
-fn byte(buf: &mut impl Buf) -> Result<u8, CodecError> {
-    buf.try_get_u8().map_err(|_| CodecError::Malformed)
+fn byte(buf: &mut impl Buf) -> Result<u8, GossipCodecError> {
+    buf.try_get_u8().map_err(|_| GossipCodecError::Malformed)
 }
 
-pub(super) fn write_identity(identity: &Identity, out: &mut Vec<u8>) {
+pub(super) fn write_identity(identity: &GossipIdentity, out: &mut Vec<u8>) {
     out.put_u64(identity.member.0);
     out.put_u32(identity.generation);
     match identity.address.ip() {
@@ -131,20 +139,20 @@ pub(super) fn write_identity(identity: &Identity, out: &mut Vec<u8>) {
     out.put_u16(identity.address.port());
 }
 
-pub(super) fn read_identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
-    let malformed = |_| CodecError::Malformed;
+pub(super) fn read_identity(buf: &mut impl Buf) -> Result<GossipIdentity, GossipCodecError> {
+    let malformed = |_| GossipCodecError::Malformed;
     let member = MemberId(buf.try_get_u64().map_err(malformed)?);
     let generation = buf.try_get_u32().map_err(malformed)?;
     let ip = match byte(buf)? {
         4 => IpAddr::V4(Ipv4Addr::from_bits(buf.try_get_u32().map_err(malformed)?)),
         6 => IpAddr::V6(Ipv6Addr::from_bits(buf.try_get_u128().map_err(malformed)?)),
-        _ => return Err(CodecError::Malformed),
+        _ => return Err(GossipCodecError::Malformed),
     };
     let address = SocketAddr::new(ip, buf.try_get_u16().map_err(malformed)?);
-    Ok(Identity { member, address, generation })
+    Ok(GossipIdentity { member, address, generation })
 }
 
-pub(super) fn write_member(member: &Member<Identity>, out: &mut Vec<u8>) {
+pub(super) fn write_member(member: &Member<GossipIdentity>, out: &mut Vec<u8>) {
     write_identity(member.id(), out);
     out.put_u16(member.incarnation());
     out.put_u8(match member.state() {
@@ -154,19 +162,19 @@ pub(super) fn write_member(member: &Member<Identity>, out: &mut Vec<u8>) {
     });
 }
 
-pub(super) fn read_member(buf: &mut impl Buf) -> Result<Member<Identity>, CodecError> {
+pub(super) fn read_member(buf: &mut impl Buf) -> Result<Member<GossipIdentity>, GossipCodecError> {
     let identity = read_identity(buf)?;
-    let incarnation = buf.try_get_u16().map_err(|_| CodecError::Malformed)?;
+    let incarnation = buf.try_get_u16().map_err(|_| GossipCodecError::Malformed)?;
     let state = match byte(buf)? {
         1 => State::Alive,
         2 => State::Suspect,
         3 => State::Down,
-        _ => return Err(CodecError::Malformed),
+        _ => return Err(GossipCodecError::Malformed),
     };
     Ok(Member::new(identity, incarnation, state))
 }
 
-fn write_message(message: &Message<Identity>, out: &mut Vec<u8>) {
+fn write_message(message: &Message<GossipIdentity>, out: &mut Vec<u8>) {
     match message {
         Message::Ping(number) => out.put_slice(&[PING, *number]),
         Message::Ack(number) => out.put_slice(&[ACK, *number]),
@@ -188,12 +196,12 @@ fn write_message(message: &Message<Identity>, out: &mut Vec<u8>) {
     }
 }
 
-fn write_indirect(kind: u8, other: &Identity, number: u8, out: &mut Vec<u8>) {
+fn write_indirect(kind: u8, other: &GossipIdentity, number: u8, out: &mut Vec<u8>) {
     out.put_slice(&[kind, number]);
     write_identity(other, out);
 }
 
-fn read_message(buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
+fn read_message(buf: &mut impl Buf) -> Result<Message<GossipIdentity>, GossipCodecError> {
     Ok(match byte(buf)? {
         PING => Message::Ping(byte(buf)?),
         ACK => Message::Ack(byte(buf)?),
@@ -218,7 +226,7 @@ fn read_message(buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
         GOSSIP => Message::Gossip,
         BROADCAST => Message::Broadcast,
         TURN_UNDEAD => Message::TurnUndead,
-        _ => return Err(CodecError::Malformed),
+        _ => return Err(GossipCodecError::Malformed),
     })
 }
 
@@ -227,12 +235,12 @@ mod tests {
     use super::*;
     use foca::{Codec as _, Identity as _};
 
-    fn identity(member: u64, address: &str) -> Identity {
-        Identity::new(MemberId(member), address.parse().unwrap())
+    fn identity(member: u64, address: &str) -> GossipIdentity {
+        GossipIdentity::new(MemberId(member), address.parse().unwrap())
     }
 
     /// A message of each kind. Some of them name another member.
-    fn messages(named: &Identity) -> [Message<Identity>; 11] {
+    fn messages(named: &GossipIdentity) -> [Message<GossipIdentity>; 11] {
         [
             Message::Ping(7),
             Message::Ack(255),
@@ -255,12 +263,12 @@ mod tests {
         for message in messages(&c) {
             let header = Header { src: a.clone(), src_incarnation: 9, dst: b.clone(), message };
             let mut bytes = Vec::new();
-            Codec.encode_header(&header, &mut bytes).unwrap();
-            assert_eq!(Codec.decode_header(&bytes[..]), Ok(header.clone()));
+            GossipCodec.encode_header(&header, &mut bytes).unwrap();
+            assert_eq!(GossipCodec.decode_header(&bytes[..]), Ok(header.clone()));
             for end in 0..bytes.len() {
                 assert_eq!(
-                    Codec.decode_header(&bytes[..end]),
-                    Err(CodecError::Malformed),
+                    GossipCodec.decode_header(&bytes[..end]),
+                    Err(GossipCodecError::Malformed),
                     "{header:?} {end}"
                 );
             }
@@ -291,7 +299,7 @@ mod tests {
         for (message, tail) in messages(&a).into_iter().zip(tails) {
             let header = Header { src: a.clone(), src_incarnation: 9, dst: b.clone(), message };
             let mut bytes = Vec::new();
-            Codec.encode_header(&header, &mut bytes).unwrap();
+            GossipCodec.encode_header(&header, &mut bytes).unwrap();
             assert_eq!(bytes, [addresses.clone(), tail].concat(), "{header:?}");
         }
     }
@@ -300,7 +308,7 @@ mod tests {
     fn member_without_room_leaves_the_buffer_empty() {
         let mut bytes = Vec::new();
         let member = Member::alive(identity(1, "10.0.0.1:5270"));
-        assert_eq!(Codec.encode_member(&member, (&mut bytes).limit(20)), Err(CodecError::NoRoom));
+        assert_eq!(GossipCodec.encode_member(&member, (&mut bytes).limit(20)), Err(GossipCodecError::NoRoom));
         assert!(bytes.is_empty());
     }
 

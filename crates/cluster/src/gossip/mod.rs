@@ -15,9 +15,9 @@
 
 mod foca_runtime;
 mod identity;
+mod member_list;
 mod replay;
 mod seal;
-mod swap;
 
 use bytes::{Buf, Bytes};
 use chacha20::ChaCha20Rng;
@@ -26,17 +26,18 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use foca::{Foca, NoCustomBroadcast, State};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{MemberId, Table};
+use stentor_engine::{MemberId, RoutingTable};
 
 use crate::limits::{
-    GOSSIP_ANNOUNCE_ALONE, GOSSIP_ANNOUNCE_MISSING, GOSSIP_ANNOUNCE_MISSING_MAX, GOSSIP_SWAP,
+    GOSSIP_ANNOUNCE_ALONE_INTERVAL, GOSSIP_ANNOUNCE_MISSING_INTERVAL, GOSSIP_ANNOUNCE_MISSING_MAX,
+    GOSSIP_SYNC_INTERVAL,
 };
-use crate::{Hint, PeerMessage};
-use foca_runtime::{Timers, config};
-use identity::{Codec, Identity, read_identity};
-use replay::Replay;
-pub use seal::{GossipKeys, GossipSeal};
-use swap::Swap;
+use crate::{GossipHint, PeerMessage};
+use foca_runtime::{FocaTimers, config};
+use identity::{GossipCodec, GossipIdentity, read_identity};
+use member_list::MemberList;
+use replay::ReplayFilter;
+pub use seal::{GossipCipher, GossipKeys};
 
 /// Bytes of a plaintext before foca's message.
 const PREFIX_BYTES: usize = 16;
@@ -66,7 +67,7 @@ pub enum GossipOutput {
     },
     /// Send a message to a member, over the link. Without a link it is dropped, because another message follows in
     /// seconds.
-    Tell(MemberId, PeerMessage),
+    SendOnLink(MemberId, PeerMessage),
     /// Gossip has news.
     Event(GossipEvent),
 }
@@ -81,7 +82,7 @@ pub enum GossipEvent {
     /// The member is dead, or has left.
     Down(MemberId),
     /// The member has a later version of the table than this one. Repeated for each datagram that shows it.
-    Newer {
+    NewerTable {
         /// The member.
         member: MemberId,
         /// Its version of the table.
@@ -92,10 +93,10 @@ pub enum GossipEvent {
 impl GossipEvent {
     /// The hint for the steward, if any. There is none for members that are alive or dead for good, because their
     /// leases show that as well.
-    pub fn hint(self) -> Option<Hint> {
+    pub fn hint(self) -> Option<GossipHint> {
         match self {
-            Self::Suspected(member) => Some(Hint::Suspected(member)),
-            Self::Newer { version, .. } => Some(Hint::Version(version)),
+            Self::Suspected(member) => Some(GossipHint::Suspected(member)),
+            Self::NewerTable { version, .. } => Some(GossipHint::Version(version)),
             Self::Up(_) | Self::Down(_) => None,
         }
     }
@@ -103,7 +104,7 @@ impl GossipEvent {
 
 /// Why a datagram or a list of members was refused. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Refusal {
+pub enum GossipError {
     /// It is too short or too long, or its message cannot be read.
     Malformed,
     /// It has another version of the format.
@@ -115,18 +116,18 @@ pub enum Refusal {
     /// It was accepted before.
     Replayed,
     /// The sender has left the table, or there are more senders than a cluster can have.
-    Stranger,
+    UnknownSender,
     /// foca did not accept it.
     Unexpected,
 }
 
 /// The gossip of one member. See the module's documentation.
 pub struct Gossip {
-    foca: Foca<Identity, Codec, ChaCha20Rng, NoCustomBroadcast>,
-    timers: Timers,
-    seal: GossipSeal,
-    chance: ChaCha20Rng,
-    replay: Replay,
+    foca: Foca<GossipIdentity, GossipCodec, ChaCha20Rng, NoCustomBroadcast>,
+    timers: FocaTimers,
+    seal: GossipCipher,
+    rng: ChaCha20Rng,
+    replay: ReplayFilter,
     /// The number of the last datagram.
     number: u64,
     version: u64,
@@ -137,8 +138,8 @@ pub struct Gossip {
     /// The members that were reported as alive, and whether each is suspected.
     view: BTreeMap<MemberId, bool>,
     announce_at: Duration,
-    swap_at: Duration,
-    refusals: BTreeMap<Refusal, u64>,
+    sync_at: Duration,
+    rejections: BTreeMap<GossipError, u64>,
 }
 
 /// Shows the identity and the list of members, but no keys.
@@ -155,19 +156,19 @@ impl Gossip {
     /// A member that knows no other one yet. The clock of `now` must continue while the system sleeps and when the
     /// program restarts. `seed` must be real randomness, and be used once.
     pub fn new(config: GossipConfig, seed: [u8; 32], now: Duration) -> Self {
-        let mut chance = ChaCha20Rng::from_seed(seed);
+        let mut rng = ChaCha20Rng::from_seed(seed);
         let mut choices = [0; 32];
-        chance.fill_bytes(&mut choices);
-        let identity = Identity::new(config.member, config.address);
-        let foca = Foca::new(identity, foca_runtime::config(1), ChaCha20Rng::from_seed(choices), Codec);
+        rng.fill_bytes(&mut choices);
+        let identity = GossipIdentity::new(config.member, config.address);
+        let foca = Foca::new(identity, foca_runtime::config(1), ChaCha20Rng::from_seed(choices), GossipCodec);
         // A random delay, so that members which start together do not exchange their lists together.
-        let phase = GOSSIP_SWAP * (chance.next_u32() >> 16) / (1 << 16);
+        let phase = GOSSIP_SYNC_INTERVAL * (rng.next_u32() >> 16) / (1 << 16);
         Self {
             foca,
-            timers: Timers::default(),
-            seal: GossipSeal::new(&config.cluster, config.keys),
-            chance,
-            replay: Replay::default(),
+            timers: FocaTimers::default(),
+            seal: GossipCipher::new(&config.cluster, config.keys),
+            rng,
+            replay: ReplayFilter::default(),
             // The time in microseconds, so that the numbers still grow if the program restarts with the same
             // incarnation.
             number: u64::try_from(now.as_micros()).unwrap_or(0),
@@ -176,13 +177,13 @@ impl Gossip {
             highest: MemberId(0),
             view: BTreeMap::new(),
             announce_at: now,
-            swap_at: now + phase,
-            refusals: BTreeMap::new(),
+            sync_at: now + phase,
+            rejections: BTreeMap::new(),
         }
     }
 
     /// Installs a newer table. It shows the members to announce to, and those that have left.
-    pub fn table(&mut self, table: &Table, now: Duration) {
+    pub fn set_table(&mut self, table: &RoutingTable, now: Duration) {
         let ours = self.foca.identity().member;
         self.version = table.version();
         let others = table.members().iter().filter(|(id, _)| **id != ours);
@@ -200,9 +201,14 @@ impl Gossip {
         self.seal.set_keys(keys);
     }
 
-    /// When [`Gossip::time`] must be called next.
-    pub fn due(&self) -> Duration {
-        self.timers.due().into_iter().chain([self.announce_at, self.swap_at]).min().unwrap_or(self.swap_at)
+    /// When [`Gossip::handle_timeout`] must be called next.
+    pub fn next_deadline(&self) -> Duration {
+        self.timers
+            .next_deadline()
+            .into_iter()
+            .chain([self.announce_at, self.sync_at])
+            .min()
+            .unwrap_or(self.sync_at)
     }
 
     /// The members that seem to be alive, including suspected ones.
@@ -211,48 +217,54 @@ impl Gossip {
     }
 
     /// The number of refused datagrams and lists, by reason.
-    pub fn refusals(&self) -> &BTreeMap<Refusal, u64> {
-        &self.refusals
+    pub fn rejections(&self) -> &BTreeMap<GossipError, u64> {
+        &self.rejections
     }
 
     /// Does everything that is due at `now`.
-    pub fn time(&mut self, now: Duration, out: &mut Vec<GossipOutput>) {
-        while let Some(timer) = self.timers.take(now) {
+    pub fn handle_timeout(&mut self, now: Duration, out: &mut Vec<GossipOutput>) {
+        while let Some(timer) = self.timers.pop_due(now) {
             // After an error, the next timer tries again.
             self.with_foca(now, out, |foca, runtime| foca.handle_timer(timer, runtime)).ok();
         }
         if self.announce_at <= now {
             self.announce(now, out);
         }
-        if self.swap_at <= now {
-            self.swap_at = now + GOSSIP_SWAP;
-            if let Some(peer) = self.any_alive() {
-                out.push(GossipOutput::Tell(peer, self.membership_message(true)));
+        if self.sync_at <= now {
+            self.sync_at = now + GOSSIP_SYNC_INTERVAL;
+            if let Some(peer) = self.random_alive_member() {
+                out.push(GossipOutput::SendOnLink(peer, self.membership_message(true)));
             }
         }
-        self.tell_changes(out);
+        self.report_changes(out);
     }
 
     /// Handles a datagram from any address.
-    pub fn datagram(&mut self, now: Duration, datagram: &[u8], out: &mut Vec<GossipOutput>) {
-        let result = self.take(now, datagram, out);
-        self.count(result);
-        self.tell_changes(out);
+    pub fn handle_datagram(&mut self, now: Duration, datagram: &[u8], out: &mut Vec<GossipOutput>) {
+        let result = self.try_handle_datagram(now, datagram, out);
+        self.count_rejection(result);
+        self.report_changes(out);
     }
 
     /// Handles the content of another member's [`PeerMessage::Membership`].
-    pub fn membership(&mut self, now: Duration, from: MemberId, bytes: &[u8], out: &mut Vec<GossipOutput>) {
-        let result = Swap::read(bytes).and_then(|swap| {
-            if swap.wants_answer {
-                out.push(GossipOutput::Tell(from, self.membership_message(false)));
+    pub fn handle_membership(
+        &mut self,
+        now: Duration,
+        from: MemberId,
+        bytes: &[u8],
+        out: &mut Vec<GossipOutput>,
+    ) {
+        let result = MemberList::read(bytes).and_then(|member_list| {
+            if member_list.wants_response {
+                out.push(GossipOutput::SendOnLink(from, self.membership_message(false)));
             }
             let gone = |id| self.has_left(id);
             let members: Vec<_> =
-                swap.members.into_iter().filter(|member| !gone(member.id().member)).collect();
+                member_list.members.into_iter().filter(|member| !gone(member.id().member)).collect();
             self.with_foca(now, out, |foca, runtime| foca.apply_many(members.into_iter(), true, runtime))
         });
-        self.count(result);
-        self.tell_changes(out);
+        self.count_rejection(result);
+        self.report_changes(out);
     }
 
     /// Tells some other members that this one leaves. The `Gossip` is useless afterwards.
@@ -260,19 +272,24 @@ impl Gossip {
         self.with_foca(now, out, |foca, runtime| foca.leave_cluster(runtime)).ok();
     }
 
-    fn take(&mut self, now: Duration, datagram: &[u8], out: &mut Vec<GossipOutput>) -> Result<(), Refusal> {
+    fn try_handle_datagram(
+        &mut self,
+        now: Duration,
+        datagram: &[u8],
+        out: &mut Vec<GossipOutput>,
+    ) -> Result<(), GossipError> {
         let plaintext = self.seal.open(datagram)?;
         let mut rest = plaintext.as_slice();
-        let number = rest.try_get_u64().map_err(|_| Refusal::Malformed)?;
-        let version = rest.try_get_u64().map_err(|_| Refusal::Malformed)?;
-        let sender = read_identity(&mut &*rest).map_err(|_| Refusal::Malformed)?.member;
+        let number = rest.try_get_u64().map_err(|_| GossipError::Malformed)?;
+        let version = rest.try_get_u64().map_err(|_| GossipError::Malformed)?;
+        let sender = read_identity(&mut &*rest).map_err(|_| GossipError::Malformed)?.member;
         if self.has_left(sender) {
-            return Err(Refusal::Stranger);
+            return Err(GossipError::UnknownSender);
         }
-        self.replay.take(sender, number)?;
+        self.replay.accept(sender, number)?;
         self.with_foca(now, out, |foca, runtime| foca.handle_data(rest, runtime))?;
         if version > self.version {
-            out.push(GossipOutput::Event(GossipEvent::Newer { member: sender, version }));
+            out.push(GossipOutput::Event(GossipEvent::NewerTable { member: sender, version }));
         }
         Ok(())
     }
@@ -286,27 +303,31 @@ impl Gossip {
 
     fn announce(&mut self, now: Duration, out: &mut Vec<GossipOutput>) {
         let missing = self.known.iter().filter(|(id, _)| !self.view.contains_key(id));
-        let mut missing: Vec<_> = missing.map(|(id, address)| Identity::new(*id, *address)).collect();
+        let mut missing: Vec<_> = missing.map(|(id, address)| GossipIdentity::new(*id, *address)).collect();
         // Some random members are enough: each that answers names the others.
         for _ in 0..GOSSIP_ANNOUNCE_MISSING_MAX.min(missing.len()) {
-            let chosen = self.chance.next_u32() as usize % missing.len();
+            let chosen = self.rng.next_u32() as usize % missing.len();
             let identity = missing.swap_remove(chosen);
             self.with_foca(now, out, |foca, runtime| foca.announce(identity, runtime)).ok();
         }
-        let wait = if self.view.is_empty() { GOSSIP_ANNOUNCE_ALONE } else { GOSSIP_ANNOUNCE_MISSING };
+        let wait = if self.view.is_empty() {
+            GOSSIP_ANNOUNCE_ALONE_INTERVAL
+        } else {
+            GOSSIP_ANNOUNCE_MISSING_INTERVAL
+        };
         self.announce_at = now + wait;
     }
 
-    fn any_alive(&mut self) -> Option<MemberId> {
-        let chosen = (self.chance.next_u32() as usize).checked_rem(self.view.len())?;
+    fn random_alive_member(&mut self) -> Option<MemberId> {
+        let chosen = (self.rng.next_u32() as usize).checked_rem(self.view.len())?;
         self.view.keys().nth(chosen).copied()
     }
 
-    fn membership_message(&self, wants_answer: bool) -> PeerMessage {
+    fn membership_message(&self, wants_response: bool) -> PeerMessage {
         // foca's list does not contain this member itself.
         let ours = foca::Member::alive(self.foca.identity().clone());
         let members = self.foca.iter_membership_state().chain([&ours]);
-        PeerMessage::Membership(Bytes::from(swap::write(wants_answer, members)))
+        PeerMessage::Membership(Bytes::from(member_list::write(wants_response, members)))
     }
 
     /// Runs foca, seals the messages that it sends, and keeps its timers.
@@ -315,11 +336,11 @@ impl Gossip {
         now: Duration,
         out: &mut Vec<GossipOutput>,
         run: impl FnOnce(
-            &mut Foca<Identity, Codec, ChaCha20Rng, NoCustomBroadcast>,
-            &mut foca_runtime::Collect<'_>,
+            &mut Foca<GossipIdentity, GossipCodec, ChaCha20Rng, NoCustomBroadcast>,
+            &mut foca_runtime::FocaRuntime<'_>,
         ) -> Result<(), foca::Error>,
-    ) -> Result<(), Refusal> {
-        let mut collect = foca_runtime::Collect { now, timers: &mut self.timers, sends: Vec::new() };
+    ) -> Result<(), GossipError> {
+        let mut collect = foca_runtime::FocaRuntime { now, timers: &mut self.timers, sends: Vec::new() };
         let result = run(&mut self.foca, &mut collect);
         for (to, message) in collect.sends {
             self.number = self.number.saturating_add(1);
@@ -327,25 +348,25 @@ impl Gossip {
             plaintext.extend_from_slice(&self.number.to_be_bytes());
             plaintext.extend_from_slice(&self.version.to_be_bytes());
             plaintext.extend_from_slice(&message);
-            let datagram = self.seal.seal(&plaintext, &mut self.chance);
+            let datagram = self.seal.seal(&plaintext, &mut self.rng);
             out.extend(datagram.map(|datagram| GossipOutput::Send { to, datagram }));
         }
         result.map_err(|error| match error {
             foca::Error::Decode(_) | foca::Error::MalformedPacket | foca::Error::DataTooBig => {
-                Refusal::Malformed
+                GossipError::Malformed
             }
-            _ => Refusal::Unexpected,
+            _ => GossipError::Unexpected,
         })
     }
 
-    fn count(&mut self, result: Result<(), Refusal>) {
-        if let Err(refusal) = result {
-            *self.refusals.entry(refusal).or_default() += 1;
+    fn count_rejection(&mut self, result: Result<(), GossipError>) {
+        if let Err(gossip_error) = result {
+            *self.rejections.entry(gossip_error).or_default() += 1;
         }
     }
 
     /// Reports the differences between foca's list of members and the last report.
-    fn tell_changes(&mut self, out: &mut Vec<GossipOutput>) {
+    fn report_changes(&mut self, out: &mut Vec<GossipOutput>) {
         let mut gone: BTreeSet<_> = self.view.keys().copied().collect();
         for member in self.foca.iter_members() {
             let id = member.id().member;
@@ -362,7 +383,7 @@ impl Gossip {
         }
         if self.view.is_empty() && !self.known.is_empty() {
             // foca does nothing by itself while its list is empty.
-            self.announce_at = self.announce_at.min(self.swap_at);
+            self.announce_at = self.announce_at.min(self.sync_at);
         }
     }
 }

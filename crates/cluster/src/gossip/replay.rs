@@ -4,50 +4,50 @@ use std::collections::BTreeMap;
 
 use stentor_engine::MemberId;
 
-use super::Refusal;
+use super::GossipError;
 use crate::limits::GOSSIP_SENDERS_MAX;
 
 /// The width of the window: how far a number may be below the highest one, as in RFC 4303 3.4.3.
-const WIDTH: u64 = 128;
+const WINDOW_SIZE: u64 = 128;
 
 /// The accepted numbers of each sender.
 #[derive(Debug, Default)]
-pub(super) struct Replay {
-    senders: BTreeMap<MemberId, Window>,
+pub(super) struct ReplayFilter {
+    senders: BTreeMap<MemberId, ReplayWindow>,
 }
 
 #[derive(Debug)]
-struct Window {
+struct ReplayWindow {
     highest: u64,
     /// Bit n is set if `highest - n` was accepted.
-    taken: u128,
+    accepted: u128,
 }
 
-impl Replay {
+impl ReplayFilter {
     /// Accepts a number, once.
     ///
     /// # Errors
     /// The number was accepted before, or is so old that this is unknown. Or there are more senders than any cluster
     /// has.
-    pub(super) fn take(&mut self, sender: MemberId, number: u64) -> Result<(), Refusal> {
+    pub(super) fn accept(&mut self, sender: MemberId, number: u64) -> Result<(), GossipError> {
         let count = self.senders.len();
         let Some(window) = self.senders.get_mut(&sender) else {
             if count >= GOSSIP_SENDERS_MAX {
-                return Err(Refusal::Stranger);
+                return Err(GossipError::UnknownSender);
             }
-            self.senders.insert(sender, Window { highest: number, taken: 1 });
+            self.senders.insert(sender, ReplayWindow { highest: number, accepted: 1 });
             return Ok(());
         };
         if let Some(ahead) = number.checked_sub(window.highest).filter(|ahead| *ahead > 0) {
-            window.taken = if ahead < WIDTH { window.taken << ahead | 1 } else { 1 };
+            window.accepted = if ahead < WINDOW_SIZE { window.accepted << ahead | 1 } else { 1 };
             window.highest = number;
             return Ok(());
         }
         let behind = window.highest - number;
-        if behind >= WIDTH || window.taken >> behind & 1 == 1 {
-            return Err(Refusal::Replayed);
+        if behind >= WINDOW_SIZE || window.accepted >> behind & 1 == 1 {
+            return Err(GossipError::Replayed);
         }
-        window.taken |= 1 << behind;
+        window.accepted |= 1 << behind;
         Ok(())
     }
 
@@ -63,31 +63,31 @@ mod tests {
 
     #[test]
     fn each_number_is_accepted_once() {
-        let mut replay = Replay::default();
+        let mut replay = ReplayFilter::default();
         let a = MemberId(1);
         for number in [10, 12, 11, 200, 73, 199] {
-            assert_eq!(replay.take(a, number), Ok(()), "{number}");
-            assert_eq!(replay.take(a, number), Err(Refusal::Replayed), "{number}");
+            assert_eq!(replay.accept(a, number), Ok(()), "{number}");
+            assert_eq!(replay.accept(a, number), Err(GossipError::Replayed), "{number}");
         }
         // 10 is below the window, where it is unknown which numbers were accepted.
         for number in [0, 10, 13, 72, 73, 200] {
-            assert_eq!(replay.take(a, number), Err(Refusal::Replayed), "{number}");
+            assert_eq!(replay.accept(a, number), Err(GossipError::Replayed), "{number}");
         }
-        assert_eq!(replay.take(a, u64::MAX), Ok(()));
-        assert_eq!(replay.take(a, u64::MAX), Err(Refusal::Replayed));
-        assert_eq!(replay.take(a, u64::MAX - 127), Ok(()));
-        assert_eq!(replay.take(a, u64::MAX - 128), Err(Refusal::Replayed));
-        assert_eq!(replay.take(MemberId(2), 10), Ok(()), "each sender has its own");
+        assert_eq!(replay.accept(a, u64::MAX), Ok(()));
+        assert_eq!(replay.accept(a, u64::MAX), Err(GossipError::Replayed));
+        assert_eq!(replay.accept(a, u64::MAX - 127), Ok(()));
+        assert_eq!(replay.accept(a, u64::MAX - 128), Err(GossipError::Replayed));
+        assert_eq!(replay.accept(MemberId(2), 10), Ok(()), "each sender has its own");
     }
 
     #[test]
     fn number_of_senders_is_limited() {
-        let mut replay = Replay::default();
+        let mut replay = ReplayFilter::default();
         for sender in 0..GOSSIP_SENDERS_MAX as u64 {
-            assert_eq!(replay.take(MemberId(sender), 1), Ok(()));
+            assert_eq!(replay.accept(MemberId(sender), 1), Ok(()));
         }
-        assert_eq!(replay.take(MemberId(u64::MAX), 1), Err(Refusal::Stranger));
+        assert_eq!(replay.accept(MemberId(u64::MAX), 1), Err(GossipError::UnknownSender));
         replay.retain(|sender| sender.0 != 0);
-        assert_eq!(replay.take(MemberId(u64::MAX), 1), Ok(()));
+        assert_eq!(replay.accept(MemberId(u64::MAX), 1), Ok(()));
     }
 }

@@ -12,7 +12,7 @@ use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use super::Refusal;
+use super::GossipError;
 use crate::limits::{GOSSIP_DATAGRAM_BYTES_MAX, GOSSIP_KEYS_MAX};
 
 /// The version of the whole datagram, including its plaintext.
@@ -26,9 +26,9 @@ const TAG_BYTES: usize = 16;
 pub(super) const OVERHEAD_BYTES: usize = 1 + KEY_NAME_BYTES + NONCE_BYTES + TAG_BYTES;
 
 /// The keys of a member. It seals with the first, and opens with all of them.
-pub struct GossipKeys(Box<[Key]>);
+pub struct GossipKeys(Box<[GossipKey]>);
 
-struct Key {
+struct GossipKey {
     name: [u8; KEY_NAME_BYTES],
     cipher: XChaCha20Poly1305,
 }
@@ -36,7 +36,7 @@ struct Key {
 impl GossipKeys {
     /// From 1 to [`GOSSIP_KEYS_MAX`] keys of 32 random bytes each. `None` for another number of keys.
     pub fn new(keys: &[Zeroizing<[u8; 32]>]) -> Option<Self> {
-        let make = |key: &Zeroizing<[u8; 32]>| Key {
+        let make = |key: &Zeroizing<[u8; 32]>| GossipKey {
             name: name(key),
             cipher: XChaCha20Poly1305::new((&**key).into()),
         };
@@ -60,12 +60,12 @@ impl core::fmt::Debug for GossipKeys {
 
 /// Seals and opens the datagrams of one cluster.
 #[derive(Debug)]
-pub struct GossipSeal {
+pub struct GossipCipher {
     associated: Box<[u8]>,
     keys: GossipKeys,
 }
 
-impl GossipSeal {
+impl GossipCipher {
     /// For the cluster with this id.
     pub fn new(cluster: &str, keys: GossipKeys) -> Self {
         let associated = [b"stentor gossip ", &[VERSION][..], cluster.as_bytes()].concat().into_boxed_slice();
@@ -77,12 +77,12 @@ impl GossipSeal {
         self.keys = keys;
     }
 
-    /// Seals a plaintext, and returns the datagram. The nonce is long enough to be random. `chance` must be seeded
+    /// Seals a plaintext, and returns the datagram. The nonce is long enough to be random. `rng` must be seeded
     /// with real randomness. `None` if the plaintext is longer than the cipher allows.
-    pub fn seal(&self, plaintext: &[u8], chance: &mut ChaCha20Rng) -> Option<Vec<u8>> {
+    pub fn seal(&self, plaintext: &[u8], rng: &mut ChaCha20Rng) -> Option<Vec<u8>> {
         let key = self.keys.0.first()?;
         let mut nonce = [0; NONCE_BYTES];
-        chance.fill_bytes(&mut nonce);
+        rng.fill_bytes(&mut nonce);
         let payload = Payload { msg: plaintext, aad: &self.associated };
         let sealed = key.cipher.encrypt(&XNonce::from(nonce), payload).ok()?;
         Some([&[VERSION][..], &key.name, &nonce, &sealed].concat())
@@ -92,25 +92,25 @@ impl GossipSeal {
     ///
     /// # Errors
     /// Why the datagram was not sealed by this cluster.
-    pub fn open(&self, datagram: &[u8]) -> Result<Vec<u8>, Refusal> {
-        let (version, rest) = datagram.split_first().ok_or(Refusal::Malformed)?;
+    pub fn open(&self, datagram: &[u8]) -> Result<Vec<u8>, GossipError> {
+        let (version, rest) = datagram.split_first().ok_or(GossipError::Malformed)?;
         if *version != VERSION {
-            return Err(Refusal::Version);
+            return Err(GossipError::Version);
         }
         if datagram.len() > GOSSIP_DATAGRAM_BYTES_MAX {
-            return Err(Refusal::Malformed);
+            return Err(GossipError::Malformed);
         }
-        let (name, rest) = rest.split_first_chunk::<KEY_NAME_BYTES>().ok_or(Refusal::Malformed)?;
-        let (nonce, sealed) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(Refusal::Malformed)?;
-        let mut refusal = Refusal::Key;
+        let (name, rest) = rest.split_first_chunk::<KEY_NAME_BYTES>().ok_or(GossipError::Malformed)?;
+        let (nonce, sealed) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(GossipError::Malformed)?;
+        let mut gossip_error = GossipError::Key;
         for key in self.keys.0.iter().filter(|key| key.name == *name) {
             let payload = Payload { msg: sealed, aad: &self.associated };
             match key.cipher.decrypt(&XNonce::from(*nonce), payload) {
                 Ok(plaintext) => return Ok(plaintext),
-                Err(_) => refusal = Refusal::Forged,
+                Err(_) => gossip_error = GossipError::Forged,
             }
         }
-        Err(refusal)
+        Err(gossip_error)
     }
 }
 
@@ -126,9 +126,9 @@ mod tests {
 
     #[test]
     fn foreign_or_unknown_seal_is_refused() {
-        let mut chance = ChaCha20Rng::from_seed([1; 32]);
-        let seal = GossipSeal::new("c1", keys(&[1, 2]));
-        let datagram = seal.seal(b"hello", &mut chance).unwrap();
+        let mut rng = ChaCha20Rng::from_seed([1; 32]);
+        let seal = GossipCipher::new("c1", keys(&[1, 2]));
+        let datagram = seal.seal(b"hello", &mut rng).unwrap();
         assert_eq!(datagram.len(), 5 + OVERHEAD_BYTES);
         assert_eq!(seal.open(&datagram), Ok(b"hello".to_vec()));
         // A datagram as released versions write it.
@@ -138,24 +138,24 @@ mod tests {
             92, 13, 97, 192, 153, 148,
         ];
         assert_eq!(seal.open(&old), Ok(b"hello".to_vec()));
-        assert_eq!(GossipSeal::new("c1", keys(&[2, 1])).open(&datagram), Ok(b"hello".to_vec()));
-        assert_eq!(GossipSeal::new("c1", keys(&[2])).open(&datagram), Err(Refusal::Key));
-        assert_eq!(GossipSeal::new("c2", keys(&[1])).open(&datagram), Err(Refusal::Forged));
-        assert_ne!(seal.seal(b"hello", &mut chance).unwrap(), datagram, "a nonce is never the same");
+        assert_eq!(GossipCipher::new("c1", keys(&[2, 1])).open(&datagram), Ok(b"hello".to_vec()));
+        assert_eq!(GossipCipher::new("c1", keys(&[2])).open(&datagram), Err(GossipError::Key));
+        assert_eq!(GossipCipher::new("c2", keys(&[1])).open(&datagram), Err(GossipError::Forged));
+        assert_ne!(seal.seal(b"hello", &mut rng).unwrap(), datagram, "a nonce is never the same");
         for at in 0..datagram.len() {
             let mut spoilt = datagram.clone();
             spoilt[at] ^= 1;
             let expected = match at {
-                0 => Refusal::Version,
-                1..5 => Refusal::Key,
-                _ => Refusal::Forged,
+                0 => GossipError::Version,
+                1..5 => GossipError::Key,
+                _ => GossipError::Forged,
             };
             assert_eq!(seal.open(&spoilt), Err(expected), "byte {at}");
             assert!(seal.open(&datagram[..at]).is_err(), "cut at {at}");
         }
         let mut long = datagram;
         long.resize(GOSSIP_DATAGRAM_BYTES_MAX + 1, 0);
-        assert_eq!(seal.open(&long), Err(Refusal::Malformed));
+        assert_eq!(seal.open(&long), Err(GossipError::Malformed));
     }
 
     #[test]

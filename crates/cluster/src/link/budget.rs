@@ -11,12 +11,12 @@ pub struct LinkBudget(Arc<AtomicUsize>);
 
 /// One link's part of the budget. It is returned when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct Borrowed {
+pub(super) struct BudgetReservation {
     budget: LinkBudget,
     bytes: usize,
 }
 
-impl Borrowed {
+impl BudgetReservation {
     pub(super) fn new(budget: LinkBudget) -> Self {
         Self { budget, bytes: 0 }
     }
@@ -27,7 +27,7 @@ impl Borrowed {
     }
 
     /// The link now holds so many bytes. A link that works stays within its own, and never touches the shared count.
-    pub(super) fn holds(&mut self, bytes: usize) {
+    pub(super) fn resize(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes.saturating_sub(LINK_OWN_BYTES));
         if self.bytes != before {
             self.budget.0.fetch_add(self.bytes.wrapping_sub(before), Ordering::Relaxed);
@@ -35,8 +35,8 @@ impl Borrowed {
     }
 }
 
-impl Drop for Borrowed {
+impl Drop for BudgetReservation {
     fn drop(&mut self) {
-        self.holds(0);
+        self.resize(0);
     }
 }

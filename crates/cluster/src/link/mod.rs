@@ -15,28 +15,33 @@ mod incoming;
 mod outgoing;
 mod settings;
 
-use crate::limits::{BACKOFF_MAX_MS, BACKOFF_MS, CONNECT_MS, HEARTBEAT_MS, PEER_SILENT_MS, TELL_MS};
-use crate::wire::{Class, Encoded, Frame, Hello, Received, Refusal, Status, Version, WireError};
-use budget::Borrowed;
+use crate::limits::{
+    ACK_DELAY_MS, BACKOFF_MAX_MS, BACKOFF_MS, CONNECT_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, PEER_TIMEOUT_MS,
+};
+use crate::wire::{
+    EncodedFrame, Frame, FrameClass, HandshakeError, LinkHello, LinkStatus, ReceivedCounts, WireError,
+    WireVersion,
+};
+use budget::BudgetReservation;
 use bytes::{Bytes, BytesMut};
-use incoming::{Incoming, Next};
-use outgoing::Outgoing;
+use incoming::{LinkInput, LinkReceiver};
+use outgoing::SendQueue;
 use std::collections::VecDeque;
-use stentor_engine::{Backoff, Planted};
+use stentor_engine::{Backoff, InjectedBugs};
 
 pub use budget::LinkBudget;
-pub use incoming::{Arrived, Weight};
+pub use incoming::{CreditCost, ReceivedFrame};
 pub use settings::{LinkLimits, LinkSettings};
 
 /// There is no room for an event, and it was not accepted. The caller answers it: a forward stays in its outbox, a
 /// relay gets an error, a session is closed and can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the queue for this member is full")]
-pub struct Full;
+pub struct LinkFullError;
 
 /// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LinkLost {
+pub enum DisconnectReason {
     /// It was closed, or could not be opened.
     #[error("the connection is closed")]
     Closed,
@@ -48,7 +53,7 @@ pub enum LinkLost {
     Replaced,
     /// One end refused the other.
     #[error("refused: {0}")]
-    Refused(Refusal),
+    Refused(HandshakeError),
     /// The peer sent something that is no valid frame.
     #[error("{0}")]
     Wire(WireError),
@@ -57,24 +62,24 @@ pub enum LinkLost {
 /// A request of the link to its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkEvent {
-    /// Open a connection to the peer. Then call [`Link::connected`] or [`Link::disconnected`].
+    /// Open a connection to the peer. Then call [`Link::on_connected`] or [`Link::on_disconnected`].
     Connect,
     /// Both ends have greeted each other.
     Up,
-    /// Close the connection, if it is open. Do not call [`Link::disconnected`] for it.
-    Down(LinkLost),
+    /// Close the connection, if it is open. Do not call [`Link::on_disconnected`] for it.
+    Down(DisconnectReason),
 }
 
 #[derive(Clone, Copy, Debug)]
-enum State {
+enum LinkState {
     /// There is no connection. `connect_at` is when to open one, at the end that does so.
-    Apart { connect_at: Option<u64> },
+    Disconnected { connect_at: Option<u64> },
     /// A connection is being opened, until then.
     Connecting { until: u64 },
     /// This end has greeted the peer, which must answer until then.
-    Greeting { until: u64 },
+    Handshaking { until: u64 },
     /// Frames flow. The times are those of the last received and the last written bytes.
-    Up { heard: u64, written: u64 },
+    Up { last_received: u64, written: u64 },
 }
 
 /// One end of a link. See the module's documentation. Times are milliseconds on a clock that only goes forward.
@@ -82,16 +87,16 @@ enum State {
 pub struct Link {
     settings: LinkSettings,
     limits: LinkLimits,
-    state: State,
+    state: LinkState,
     attempts: u32,
     /// The link's own frames, which are written before all others.
     control: VecDeque<Bytes>,
-    answers: Outgoing,
-    events: Outgoing,
-    borrowed: Borrowed,
-    incoming: Incoming,
+    responses: SendQueue,
+    events: SendQueue,
+    reservation: BudgetReservation,
+    incoming: LinkReceiver,
     table: u64,
-    happened: VecDeque<LinkEvent>,
+    pending_events: VecDeque<LinkEvent>,
 }
 
 impl Link {
@@ -101,41 +106,41 @@ impl Link {
         Self {
             settings,
             limits: LinkLimits::default(),
-            state: State::Apart { connect_at },
+            state: LinkState::Disconnected { connect_at },
             attempts: 0,
             control: VecDeque::new(),
-            answers: Outgoing::default(),
-            events: Outgoing::default(),
-            borrowed: Borrowed::default(),
-            incoming: Incoming::default(),
+            responses: SendQueue::default(),
+            events: SendQueue::default(),
+            reservation: BudgetReservation::default(),
+            incoming: LinkReceiver::default(),
             table,
-            happened: VecDeque::new(),
+            pending_events: VecDeque::new(),
         }
     }
 
     /// Replaces the limits. The simulator uses small ones, so that they are reached.
     #[must_use]
-    pub fn limited(mut self, limits: LinkLimits) -> Self {
+    pub fn with_limits(mut self, limits: LinkLimits) -> Self {
         self.limits = limits;
-        self.incoming.limit(limits.credit_events, limits.credit_bytes);
+        self.incoming.set_credit(limits.credit_events, limits.credit_bytes);
         self
     }
 
     /// Lets the link share its memory with the other links of this budget.
     #[must_use]
-    pub fn within(mut self, budget: &LinkBudget) -> Self {
-        self.borrowed = Borrowed::new(budget.clone());
+    pub fn with_budget(mut self, budget: &LinkBudget) -> Self {
+        self.reservation = BudgetReservation::new(budget.clone());
         self
     }
 
     /// True if this end opens the connection. The member with the lower id does so.
-    pub fn connects(&self) -> bool {
+    pub fn is_initiator(&self) -> bool {
         self.settings.me < self.settings.peer
     }
 
     /// True if frames flow.
     pub fn is_up(&self) -> bool {
-        matches!(self.state, State::Up { .. })
+        matches!(self.state, LinkState::Up { .. })
     }
 
     /// Sets the version of the installed table, unless a newer one is set. Every later status contains it.
@@ -146,19 +151,19 @@ impl Link {
     /// Accepts a frame to send, also while there is no connection.
     ///
     /// # Errors
-    /// [`Full`], only for [`Class::Event`].
-    pub fn send(&mut self, frame: Encoded) -> Result<(), Full> {
+    /// [`LinkFullError`], only for [`FrameClass::Event`].
+    pub fn send(&mut self, frame: EncodedFrame) -> Result<(), LinkFullError> {
         match frame.class() {
-            Class::Event if !self.has_room() => {
-                let is_dropped = self.limits.planted.is_on(Planted::DROP_WHEN_FULL);
-                return if is_dropped { Ok(()) } else { Err(Full) };
+            FrameClass::Event if !self.has_room() => {
+                let is_dropped = self.limits.injected_bugs.is_enabled(InjectedBugs::DROP_WHEN_FULL);
+                return if is_dropped { Ok(()) } else { Err(LinkFullError) };
             }
-            Class::Answer => self.answers.push(frame),
-            Class::Event | Class::Behind => self.events.push(frame),
+            FrameClass::Response => self.responses.push(frame),
+            FrameClass::Event | FrameClass::Ordered => self.events.push(frame),
             // Only the link itself makes such frames.
-            Class::Control => {}
+            FrameClass::Control => {}
         }
-        self.borrowed.holds(self.events.bytes());
+        self.reservation.resize(self.events.bytes());
         Ok(())
     }
 
@@ -166,14 +171,14 @@ impl Link {
     pub fn has_room(&self) -> bool {
         self.events.len() < self.limits.events_max
             && self.events.bytes() < self.limits.bytes_max
-            && self.borrowed.has_room()
+            && self.reservation.has_room()
     }
 
     /// The requested connection is open.
-    pub fn connected(&mut self, now: u64) {
-        if let State::Connecting { .. } = self.state {
-            self.greet();
-            self.state = State::Greeting { until: now + CONNECT_MS };
+    pub fn on_connected(&mut self, now: u64) {
+        if let LinkState::Connecting { .. } = self.state {
+            self.send_hello();
+            self.state = LinkState::Handshaking { until: now + CONNECT_TIMEOUT_MS };
         }
     }
 
@@ -181,71 +186,71 @@ impl Link {
     /// connection ends.
     ///
     /// # Errors
-    /// Why the connection is refused. Write the refusal ([`Refusal::encode`]), then close the connection. The link is
+    /// Why the connection is refused. Write the refusal ([`HandshakeError::encode`]), then close the connection. The link is
     /// unchanged.
-    pub fn accepted(&mut self, now: u64, hello: &Hello, rest: BytesMut) -> Result<(), Refusal> {
-        self.check(hello)?;
-        if self.connects() {
-            return Err(Refusal::OtherMember(self.settings.me));
+    pub fn on_accepted(&mut self, now: u64, hello: &LinkHello, rest: BytesMut) -> Result<(), HandshakeError> {
+        self.check_hello(hello)?;
+        if self.is_initiator() {
+            return Err(HandshakeError::OtherMember(self.settings.me));
         }
         if !(self.events.can_acknowledge(hello.received.events)
-            && self.answers.can_acknowledge(hello.received.answers))
+            && self.responses.can_acknowledge(hello.received.responses))
         {
-            return Err(Refusal::OtherHistory);
+            return Err(HandshakeError::OtherHistory);
         }
         if self.is_up() {
-            self.part(now, LinkLost::Replaced);
+            self.disconnect(now, DisconnectReason::Replaced);
         }
-        self.begin(now, hello.received);
-        self.greet();
+        self.establish(now, hello.received);
+        self.send_hello();
         self.incoming.received(rest);
         Ok(())
     }
 
     /// The connection was closed, or could not be opened.
-    pub fn disconnected(&mut self, now: u64) {
-        if !matches!(self.state, State::Apart { .. }) {
-            self.part(now, LinkLost::Closed);
+    pub fn on_disconnected(&mut self, now: u64) {
+        if !matches!(self.state, LinkState::Disconnected { .. }) {
+            self.disconnect(now, DisconnectReason::Closed);
         }
     }
 
     /// Accepts received bytes. Then call [`Link::next_frame`] until it returns `None`.
-    pub fn received(&mut self, now: u64, bytes: BytesMut) {
+    pub fn on_received(&mut self, now: u64, bytes: BytesMut) {
         match &mut self.state {
-            State::Up { heard, .. } => *heard = now,
-            State::Greeting { .. } => {}
-            State::Apart { .. } | State::Connecting { .. } => return,
+            LinkState::Up { last_received, .. } => *last_received = now,
+            LinkState::Handshaking { .. } => {}
+            LinkState::Disconnected { .. } | LinkState::Connecting { .. } => return,
         }
         self.incoming.received(bytes);
-        if let State::Greeting { .. } = self.state {
-            self.read_greeting(now);
+        if let LinkState::Handshaking { .. } = self.state {
+            self.read_hello(now);
         }
     }
 
     /// The next frame, in order. A frame with a weight uses the peer's credit until it is [handed
-    /// on](Link::handed_on). Read all frames at once, and keep those that must wait elsewhere. Otherwise the link
+    /// on](Link::release_credit). Read all frames at once, and keep those that must wait elsewhere. Otherwise the link
     /// does not see the peer's heartbeats.
-    pub fn next_frame(&mut self, now: u64) -> Option<Arrived> {
+    pub fn next_frame(&mut self, now: u64) -> Option<ReceivedFrame> {
         while self.is_up() {
-            match self.incoming.next() {
-                Ok(Next::Frame(arrived)) => return Some(arrived),
-                Ok(Next::Told(status)) => self.told(now, status),
-                Ok(Next::Nothing) => {
+            match self.incoming.next_input() {
+                Ok(LinkInput::Frame(received_frame)) => return Some(received_frame),
+                Ok(LinkInput::Status(status)) => self.handle_status(now, status),
+                Ok(LinkInput::Incomplete) => {
                     // Frames waited here, so the peer was not silent.
                     if self.incoming.was_held() {
-                        self.heard(now);
+                        self.record_activity(now);
                     }
                     return None;
                 }
-                Err(error) => self.part(now, LinkLost::Wire(error)),
+                Err(error) => self.disconnect(now, DisconnectReason::Wire(error)),
             }
         }
         None
     }
 
     /// A frame of this weight was delivered or answered. The peer may send as much again.
-    pub fn handed_on(&mut self, weight: Weight) {
-        self.incoming.handed_on(weight);
+    pub fn release_credit(&mut self, credit_cost: CreditCost) {
+        self.incoming.released(credit_cost);
     }
 
     /// Appends the bytes to write, up to `bytes_max` and at most one frame more. Returns whether there are any. They
@@ -253,12 +258,13 @@ impl Link {
     pub fn poll_transmit(&mut self, now: u64, bytes_max: usize, out: &mut Vec<Bytes>) -> bool {
         let before = out.len();
         out.extend(self.control.drain(..));
-        if let State::Up { written, .. } = &mut self.state {
-            let has_more = self.answers.has_next() || self.events.has_next();
-            let is_due = now >= *written + HEARTBEAT_MS || self.incoming.must_tell(now, self.table);
+        if let LinkState::Up { written, .. } = &mut self.state {
+            let has_more = self.responses.has_next() || self.events.has_next();
+            let is_due =
+                now >= *written + HEARTBEAT_INTERVAL_MS || self.incoming.needs_status(now, self.table);
             if has_more || is_due {
-                out.extend(self.incoming.tell(self.table));
-                let left = self.answers.write(bytes_max, out);
+                out.extend(self.incoming.encode_status(self.table));
+                let left = self.responses.write(bytes_max, out);
                 self.events.write(left, out);
                 *written = now;
             }
@@ -269,11 +275,11 @@ impl Link {
     /// When to call [`Link::handle_timeout`], and then [`Link::poll_transmit`].
     pub fn next_deadline(&self) -> Option<u64> {
         match self.state {
-            State::Apart { connect_at } => connect_at,
-            State::Connecting { until } | State::Greeting { until } => Some(until),
-            State::Up { heard, written } => {
-                let told = self.incoming.owed_since().map_or(u64::MAX, |since| since + TELL_MS);
-                Some((heard + PEER_SILENT_MS).min(written + HEARTBEAT_MS).min(told))
+            LinkState::Disconnected { connect_at } => connect_at,
+            LinkState::Connecting { until } | LinkState::Handshaking { until } => Some(until),
+            LinkState::Up { last_received, written } => {
+                let told = self.incoming.status_due_since().map_or(u64::MAX, |since| since + ACK_DELAY_MS);
+                Some((last_received + PEER_TIMEOUT_MS).min(written + HEARTBEAT_INTERVAL_MS).min(told))
             }
         }
     }
@@ -281,19 +287,19 @@ impl Link {
     /// Does everything that is due at `now`.
     pub fn handle_timeout(&mut self, now: u64) {
         match self.state {
-            State::Apart { connect_at: Some(at) } if now >= at => {
-                self.state = State::Connecting { until: now + CONNECT_MS };
-                self.happened.push_back(LinkEvent::Connect);
+            LinkState::Disconnected { connect_at: Some(at) } if now >= at => {
+                self.state = LinkState::Connecting { until: now + CONNECT_TIMEOUT_MS };
+                self.pending_events.push_back(LinkEvent::Connect);
             }
-            State::Connecting { until } | State::Greeting { until } if now >= until => {
-                self.part(now, LinkLost::Silent);
+            LinkState::Connecting { until } | LinkState::Handshaking { until } if now >= until => {
+                self.disconnect(now, DisconnectReason::Silent);
             }
-            State::Up { heard, .. } if now >= heard + PEER_SILENT_MS => {
-                if self.incoming.holds_frame() {
+            LinkState::Up { last_received, .. } if now >= last_received + PEER_TIMEOUT_MS => {
+                if self.incoming.has_frame() {
                     // A frame waits here to be read, so the peer is not silent.
-                    self.heard(now);
+                    self.record_activity(now);
                 } else {
-                    self.part(now, LinkLost::Silent);
+                    self.disconnect(now, DisconnectReason::Silent);
                 }
             }
             _ => {}
@@ -302,13 +308,13 @@ impl Link {
 
     /// The next event, the oldest first.
     pub fn poll_event(&mut self) -> Option<LinkEvent> {
-        self.happened.pop_front()
+        self.pending_events.pop_front()
     }
 
     /// The frames that the peer has not acknowledged, in order, answers first. Some of them may have arrived. The
     /// link does not send them again, so the caller must decide about each.
     pub fn into_unacknowledged(self) -> impl Iterator<Item = Frame> {
-        self.answers.into_frames().chain(self.events.into_frames())
+        self.responses.into_frames().chain(self.events.into_frames())
     }
 
     /// True if an event waits only for the peer's credit.
@@ -318,92 +324,92 @@ impl Link {
 
     /// The number and the bytes of waiting frames, for metrics.
     pub fn waiting(&self) -> (usize, usize) {
-        (self.events.len() + self.answers.len(), self.events.bytes() + self.answers.bytes())
+        (self.events.len() + self.responses.len(), self.events.bytes() + self.responses.bytes())
     }
 
-    fn told(&mut self, now: u64, status: Status) {
-        let Received { events, answers } = status.received;
-        if self.events.acknowledge(events) && self.answers.acknowledge(answers) {
+    fn handle_status(&mut self, now: u64, status: LinkStatus) {
+        let ReceivedCounts { events, responses } = status.received;
+        if self.events.acknowledge(events) && self.responses.acknowledge(responses) {
             self.events.grant(status.events_max, status.bytes_max);
         } else {
-            self.part(now, LinkLost::Refused(Refusal::OtherHistory));
+            self.disconnect(now, DisconnectReason::Refused(HandshakeError::OtherHistory));
         }
-        self.borrowed.holds(self.events.bytes());
+        self.reservation.resize(self.events.bytes());
     }
 
-    fn heard(&mut self, now: u64) {
-        if let State::Up { heard, .. } = &mut self.state {
-            *heard = now;
+    fn record_activity(&mut self, now: u64) {
+        if let LinkState::Up { last_received, .. } = &mut self.state {
+            *last_received = now;
         }
     }
 
-    fn check(&self, hello: &Hello) -> Result<(), Refusal> {
+    fn check_hello(&self, hello: &LinkHello) -> Result<(), HandshakeError> {
         if hello.cluster != self.settings.cluster {
-            return Err(Refusal::OtherCluster);
+            return Err(HandshakeError::OtherCluster);
         }
         if hello.to != self.settings.me {
-            return Err(Refusal::OtherMember(self.settings.me));
+            return Err(HandshakeError::OtherMember(self.settings.me));
         }
         if hello.from != self.settings.peer {
-            return Err(Refusal::UnknownMember);
+            return Err(HandshakeError::UnknownMember);
         }
-        Version::common(hello.wire).map(|_| ()).ok_or(Refusal::NoVersion(Version::RANGE))
+        WireVersion::common(hello.wire).map(|_| ()).ok_or(HandshakeError::NoVersion(WireVersion::RANGE))
     }
 
-    fn greet(&mut self) {
+    fn send_hello(&mut self) {
         let LinkSettings { cluster, me, name, peer } = self.settings.clone();
-        let received = self.incoming.received_of_peer();
-        let hello = Hello { wire: Version::RANGE, cluster, from: me, to: peer, name, received };
+        let received = self.incoming.received_counts();
+        let hello = LinkHello { wire: WireVersion::RANGE, cluster, from: me, to: peer, name, received };
         // The configuration refuses a name that is too long for a greeting. Without a greeting, the peer would wait
         // in vain.
         self.control.extend(hello.encode().ok().map(|frame| frame.bytes().clone()));
     }
 
     /// Handles the peer's answer to this member's greeting.
-    fn read_greeting(&mut self, now: u64) {
-        let lost = match self.incoming.greeting() {
+    fn read_hello(&mut self, now: u64) {
+        let lost = match self.incoming.read_hello() {
             Ok(None) => return,
-            Ok(Some(Ok(hello))) => match self.check(&hello) {
+            Ok(Some(Ok(hello))) => match self.check_hello(&hello) {
                 Ok(())
                     if self.events.can_acknowledge(hello.received.events)
-                        && self.answers.can_acknowledge(hello.received.answers) =>
+                        && self.responses.can_acknowledge(hello.received.responses) =>
                 {
-                    return self.begin(now, hello.received);
+                    return self.establish(now, hello.received);
                 }
-                Ok(()) => LinkLost::Refused(Refusal::OtherHistory),
-                Err(refusal) => LinkLost::Refused(refusal),
+                Ok(()) => DisconnectReason::Refused(HandshakeError::OtherHistory),
+                Err(refusal) => DisconnectReason::Refused(refusal),
             },
-            Ok(Some(Err(refusal))) => LinkLost::Refused(refusal),
-            Err(error) => LinkLost::Wire(error),
+            Ok(Some(Err(refusal))) => DisconnectReason::Refused(refusal),
+            Err(error) => DisconnectReason::Wire(error),
         };
-        self.part(now, lost);
+        self.disconnect(now, lost);
     }
 
     /// Continues behind the last frame that the peer has received.
-    fn begin(&mut self, now: u64, received: Received) {
+    fn establish(&mut self, now: u64, received: ReceivedCounts) {
         self.events.acknowledge(received.events);
-        self.answers.acknowledge(received.answers);
-        self.borrowed.holds(self.events.bytes());
+        self.responses.acknowledge(received.responses);
+        self.reservation.resize(self.events.bytes());
         self.events.rewind();
-        self.answers.rewind();
-        self.incoming.begin();
+        self.responses.rewind();
+        self.incoming.on_connected();
         self.attempts = 0;
-        self.state = State::Up { heard: now, written: now };
-        self.happened.push_back(LinkEvent::Up);
+        self.state = LinkState::Up { last_received: now, written: now };
+        self.pending_events.push_back(LinkEvent::Up);
     }
 
-    fn part(&mut self, now: u64, lost: LinkLost) {
+    fn disconnect(&mut self, now: u64, lost: DisconnectReason) {
         self.control.clear();
-        self.incoming.part();
-        let connect_at = self.connects().then(|| now + self.backoff());
+        self.incoming.on_disconnected();
+        let connect_at = self.is_initiator().then(|| now + self.backoff());
         self.attempts = self.attempts.saturating_add(1);
-        self.state = State::Apart { connect_at };
-        self.happened.push_back(LinkEvent::Down(lost));
+        self.state = LinkState::Disconnected { connect_at };
+        self.pending_events.push_back(LinkEvent::Down(lost));
     }
 
     /// The pause before the next attempt. It grows with each failure, and differs between pairs of members.
     fn backoff(&self) -> u64 {
-        let pause = Backoff::from_millis(BACKOFF_MS, BACKOFF_MAX_MS).pause(self.attempts).as_millis() as u64;
+        let pause = Backoff::from_millis(BACKOFF_MS, BACKOFF_MAX_MS).delay(self.attempts).as_millis() as u64;
         let seed = self.settings.me.0 ^ self.settings.peer.0.rotate_left(32) ^ u64::from(self.attempts);
         pause + seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) % (pause / 4 + 1)
     }

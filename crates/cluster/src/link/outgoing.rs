@@ -1,13 +1,13 @@
 //! One sequence of numbered frames that the peer has not acknowledged.
 
-use crate::wire::{Class, Encoded, Frame};
+use crate::wire::{EncodedFrame, Frame, FrameClass};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
 /// Frames in order. The first frame of the link has number 1.
 #[derive(Debug, Default)]
-pub(super) struct Outgoing {
-    frames: VecDeque<Encoded>,
+pub(super) struct SendQueue {
+    frames: VecDeque<EncodedFrame>,
     bytes: usize,
     /// How many frames were acknowledged. They are no longer in `frames`.
     acknowledged: u64,
@@ -16,17 +16,17 @@ pub(super) struct Outgoing {
     /// How many of `frames` were written on any connection. They have used credit.
     charged: usize,
     /// The total credit that events have used.
-    spent: Credit,
-    granted: Credit,
+    spent: FlowCredit,
+    granted: FlowCredit,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Credit {
+struct FlowCredit {
     events: u64,
     bytes: u64,
 }
 
-impl Outgoing {
+impl SendQueue {
     pub(super) fn len(&self) -> usize {
         self.frames.len()
     }
@@ -35,7 +35,7 @@ impl Outgoing {
         self.bytes
     }
 
-    pub(super) fn push(&mut self, frame: Encoded) {
+    pub(super) fn push(&mut self, frame: EncodedFrame) {
         self.bytes += frame.bytes().len();
         self.frames.push_back(frame);
     }
@@ -64,7 +64,7 @@ impl Outgoing {
     /// The peer accepts this total number of events, and this total of their bytes.
     pub(super) fn grant(&mut self, events: u64, bytes: u64) {
         self.granted =
-            Credit { events: self.granted.events.max(events), bytes: self.granted.bytes.max(bytes) };
+            FlowCredit { events: self.granted.events.max(events), bytes: self.granted.bytes.max(bytes) };
     }
 
     /// A connection has begun. All frames that are not acknowledged must be written again.
@@ -74,13 +74,13 @@ impl Outgoing {
 
     /// True if there is a frame that may be written.
     pub(super) fn has_next(&self) -> bool {
-        self.next().is_some()
+        self.peek().is_some()
     }
 
-    fn next(&self) -> Option<&Encoded> {
+    fn peek(&self) -> Option<&EncodedFrame> {
         let frame = self.frames.get(self.written)?;
         let has_credit = self.spent.events < self.granted.events && self.spent.bytes < self.granted.bytes;
-        (self.written < self.charged || frame.class() != Class::Event || has_credit).then_some(frame)
+        (self.written < self.charged || frame.class() != FrameClass::Event || has_credit).then_some(frame)
     }
 
     /// True if there is a frame that must wait for credit.
@@ -92,12 +92,12 @@ impl Outgoing {
     pub(super) fn write(&mut self, bytes_max: usize, out: &mut Vec<Bytes>) -> usize {
         let mut left = bytes_max;
         while left > 0 {
-            let Some(frame) = self.next() else { break };
+            let Some(frame) = self.peek() else { break };
             let (bytes, class) = (frame.bytes().clone(), frame.class());
             left = left.saturating_sub(bytes.len());
             if self.written == self.charged {
                 self.charged += 1;
-                if class == Class::Event {
+                if class == FrameClass::Event {
                     self.spent.events += 1;
                     self.spent.bytes += bytes.len() as u64;
                 }
@@ -109,6 +109,6 @@ impl Outgoing {
     }
 
     pub(super) fn into_frames(self) -> impl Iterator<Item = Frame> {
-        self.frames.into_iter().map(Encoded::into_frame)
+        self.frames.into_iter().map(EncodedFrame::into_frame)
     }
 }

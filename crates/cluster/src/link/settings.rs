@@ -1,7 +1,7 @@
 //! The two ends of a link, and its limits.
 
 use crate::limits::{CREDIT_BYTES, CREDIT_EVENTS, LINK_BYTES_MAX, LINK_EVENTS_MAX};
-use stentor_engine::{MemberId, Planted};
+use stentor_engine::{InjectedBugs, MemberId};
 
 /// The two ends of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct LinkLimits {
     /// The bytes of these events.
     pub credit_bytes: u64,
     /// Bugs that a test switches on.
-    pub planted: Planted,
+    pub injected_bugs: InjectedBugs,
 }
 
 impl Default for LinkLimits {
@@ -38,7 +38,7 @@ impl Default for LinkLimits {
             bytes_max: LINK_BYTES_MAX,
             credit_events: CREDIT_EVENTS,
             credit_bytes: CREDIT_BYTES,
-            planted: Planted::default(),
+            injected_bugs: InjectedBugs::default(),
         }
     }
 }

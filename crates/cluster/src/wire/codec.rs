@@ -6,7 +6,7 @@
 //! against a limit and against the bytes that are left.
 
 use super::frame::HEADER_BYTES;
-use super::{Encoded, Version, WireError};
+use super::{EncodedFrame, WireError, WireVersion};
 use crate::limits::{FRAME_BYTES_MAX, LIST_ITEMS_MAX};
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use serde::{Deserialize, Serialize, Serializer};
@@ -16,12 +16,12 @@ const CONFIG: Configuration<LittleEndian, Varint, Limit<FRAME_BYTES_MAX>> =
     bincode::config::standard().with_limit::<FRAME_BYTES_MAX>();
 
 /// Writes one frame.
-pub(super) struct Writer {
+pub(super) struct FrameWriter {
     bytes: Vec<u8>,
     failed: bool,
 }
 
-impl Writer {
+impl FrameWriter {
     /// `capacity` is the expected size of the body, so that its memory is allocated once.
     pub(super) fn new(capacity: usize) -> Self {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + capacity);
@@ -34,7 +34,7 @@ impl Writer {
         self.failed |= bincode::serde::encode_into_std_write(value, &mut self.bytes, CONFIG).is_err();
     }
 
-    /// Appends the bytes that `write` produces, in the format of [`Raw`], without copying them. `bytes` is their
+    /// Appends the bytes that `write` produces, in the format of [`RawBytes`], without copying them. `bytes` is their
     /// expected number.
     pub(super) fn put_written(&mut self, bytes: usize, write: impl FnOnce(&mut Vec<u8>)) {
         let prefix = self.bytes.len();
@@ -47,7 +47,7 @@ impl Writer {
             // another number of bytes.
             let Some(tail) = self.bytes.get(start..).map(<[u8]>::to_vec) else { return };
             self.bytes.truncate(prefix);
-            self.put(&Raw(&tail));
+            self.put(&RawBytes(&tail));
         }
     }
 
@@ -61,20 +61,20 @@ impl Writer {
     }
 
     /// Returns the frame.
-    pub(super) fn finish(self, version: Version, kind: u8) -> Result<Encoded, WireError> {
+    pub(super) fn finish(self, version: WireVersion, kind: u8) -> Result<EncodedFrame, WireError> {
         if self.failed {
             return Err(WireError::TooLong(self.bytes.len()));
         }
-        Encoded::new(version, kind, self.bytes)
+        EncodedFrame::new(version, kind, self.bytes)
     }
 }
 
 /// Reads the body of one frame.
-pub(super) struct Reader<'a> {
+pub(super) struct FrameReader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
+impl<'a> FrameReader<'a> {
     pub(super) fn new(body: &'a [u8]) -> Self {
         Self { rest: body }
     }
@@ -121,28 +121,28 @@ impl<'a> Reader<'a> {
 
 /// Bytes that are written as one block, and borrowed when they are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Raw<'a>(pub &'a [u8]);
+pub(super) struct RawBytes<'a>(pub &'a [u8]);
 
-impl Serialize for Raw<'_> {
+impl Serialize for RawBytes<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(self.0)
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
+impl<'de: 'a, 'a> Deserialize<'de> for RawBytes<'a> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl<'de> serde::de::Visitor<'de> for Visitor {
-            type Value = Raw<'de>;
+        struct RawBytesVisitor;
+        impl<'de> serde::de::Visitor<'de> for RawBytesVisitor {
+            type Value = RawBytes<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes")
             }
 
-            fn visit_borrowed_bytes<E>(self, bytes: &'de [u8]) -> Result<Raw<'de>, E> {
-                Ok(Raw(bytes))
+            fn visit_borrowed_bytes<E>(self, bytes: &'de [u8]) -> Result<RawBytes<'de>, E> {
+                Ok(RawBytes(bytes))
             }
         }
-        deserializer.deserialize_bytes(Visitor)
+        deserializer.deserialize_bytes(RawBytesVisitor)
     }
 }

@@ -6,13 +6,13 @@ use bytes::{Buf, Bytes, BytesMut};
 /// A version of the format between members. The contents of a version never change. Members of neighbouring versions
 /// work together, and use the highest version that both have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Version {
+pub enum WireVersion {
     /// Version 2. Version 1 had several forms under one number, so this program does not speak it.
     V2,
 }
 
-impl Version {
-    /// The lowest and highest version of this program, as in [`stentor_engine::MemberInfo::wire`].
+impl WireVersion {
+    /// The lowest and highest version of this program, as in [`stentor_engine::MemberInfo::wire_versions`].
     pub const RANGE: (u16, u16) = (2, 2);
 
     /// The highest version that both this program and a member with this range have. `None` if they have none in
@@ -20,10 +20,10 @@ impl Version {
     pub fn common((lowest, highest): (u16, u16)) -> Option<Self> {
         let version = highest.min(Self::RANGE.1);
         (version >= lowest.max(Self::RANGE.0)).then_some(())?;
-        u8::try_from(version).ok().and_then(Self::of)
+        u8::try_from(version).ok().and_then(Self::from_byte)
     }
 
-    fn of(byte: u8) -> Option<Self> {
+    fn from_byte(byte: u8) -> Option<Self> {
         (byte == 2).then_some(Self::V2)
     }
 
@@ -36,27 +36,27 @@ impl Version {
 
 /// How a frame is accepted for sending, and ordered. The two highest bits of the frame's kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Class {
+pub enum FrameClass {
     /// A frame of the link itself. It is not numbered, and not sent again.
     Control,
     /// An answer, which finishes something that is under way. It is always accepted, since its number is limited by
     /// that of the questions. It overtakes events that wait for credit. Answers keep their own order.
-    Answer,
+    Response,
     /// An event. It needs room in the buffer and the receiver's credit. Events keep their order.
     Event,
     /// A frame that must stay behind earlier events, but is always accepted and needs no credit. Ends of sessions and
     /// hand-overs are of this class.
-    Behind,
+    Ordered,
 }
 
-impl Class {
+impl FrameClass {
     /// The class of a kind, also of an unknown one.
-    pub const fn of(kind: u8) -> Self {
+    pub const fn from_kind(kind: u8) -> Self {
         match kind >> 6 {
             0 => Self::Control,
-            1 => Self::Answer,
+            1 => Self::Response,
             2 => Self::Event,
-            _ => Self::Behind,
+            _ => Self::Ordered,
         }
     }
 }
@@ -85,7 +85,7 @@ pub enum WireError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The version of its body.
-    pub version: Version,
+    pub version: WireVersion,
     /// The kind of its body.
     pub kind: u8,
     /// The body. Until it is decoded, it shares the memory of the connection's input.
@@ -94,16 +94,16 @@ pub struct Frame {
 
 /// A whole frame to send. It begins with its length.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Encoded {
+pub struct EncodedFrame {
     pub(crate) bytes: Bytes,
 }
 
 /// Bytes of the length, the version and the kind.
 pub(super) const HEADER_BYTES: usize = 6;
 
-impl Encoded {
+impl EncodedFrame {
     /// Makes a frame of bytes that begin with empty room for the header.
-    pub(super) fn new(version: Version, kind: u8, mut bytes: Vec<u8>) -> Result<Self, WireError> {
+    pub(super) fn new(version: WireVersion, kind: u8, mut bytes: Vec<u8>) -> Result<Self, WireError> {
         let length = bytes.len().saturating_sub(4);
         if bytes.len() > FRAME_BYTES_MAX {
             return Err(WireError::TooLong(bytes.len()));
@@ -116,8 +116,8 @@ impl Encoded {
     }
 
     /// Its class.
-    pub fn class(&self) -> Class {
-        Class::of(self.kind())
+    pub fn class(&self) -> FrameClass {
+        FrameClass::from_kind(self.kind())
     }
 
     /// The whole frame.
@@ -130,7 +130,7 @@ impl Encoded {
         let kind = self.kind();
         let mut body = self.bytes;
         body.advance(HEADER_BYTES.min(body.len()));
-        Frame { version: Version::V2, kind, body }
+        Frame { version: WireVersion::V2, kind, body }
     }
 
     fn kind(&self) -> u8 {
@@ -148,12 +148,12 @@ impl Frame {
     }
 
     /// The same for the first frame of a connection, with a lower limit.
-    pub(crate) fn read_greeting(input: &mut BytesMut) -> Result<Option<Self>, WireError> {
+    pub(crate) fn read_hello(input: &mut BytesMut) -> Result<Option<Self>, WireError> {
         Self::read_up_to(HELLO_BYTES_MAX, input)
     }
 
     /// True if the input begins with a complete frame.
-    pub(crate) fn is_whole(input: &[u8]) -> bool {
+    pub(crate) fn is_complete(input: &[u8]) -> bool {
         let length = input.first_chunk::<4>().map(|length| u32::from_be_bytes(*length) as usize);
         length.is_some_and(|length| input.len() >= length.saturating_add(4))
     }
@@ -166,7 +166,7 @@ impl Frame {
         if !(HEADER_BYTES..=bytes_max).contains(&bytes) {
             return Err(WireError::TooLong(bytes));
         }
-        let version = Version::of(version).ok_or(WireError::UnknownVersion(version))?;
+        let version = WireVersion::from_byte(version).ok_or(WireError::UnknownVersion(version))?;
         if input.len() < bytes {
             return Ok(None);
         }
@@ -176,8 +176,8 @@ impl Frame {
     }
 
     /// Its class.
-    pub fn class(&self) -> Class {
-        Class::of(self.kind)
+    pub fn class(&self) -> FrameClass {
+        FrameClass::from_kind(self.kind)
     }
 
     /// The size of the whole frame in bytes.

@@ -2,7 +2,7 @@
 //! follow it. It is big-endian.
 //!
 //! A body is a sequence of structs, which never change within a version ([`v2`]). Only the module [`codec`] writes
-//! and reads them. Stanzas travel as their own bytes. The two highest bits of a kind are its [`Class`], so a receiver
+//! and reads them. Stanzas travel as their own bytes. The two highest bits of a kind are its [`FrameClass`], so a receiver
 //! can also count frames of unknown kinds. A member trusts other members once they are authenticated, but not the
 //! correctness of their data. A malformed frame is an error and never a panic. It cannot make the receiver allocate
 //! more than a small multiple of its size.
@@ -10,27 +10,27 @@
 //! The receiver parses each stanza again. Otherwise its header and the positions of its children would have to be in
 //! the frame, and nobody could check them. Parsing is the largest part of a frame's cost (`docs/benchmarks.md`).
 
-mod carried;
+mod coalesce;
 mod codec;
 mod frame;
-mod gather;
-mod greeting;
+mod handshake;
+mod payload;
 mod v2;
 
-pub use carried::{Carried, Outbounds, Relays, Source};
-pub use frame::{Class, Encoded, Frame, Version, WireError};
-pub use gather::Gatherer;
-pub(crate) use greeting::Control;
-pub use greeting::{Hello, Received, Refusal, Status};
+pub use coalesce::FanoutCoalescer;
+pub use frame::{EncodedFrame, Frame, FrameClass, WireError, WireVersion};
+pub(crate) use handshake::ControlFrame;
+pub use handshake::{HandshakeError, LinkHello, LinkStatus, ReceivedCounts};
+pub use payload::{EventSource, FramePayload, OutboundFanout, RelayFanout};
 
 /// Encodes a message as a frame.
 ///
 /// # Errors
 /// [`WireError::NotCarried`] for events that never leave a member, [`WireError::TooLong`] for a message that is too
 /// large for a frame.
-pub fn encode(version: Version, carried: &Carried) -> Result<Encoded, WireError> {
+pub fn encode(version: WireVersion, frame_payload: &FramePayload) -> Result<EncodedFrame, WireError> {
     match version {
-        Version::V2 => v2::encode(carried),
+        WireVersion::V2 => v2::encode(frame_payload),
     }
 }
 
@@ -40,9 +40,9 @@ impl Frame {
     /// # Errors
     /// [`WireError::UnknownKind`], which should be ignored and counted. [`WireError::Malformed`], which is a fault of
     /// the sender.
-    pub fn decode(&self) -> Result<Carried, WireError> {
+    pub fn decode(&self) -> Result<FramePayload, WireError> {
         match self.version {
-            Version::V2 => v2::decode(self.kind, &self.body),
+            WireVersion::V2 => v2::decode(self.kind, &self.body),
         }
     }
 }

@@ -3,26 +3,26 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
-    static TIMES: Cell<usize> = const { Cell::new(0) };
+    static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
     static HELD: Cell<isize> = const { Cell::new(0) };
-    static MOST: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
 fn count(times: usize, bytes: isize) {
     // A thread that is ending is no longer counted.
-    let _ = TIMES.try_with(|count| count.set(count.get() + times));
+    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + times));
     let _ = HELD.try_with(|held| {
         held.set(held.get() + bytes);
-        let _ = MOST.try_with(|most| most.set(most.get().max(held.get())));
+        let _ = PEAK.try_with(|most| most.set(most.get().max(held.get())));
     });
 }
 
 #[expect(unsafe_code, reason = "an allocator can be counted in no other way; each call goes on as it came")]
 // SAFETY: every call goes to the system's allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(1, layout.size() as isize);
         // SAFETY: the caller's guarantees hold for the system's allocator too.
@@ -37,14 +37,14 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Returns the result of `work`, the number of its allocations, and the most bytes that it held at a time.
 pub(crate) fn counted<T>(work: impl FnOnce() -> T) -> (T, usize, usize) {
-    let (times, held) = (TIMES.get(), HELD.get());
-    MOST.set(held);
+    let (times, held) = (ALLOCATIONS.get(), HELD.get());
+    PEAK.set(held);
     let result = work();
-    (result, TIMES.get() - times, usize::try_from(MOST.get() - held).unwrap_or(0))
+    (result, ALLOCATIONS.get() - times, usize::try_from(PEAK.get() - held).unwrap_or(0))
 }
 
 /// Number of bytes that `work` freed.

@@ -1,8 +1,8 @@
 //! The random numbers of a run, all from one seed: SplitMix64 (Steele, Lea, Flood 2014).
 
-pub(crate) struct Random(u64);
+pub(crate) struct TestRng(u64);
 
-impl Random {
+impl TestRng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0xd134_2543_de82_ef95).wrapping_add(0x9e37_79b9))
     }

@@ -2,7 +2,7 @@
 
 use crate::counting::counted;
 use bytes::{Bytes, BytesMut};
-use stentor_cluster::wire::{Class, Frame, Hello, Version, WireError, encode};
+use stentor_cluster::wire::{Frame, FrameClass, LinkHello, WireError, WireVersion, encode};
 
 /// Limit on the memory that decoding may hold, for each byte of the frame. The shortest stanza has 9 bytes. It
 /// becomes an element of a growing list, with its own index and text.
@@ -28,7 +28,7 @@ pub(crate) fn wire(bytes: &[u8]) -> Vec<u8> {
         carried.extend(check(&frame));
     }
     if let (Some(kind), Some(body)) = (bytes.get(HEADER - 1), bytes.get(HEADER..)) {
-        let frame = Frame { version: Version::V2, kind: *kind, body: Bytes::copy_from_slice(body) };
+        let frame = Frame { version: WireVersion::V2, kind: *kind, body: Bytes::copy_from_slice(body) };
         carried.extend(check(&frame));
         let length = u32::try_from(body.len() + 2).unwrap().to_be_bytes();
         greeting(&[&length[..], &[2, *kind], body].concat());
@@ -49,21 +49,25 @@ fn check(frame: &Frame) -> Option<u8> {
         Err(WireError::Malformed(_)) => return None,
         Err(other) => panic!("{other:?}"),
     };
-    assert_ne!(frame.class(), Class::Control, "{carried:?}");
-    let again = encode(Version::V2, &carried).unwrap();
+    assert_ne!(frame.class(), FrameClass::Control, "{carried:?}");
+    let again = encode(WireVersion::V2, &carried).unwrap();
     let frame_again = again.clone().into_frame();
     assert_eq!(frame_again.kind, frame.kind, "{carried:?}");
     let carried_again = frame_again.decode().unwrap();
-    assert_eq!(encode(Version::V2, &carried_again).unwrap(), again, "{carried:?}, then {carried_again:?}");
+    assert_eq!(
+        encode(WireVersion::V2, &carried_again).unwrap(),
+        again,
+        "{carried:?}, then {carried_again:?}"
+    );
     Some(frame.kind)
 }
 
 /// Checks that a greeting stays the same when it is encoded and read again.
 fn greeting(bytes: &[u8]) {
-    let (read, _, held) = counted(|| Hello::read(&mut BytesMut::from(bytes)));
+    let (read, _, held) = counted(|| LinkHello::read(&mut BytesMut::from(bytes)));
     assert!(held <= HELD + 4 * bytes.len(), "{held} bytes for {}", bytes.len());
     if let Ok(Some(hello)) = read {
         let mut again = BytesMut::from(&hello.encode().unwrap().bytes()[..]);
-        assert_eq!(Hello::read(&mut again), Ok(Some(hello)));
+        assert_eq!(LinkHello::read(&mut again), Ok(Some(hello)));
     }
 }

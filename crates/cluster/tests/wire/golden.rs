@@ -6,23 +6,25 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use stentor_cluster::PeerMessage;
 use stentor_cluster::wire::{
-    Carried, Frame, Hello, Outbounds, Received, Refusal, Relays, Source, Version, encode,
+    EventSource, Frame, FramePayload, HandshakeError, LinkHello, OutboundFanout, ReceivedCounts, RelayFanout,
+    WireVersion, encode,
 };
 use stentor_engine::{
-    Ask, Attach, Command, Confirm, Epoch, Event, Forward, ForwardName, FromSession, Key, LogId, Managed,
-    MemberId, OutboundCopy, Outcome, Reply, Resumed, SessionInfo, SessionKey, Slot, Snapshot, StreamId,
-    ToSession, Unconfirmed,
+    CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
+    ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
+    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamId, StreamManagementSnapshot,
+    ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
-    BareJid, Condition, Counter, FullJid, Jid, Stanza, StanzaError, StreamCondition, StreamError,
+    BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaCounter, StanzaError, StreamCondition, StreamError,
 };
 
 const V2: &str = include_str!("golden_v2.txt");
 
 const SESSION: SessionKey = SessionKey { member: MemberId(258), arbiter: 3, serial: 70_000 };
 
-fn juliet() -> Key {
-    Key::User(BareJid::parse("juliet@capulet.example").unwrap())
+fn juliet() -> EntityKey {
+    EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap())
 }
 
 fn romeo() -> FullJid {
@@ -39,16 +41,16 @@ fn entity() -> (Slot, Epoch) {
     (Slot::new(4_095).unwrap(), Epoch(7))
 }
 
-fn event(source: Source, event: Event) -> Carried {
-    Carried::Event { source, target: juliet(), epoch: Epoch(300), event }
+fn event(source: EventSource, event: EntityEvent) -> FramePayload {
+    FramePayload::Event { source, target: juliet(), epoch: Epoch(300), event }
 }
 
-fn from(message: FromSession) -> Carried {
-    event(Source::Member, Event::Session(SESSION, message))
+fn from(message: FromSession) -> FramePayload {
+    event(EventSource::Member, EntityEvent::Session(SESSION, message))
 }
 
-fn to(message: ToSession) -> Carried {
-    Carried::Session { source: entity(), session: SESSION, message }
+fn to(message: ToSession) -> FramePayload {
+    FramePayload::Session { source: entity(), session: SESSION, message }
 }
 
 fn copies() -> Vec<OutboundCopy> {
@@ -56,67 +58,74 @@ fn copies() -> Vec<OutboundCopy> {
     vec![OutboundCopy { stanza: stanza.clone(), entry: Some(LogId(7)) }, OutboundCopy { stanza, entry: None }]
 }
 
-fn snapshot() -> Snapshot {
-    Snapshot {
+fn snapshot() -> ResourceSnapshot {
+    ResourceSnapshot {
         since: 1_700_000_000_000,
         presence: Some(Stanza::parse("<presence from='romeo@montague.example/orchard'/>").unwrap()),
         is_interested: true,
         directed: Some(Arc::new([romeo().into()].into())),
-        management: Some(Managed { stream: StreamId(3), is_resumable: true, max: 300, unmanaged: 2 }),
-        reached: LogId(9),
-        switches: [("carbons", "1")].into_iter().collect(),
+        management: Some(StreamManagementSnapshot {
+            stream: StreamId(3),
+            is_resumable: true,
+            max: 300,
+            unmanaged: 2,
+        }),
+        log_position: LogId(9),
+        properties: [("carbons", "1")].into_iter().collect(),
     }
 }
 
-fn attach() -> Attach {
-    Attach {
+fn attach() -> SessionHandover {
+    SessionHandover {
         attachment: 5,
         jid: romeo(),
         peer: None,
         snapshot: snapshot(),
         confirmed: 7,
         unconfirmed: vec![
-            Unconfirmed::Stanza(message()),
-            Unconfirmed::Passed(None),
-            Unconfirmed::Passed(Some(message())),
+            UnconfirmedStanza::Stanza(message()),
+            UnconfirmedStanza::HandledLocally(None),
+            UnconfirmedStanza::HandledLocally(Some(message())),
         ],
-        acknowledged: Counter(3),
+        acknowledged: StanzaCounter(3),
         unacknowledged: copies(),
-        taken: vec![LogId(5), LogId(6)],
+        delivered: vec![LogId(5), LogId(6)],
     }
 }
 
-fn events() -> Vec<(&'static str, Carried)> {
-    let source = Source::Entity(entity().0, entity().1);
-    let name = ForwardName { sender: Key::User(romeo().to_bare()), id: LogId(65_536) };
-    let forward = |previous| Event::Forward(Forward { name: name.clone(), previous, stanza: message() });
-    let confirm = |outcome| Event::Confirm(Confirm { id: LogId(1), target: juliet(), outcome });
-    let refused = StanzaError::new(Condition::ServiceUnavailable).with_text("away");
-    let command = |command| event(Source::Member, Event::Command(Ask(9), command));
+fn events() -> Vec<(&'static str, FramePayload)> {
+    let source = EventSource::Entity(entity().0, entity().1);
+    let name = ForwardId { sender: EntityKey::User(romeo().to_bare()), id: LogId(65_536) };
+    let forward =
+        |previous| EntityEvent::Forward(ForwardedStanza { name: name.clone(), previous, stanza: message() });
+    let confirmation =
+        |outcome| EntityEvent::Confirm(ForwardConfirmation { id: LogId(1), target: juliet(), outcome });
+    let refused = StanzaError::new(StanzaCondition::ServiceUnavailable).with_text("away");
+    let command = |command| event(EventSource::Member, EntityEvent::Command(RequestId(9), command));
     vec![
         ("forward", event(source, forward(Some(LogId(65_535))))),
         ("forward, the first", event(source, forward(None))),
-        ("relay", event(source, Event::Relay(message()))),
-        ("confirm: accepted", event(source, confirm(Outcome::Accepted))),
-        ("confirm: refused", event(source, confirm(Outcome::Refused(refused)))),
-        ("confirm: gap", event(source, confirm(Outcome::Gap))),
-        ("command: create account", command(Command::CreateAccount(Bytes::from_static(b"{}")))),
+        ("relay", event(source, EntityEvent::Relay(message()))),
+        ("confirm: accepted", event(source, confirmation(ForwardOutcome::Accepted))),
+        ("confirm: refused", event(source, confirmation(ForwardOutcome::Rejected(refused)))),
+        ("confirm: gap", event(source, confirmation(ForwardOutcome::Gap))),
+        ("command: create account", command(EntityCommand::CreateAccount(Bytes::from_static(b"{}")))),
         (
             "command: set credentials",
-            command(Command::SetCredentials(Bytes::from_static(b"{}"), Some("orchard".into()))),
+            command(EntityCommand::SetCredentials(Bytes::from_static(b"{}"), Some("orchard".into()))),
         ),
-        ("command: remove account", command(Command::RemoveAccount)),
+        ("command: remove account", command(EntityCommand::RemoveAccount)),
         (
             "command: add contact",
-            command(Command::AddContact { jid: romeo().to_bare(), name: "R".to_owned() }),
+            command(EntityCommand::AddContact { jid: romeo().to_bare(), name: "R".to_owned() }),
         ),
-        ("command: sessions", command(Command::Sessions)),
-        ("command: describe", command(Command::Describe)),
-        ("command: kick", command(Command::Kick(None, "out".to_owned()))),
-        ("command: settle", command(Command::Settle)),
+        ("command: sessions", command(EntityCommand::ListSessions)),
+        ("command: describe", command(EntityCommand::Describe)),
+        ("command: kick", command(EntityCommand::Kick(None, "out".to_owned()))),
+        ("command: settle", command(EntityCommand::Flush)),
         ("command: deliver", {
             let stanza = Stanza::parse("<message/>").unwrap();
-            command(Command::Deliver(stentor_engine::Delivery {
+            command(EntityCommand::Deliver(stentor_engine::InboundDelivery {
                 stream: 7,
                 number: 5,
                 previous: Some(3),
@@ -125,19 +134,20 @@ fn events() -> Vec<(&'static str, Carried)> {
         }),
         (
             "returned",
-            Carried::Returned {
+            FramePayload::Returned {
                 source,
                 target: juliet(),
                 epoch: Epoch(1),
-                event: Event::Relay(message()),
+                event: EntityEvent::Relay(message()),
                 version: 12,
             },
         ),
     ]
 }
 
-fn sessions() -> Vec<(&'static str, Carried)> {
-    let (attachment, stream, h) = (5, StreamId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef), Counter(u32::MAX));
+fn sessions() -> Vec<(&'static str, FramePayload)> {
+    let (attachment, stream, h) =
+        (5, StreamId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef), StanzaCounter(u32::MAX));
     let peer = Some("192.0.2.1".parse().unwrap());
     vec![
         ("session: bind", from(FromSession::Bind { resource: "orchard".into(), peer })),
@@ -149,33 +159,33 @@ fn sessions() -> Vec<(&'static str, Carried)> {
             "session: inbound",
             from(FromSession::Inbound { attachment, first: 1, stanzas: vec![message(); 2] }),
         ),
-        ("session: passed", from(FromSession::Passed { attachment, number: 3, answer: None })),
+        ("session: passed", from(FromSession::HandledLocally { attachment, number: 3, response: None })),
         (
             "session: passed, answered",
-            from(FromSession::Passed { attachment, number: 3, answer: Some(message()) }),
+            from(FromSession::HandledLocally { attachment, number: 3, response: Some(message()) }),
         ),
         (
             "session: enable management",
             from(FromSession::EnableManagement { attachment, stream, resume: true, max: Some(600) }),
         ),
-        ("session: request", from(FromSession::Request { attachment })),
+        ("session: request", from(FromSession::AckRequest { attachment })),
         ("session: acknowledged", from(FromSession::Acknowledged { attachment, h })),
         ("session: flushed", from(FromSession::Flushed { attachment, outbound: 11 })),
         ("session: attach", from(FromSession::Attach(Box::new(attach())))),
-        ("session: gone", from(FromSession::Gone)),
+        ("session: gone", from(FromSession::Aborted)),
         ("session: detached", from(FromSession::Detached { attachment, resumable: true })),
         ("to session: bound", to(ToSession::Bound { attachment, jid: romeo() })),
-        ("to session: bind refused", to(ToSession::BindRefused(Condition::Conflict.into()))),
+        ("to session: bind refused", to(ToSession::BindRejected(StanzaCondition::Conflict.into()))),
         (
             "to session: resumed",
-            to(ToSession::Resumed(Resumed {
+            to(ToSession::Resumed(ResumedStream {
                 attachment,
                 jid: romeo(),
                 snapshot: Box::new(snapshot()),
                 handled: 9,
                 acknowledged: h,
-                again: copies(),
-                taken: vec![LogId(5)],
+                resend: copies(),
+                delivered: vec![LogId(5)],
             })),
         ),
         ("to session: resume failed", to(ToSession::ResumeFailed { handled: Some(h) })),
@@ -184,7 +194,7 @@ fn sessions() -> Vec<(&'static str, Carried)> {
             to(ToSession::ManagementEnabled { resumable: Some(stream), max: 300 }),
         ),
         ("to session: confirmed", to(ToSession::Confirmed { attachment, inbound: 8 })),
-        ("to session: answer", to(ToSession::Answer { attachment, inbound: 8 })),
+        ("to session: answer", to(ToSession::AckResponse { attachment, inbound: 8 })),
         (
             "to session: outbound",
             to(ToSession::Outbound {
@@ -204,8 +214,8 @@ fn sessions() -> Vec<(&'static str, Carried)> {
     ]
 }
 
-fn others() -> Vec<(&'static str, Carried)> {
-    let source = Source::Entity(entity().0, entity().1);
+fn others() -> Vec<(&'static str, FramePayload)> {
+    let source = EventSource::Entity(entity().0, entity().1);
     let session = SessionInfo {
         jid: romeo(),
         is_connected: true,
@@ -218,49 +228,49 @@ fn others() -> Vec<(&'static str, Carried)> {
     let relayed = relayed.map(|(to, epoch)| (Jid::parse(to).unwrap(), Epoch(epoch)));
     let mut presence = Stanza::parse("<presence from='romeo@montague.example/orchard'/>").unwrap();
     presence.set_to(None);
-    let outbounds = Outbounds {
+    let fanout = OutboundFanout {
         source: entity(),
         stanza: Bytes::from_static(b"<presence/>"),
         entry: (None, LogId(0)),
         to: vec![(SESSION, 5), (SessionKey { serial: 1, ..SESSION }, 6)],
     };
-    let reply = |reply| Carried::Reply { ask: Ask(9), reply };
+    let reply = |reply| FramePayload::Reply { ask: RequestId(9), reply };
     vec![
-        ("relays", Carried::Relays(Relays { source, stanza: presence, to: relayed.to_vec() })),
-        ("outbounds", Carried::Outbounds(outbounds)),
-        ("reply: done", reply(Reply::Done)),
-        ("reply: not found", reply(Reply::NotFound)),
-        ("reply: exists", reply(Reply::Exists)),
-        ("reply: failed", reply(Reply::Failed)),
-        ("reply: sessions", reply(Reply::Sessions(vec![session]))),
-        ("reply: account", reply(Reply::Account { contacts: 3, waiting: 400 })),
-        ("peer: version", Carried::Peer(PeerMessage::Version(1_000))),
-        ("peer: handed over", Carried::Peer(PeerMessage::HandedOver { version: 1_000 })),
-        ("peer: passing", Carried::Peer(PeerMessage::Passing(1_000))),
-        ("peer: passed", Carried::Peer(PeerMessage::Passed(1_000))),
-        ("peer: membership", Carried::Peer(PeerMessage::Membership(Bytes::from_static(b"\x01\x02")))),
-        ("question", Carried::Question { id: 1, body: Bytes::from_static(b"{\"v\":1}") }),
-        ("answer", Carried::Answer { id: 1, body: Bytes::from_static(b"[]") }),
+        ("relays", FramePayload::RelayFanout(RelayFanout { source, stanza: presence, to: relayed.to_vec() })),
+        ("outbounds", FramePayload::OutboundFanout(fanout)),
+        ("reply: done", reply(CommandReply::Done)),
+        ("reply: not found", reply(CommandReply::NotFound)),
+        ("reply: exists", reply(CommandReply::Exists)),
+        ("reply: failed", reply(CommandReply::Failed)),
+        ("reply: sessions", reply(CommandReply::Sessions(vec![session]))),
+        ("reply: account", reply(CommandReply::Account { contacts: 3, waiting: 400 })),
+        ("peer: version", FramePayload::Peer(PeerMessage::Version(1_000))),
+        ("peer: handed over", FramePayload::Peer(PeerMessage::HandedOver { version: 1_000 })),
+        ("peer: passing", FramePayload::Peer(PeerMessage::MoveBarrier(1_000))),
+        ("peer: passed", FramePayload::Peer(PeerMessage::MoveBarrierAck(1_000))),
+        ("peer: membership", FramePayload::Peer(PeerMessage::Membership(Bytes::from_static(b"\x01\x02")))),
+        ("question", FramePayload::Request { id: 1, body: Bytes::from_static(b"{\"v\":1}") }),
+        ("answer", FramePayload::Response { id: 1, body: Bytes::from_static(b"[]") }),
     ]
 }
 
 fn greetings() -> Vec<(&'static str, Bytes)> {
-    let hello = Hello {
+    let hello = LinkHello {
         wire: (1, 2),
         cluster: 0x0123_4567_89ab_cdef,
         from: MemberId(1),
         to: MemberId(2),
         name: "verona".into(),
-        received: Received { events: 1_000, answers: 20 },
+        received: ReceivedCounts { events: 1_000, responses: 20 },
     };
-    let refused = |refusal: Refusal| refusal.encode().unwrap().bytes().clone();
+    let refused = |error: HandshakeError| error.encode().unwrap().bytes().clone();
     vec![
         ("hello", hello.encode().unwrap().bytes().clone()),
-        ("refused: other cluster", refused(Refusal::OtherCluster)),
-        ("refused: other member", refused(Refusal::OtherMember(MemberId(3)))),
-        ("refused: unknown member", refused(Refusal::UnknownMember)),
-        ("refused: no version", refused(Refusal::NoVersion((1, 2)))),
-        ("refused: other history", refused(Refusal::OtherHistory)),
+        ("refused: other cluster", refused(HandshakeError::OtherCluster)),
+        ("refused: other member", refused(HandshakeError::OtherMember(MemberId(3)))),
+        ("refused: unknown member", refused(HandshakeError::UnknownMember)),
+        ("refused: no version", refused(HandshakeError::NoVersion((1, 2)))),
+        ("refused: other history", refused(HandshakeError::OtherHistory)),
     ]
 }
 
@@ -287,13 +297,13 @@ fn bytes_of_version_2_never_change() {
     let all: Vec<_> = [events(), sessions(), others()].into_iter().flatten().collect();
     let mut lines: Vec<String> = greetings().iter().map(|(name, bytes)| line(name, bytes)).collect();
     for (name, carried) in &all {
-        lines.push(line(name, encode(Version::V2, carried).unwrap().bytes()));
+        lines.push(line(name, encode(WireVersion::V2, carried).unwrap().bytes()));
     }
     assert_eq!(lines.join("\n"), V2.trim_end(), "\nas it is now:\n{}\n", lines.join("\n"));
     for (name, carried) in &all {
         let hex = V2.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).unwrap();
         let frame = Frame::read(&mut BytesMut::from(&bytes(hex)[..])).unwrap().unwrap();
-        let again = encode(Version::V2, &frame.decode().unwrap()).unwrap();
-        assert_eq!(again, encode(Version::V2, carried).unwrap(), "{name}");
+        let again = encode(WireVersion::V2, &frame.decode().unwrap()).unwrap();
+        assert_eq!(again, encode(WireVersion::V2, carried).unwrap(), "{name}");
     }
 }

@@ -5,9 +5,12 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use stentor_cluster::limits::{FANOUT_TARGETS_MAX, FRAME_BYTES_MAX, HELLO_BYTES_MAX, LIST_ITEMS_MAX};
-use stentor_cluster::wire::{Carried, Class, Frame, Hello, Version, WireError, encode};
-use stentor_engine::{Epoch, Managed, MemberId, Resumed, SessionKey, Slot, Snapshot, StreamId, ToSession};
-use stentor_xmpp::{Counter, FullJid};
+use stentor_cluster::wire::{Frame, FrameClass, FramePayload, LinkHello, WireError, WireVersion, encode};
+use stentor_engine::{
+    Epoch, MemberId, ResourceSnapshot, ResumedStream, SessionKey, Slot, StreamId, StreamManagementSnapshot,
+    ToSession,
+};
+use stentor_xmpp::{FullJid, StanzaCounter};
 
 fn read(bytes: &[u8]) -> Result<Option<Frame>, WireError> {
     Frame::read(&mut BytesMut::from(bytes))
@@ -24,7 +27,7 @@ proptest! {
 
     #[test]
     fn body_of_wrong_length_is_refused(carried in carried(), cut in any::<prop::sample::Index>()) {
-        let frame = encode(Version::V2, &carried).unwrap().into_frame();
+        let frame = encode(WireVersion::V2, &carried).unwrap().into_frame();
         let short = frame.body.slice(..cut.index(frame.body.len()));
         let decoded = Frame { body: short, ..frame.clone() }.decode();
         prop_assert!(matches!(decoded, Err(WireError::Malformed(_))), "{decoded:?}");
@@ -44,8 +47,8 @@ fn frame_with_invalid_length_is_refused() {
     assert!(matches!(read(&header(u32::MAX, 2, 1)), Err(WireError::TooLong(_))));
     // The limit for a greeting is far lower, because it can come from anybody.
     let most = u32::try_from(HELLO_BYTES_MAX).unwrap() - 4;
-    assert_eq!(Hello::read(&mut BytesMut::from(&header(most, 2, 1)[..])), Ok(None));
-    assert!(Hello::read(&mut BytesMut::from(&header(most + 1, 2, 1)[..])).is_err());
+    assert_eq!(LinkHello::read(&mut BytesMut::from(&header(most, 2, 1)[..])), Ok(None));
+    assert!(LinkHello::read(&mut BytesMut::from(&header(most + 1, 2, 1)[..])).is_err());
 }
 
 #[test]
@@ -55,7 +58,7 @@ fn unknown_version_or_kind_is_refused() {
     }
     let mut unknown = 0;
     for kind in 0..=255 {
-        let frame = Frame { version: Version::V2, kind, body: Bytes::new() };
+        let frame = Frame { version: WireVersion::V2, kind, body: Bytes::new() };
         match frame.decode() {
             Err(WireError::UnknownKind(told)) => {
                 assert_eq!(told, kind);
@@ -64,7 +67,8 @@ fn unknown_version_or_kind_is_refused() {
             Err(WireError::Malformed(_)) => {}
             other => panic!("{other:?}"),
         }
-        let class = [Class::Control, Class::Answer, Class::Event, Class::Behind][usize::from(kind >> 6)];
+        let class = [FrameClass::Control, FrameClass::Response, FrameClass::Event, FrameClass::Ordered]
+            [usize::from(kind >> 6)];
         assert_eq!(frame.class(), class);
     }
     assert_eq!(unknown, 256 - 19);
@@ -97,20 +101,28 @@ fn body_under_another_kind_is_refused() {
 fn resumed_stream_without_management_is_refused() {
     let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 2 };
     let resumed = |management| {
-        let resumed = Resumed {
+        let resumed = ResumedStream {
             attachment: 1,
             jid: FullJid::parse("a@b/c").unwrap(),
-            snapshot: Box::new(Snapshot { management, ..Snapshot::default() }),
+            snapshot: Box::new(ResourceSnapshot { management, ..ResourceSnapshot::default() }),
             handled: 0,
-            acknowledged: Counter(0),
-            again: Vec::new(),
-            taken: Vec::new(),
+            acknowledged: StanzaCounter(0),
+            resend: Vec::new(),
+            delivered: Vec::new(),
         };
         let source = (Slot::new(1).unwrap(), Epoch(1));
-        let carried = Carried::Session { source, session, message: ToSession::Resumed(resumed) };
-        encode(Version::V2, &carried).unwrap().into_frame().decode()
+        let frame_payload = FramePayload::Session { source, session, message: ToSession::Resumed(resumed) };
+        encode(WireVersion::V2, &frame_payload).unwrap().into_frame().decode()
     };
-    assert!(resumed(Some(Managed { stream: StreamId(1), is_resumable: true, max: 9, unmanaged: 0 })).is_ok());
+    assert!(
+        resumed(Some(StreamManagementSnapshot {
+            stream: StreamId(1),
+            is_resumable: true,
+            max: 9,
+            unmanaged: 0
+        }))
+        .is_ok()
+    );
     let refused = WireError::Malformed("a stream is resumed that is not managed");
     assert_eq!(resumed(None).err(), Some(refused));
 }
@@ -120,7 +132,7 @@ fn list_beyond_its_limit_is_refused() {
     let check = |kind: u8, head: &[u8], count: u32, item: &[u8], items_max: usize| {
         let mut body = [head, &[252], &count.to_le_bytes()].concat();
         body.extend(item.repeat(count as usize));
-        let decoded = Frame { version: Version::V2, kind, body: body.into() }.decode();
+        let decoded = Frame { version: WireVersion::V2, kind, body: body.into() }.decode();
         assert_eq!(decoded.is_ok(), count as usize <= items_max, "{count}: {:?}", decoded.err());
     };
     // A reply with sessions, the same bytes for many sessions, and presence for many users.
@@ -140,7 +152,7 @@ fn list_longer_than_its_body_is_refused() {
     let source = [1, 1, 1];
     let check = |kind, body: &[&[u8]]| {
         let body = Bytes::from(body.concat());
-        let decoded = Frame { version: Version::V2, kind, body }.decode();
+        let decoded = Frame { version: WireVersion::V2, kind, body }.decode();
         assert!(matches!(decoded, Err(WireError::Malformed(_))), "{decoded:?}");
     };
     check(0x86, &[&source, &huge]);

@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod allocations;
+mod coalescing;
 #[path = "../support/counting.rs"]
 #[allow(dead_code, reason = "for tests of other kinds")]
 mod counting;
 mod fuzz;
-mod gathered;
 mod golden;
 mod hostile;
 #[path = "../support/random.rs"]

@@ -4,8 +4,8 @@ use crate::samples::carried;
 use bytes::{BufMut, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use stentor_cluster::wire::{Frame, Hello, Received, Version, WireError, encode};
-use stentor_engine::{Event, Key, MemberId};
+use stentor_cluster::wire::{Frame, LinkHello, ReceivedCounts, WireError, WireVersion, encode};
+use stentor_engine::{EntityEvent, EntityKey, MemberId};
 use stentor_xmpp::BareJid;
 
 proptest! {
@@ -15,7 +15,7 @@ proptest! {
 
     #[test]
     fn every_message_survives_encoding(carried in carried()) {
-        let encoded = encode(Version::V2, &carried).unwrap();
+        let encoded = encode(WireVersion::V2, &carried).unwrap();
         let mut input = BytesMut::from(&encoded.bytes()[..]);
         let frame = Frame::read(&mut input).unwrap().unwrap();
         prop_assert!(input.is_empty());
@@ -23,12 +23,12 @@ proptest! {
         prop_assert_eq!(frame.bytes(), encoded.bytes().len());
         let decoded = frame.decode().unwrap();
         prop_assert_eq!(format!("{decoded:?}"), format!("{carried:?}"));
-        prop_assert_eq!(encode(Version::V2, &decoded).unwrap(), encoded);
+        prop_assert_eq!(encode(WireVersion::V2, &decoded).unwrap(), encoded);
     }
 
     #[test]
     fn frames_can_arrive_in_pieces(carried in proptest::collection::vec(carried(), 1..4), piece in 1_usize..200) {
-        let frames: Vec<_> = carried.iter().map(|carried| encode(Version::V2, carried).unwrap()).collect();
+        let frames: Vec<_> = carried.iter().map(|carried| encode(WireVersion::V2, carried).unwrap()).collect();
         let whole: Vec<u8> = frames.iter().flat_map(|frame| frame.bytes().to_vec()).collect();
         let (mut input, mut read) = (BytesMut::new(), Vec::new());
         for bytes in whole.chunks(piece) {
@@ -43,42 +43,44 @@ proptest! {
 
 #[test]
 fn internal_events_cannot_be_encoded() {
-    for event in [Event::Timer(1), Event::Rows(1, Vec::new()), Event::Derived(1, Err("".into()))] {
-        let carried = stentor_cluster::wire::Carried::Event {
-            source: stentor_cluster::wire::Source::Member,
-            target: Key::User(BareJid::parse("juliet@capulet.example").unwrap()),
+    for event in
+        [EntityEvent::Timer(1), EntityEvent::Rows(1, Vec::new()), EntityEvent::KeysDerived(1, Err("".into()))]
+    {
+        let carried = stentor_cluster::wire::FramePayload::Event {
+            source: stentor_cluster::wire::EventSource::Member,
+            target: EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap()),
             epoch: stentor_engine::Epoch(1),
             event,
         };
-        assert_eq!(encode(Version::V2, &carried), Err(WireError::NotCarried));
+        assert_eq!(encode(WireVersion::V2, &carried), Err(WireError::NotCarried));
     }
 }
 
 #[test]
 fn greeting_is_read_byte_by_byte() {
-    let hello = Hello {
-        wire: Version::RANGE,
+    let hello = LinkHello {
+        wire: WireVersion::RANGE,
         cluster: 7,
         from: MemberId(1),
         to: MemberId(2),
         name: "verona".into(),
-        received: Received { events: 3, answers: 4 },
+        received: ReceivedCounts { events: 3, responses: 4 },
     };
     let bytes = hello.encode().unwrap();
     let mut input = BytesMut::new();
     for byte in bytes.bytes() {
-        assert_eq!(Hello::read(&mut input), Ok(None));
+        assert_eq!(LinkHello::read(&mut input), Ok(None));
         input.put_u8(*byte);
     }
-    assert_eq!(Hello::read(&mut input), Ok(Some(hello)));
+    assert_eq!(LinkHello::read(&mut input), Ok(Some(hello)));
 }
 
 #[test]
 fn common_protocol_version_is_found() {
-    let check = |range, expected| assert_eq!(Version::common(range), expected, "{range:?}");
-    check((2, 2), Some(Version::V2));
-    check((1, 9), Some(Version::V2));
-    check((0, 2), Some(Version::V2));
+    let check = |range, expected| assert_eq!(WireVersion::common(range), expected, "{range:?}");
+    check((2, 2), Some(WireVersion::V2));
+    check((1, 9), Some(WireVersion::V2));
+    check((0, 2), Some(WireVersion::V2));
     check((1, 1), None);
     check((3, 4), None);
     check((0, 0), None);

@@ -8,14 +8,15 @@ use proptest::strategy::LazyJust;
 use std::net::IpAddr;
 use std::sync::Arc;
 use stentor_cluster::PeerMessage;
-use stentor_cluster::wire::{Carried, Outbounds, Relays, Source};
+use stentor_cluster::wire::{EventSource, FramePayload, OutboundFanout, RelayFanout};
 use stentor_engine::{
-    Ask, Attach, Command, Confirm, Epoch, Event, Forward, ForwardName, FromSession, Key, LogId, Managed,
-    MemberId, OutboundCopy, Outcome, Reply, Resumed, SessionInfo, SessionKey, Slot, Snapshot, StreamId,
-    ToSession, Unconfirmed,
+    CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
+    ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
+    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamId, StreamManagementSnapshot,
+    ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
-    BareJid, Condition, Counter, FullJid, Jid, Stanza, StanzaError, StreamCondition, StreamError,
+    BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaCounter, StanzaError, StreamCondition, StreamError,
 };
 
 pub(crate) fn bare() -> impl Strategy<Value = BareJid> {
@@ -26,8 +27,8 @@ pub(crate) fn full() -> impl Strategy<Value = FullJid> {
     (bare(), "[a-zA-Z0-9 ü]{0,6}[a-z]").prop_map(|(jid, resource)| jid.with_resource(&resource).unwrap())
 }
 
-fn key() -> impl Strategy<Value = Key> {
-    bare().prop_map(Key::User)
+fn key() -> impl Strategy<Value = EntityKey> {
+    bare().prop_map(EntityKey::User)
 }
 
 /// A stanza in the form that `Stanza::parse` returns, so that both print the same.
@@ -75,15 +76,15 @@ fn entity() -> impl Strategy<Value = (Slot, Epoch)> {
     (0..Slot::COUNT, any::<u64>()).prop_map(|(slot, epoch)| (Slot::new(slot).unwrap(), Epoch(epoch)))
 }
 
-fn source() -> impl Strategy<Value = Source> {
+fn source() -> impl Strategy<Value = EventSource> {
     option::of(entity()).prop_map(|entity| match entity {
-        Some((slot, epoch)) => Source::Entity(slot, epoch),
-        None => Source::Member,
+        Some((slot, epoch)) => EventSource::Entity(slot, epoch),
+        None => EventSource::Member,
     })
 }
 
 fn stanza_error() -> impl Strategy<Value = StanzaError> {
-    let conditions = proptest::sample::select(Condition::all().collect::<Vec<_>>());
+    let conditions = proptest::sample::select(StanzaCondition::all().collect::<Vec<_>>());
     (conditions, option::of(".{0,9}"), option::of("xmpp:[a-z]{3}"), option::of("<x xmlns='urn:x'/>"))
         .prop_map(|(condition, text, uri, application)| StanzaError {
             text,
@@ -103,7 +104,7 @@ fn stream_error() -> impl Strategy<Value = StreamError> {
 
 fn from_session() -> BoxedStrategy<FromSession> {
     let n = any::<u64>;
-    let h = || any::<u32>().prop_map(Counter);
+    let h = || any::<u32>().prop_map(StanzaCounter);
     prop_oneof![
         ("[a-z]{0,6}", peer())
             .prop_map(|(resource, peer)| FromSession::Bind { resource: resource.into(), peer }),
@@ -113,42 +114,46 @@ fn from_session() -> BoxedStrategy<FromSession> {
             first,
             stanzas
         }),
-        (n(), n(), option::of(stanza(true))).prop_map(|(attachment, number, answer)| FromSession::Passed {
-            attachment,
-            number,
-            answer
+        (n(), n(), option::of(stanza(true))).prop_map(|(attachment, number, response)| {
+            FromSession::HandledLocally { attachment, number, response }
         }),
         (n(), stream(), any::<bool>(), any::<Option<u32>>()).prop_map(|(attachment, stream, resume, max)| {
             FromSession::EnableManagement { attachment, stream, resume, max }
         }),
-        n().prop_map(|attachment| FromSession::Request { attachment }),
+        n().prop_map(|attachment| FromSession::AckRequest { attachment }),
         (n(), h()).prop_map(|(attachment, h)| FromSession::Acknowledged { attachment, h }),
         (n(), n()).prop_map(|(attachment, outbound)| FromSession::Flushed { attachment, outbound }),
         attach().prop_map(|attach| FromSession::Attach(Box::new(attach))),
-        LazyJust::new(|| FromSession::Gone),
+        LazyJust::new(|| FromSession::Aborted),
         (n(), any::<bool>())
             .prop_map(|(attachment, resumable)| FromSession::Detached { attachment, resumable }),
     ]
     .boxed()
 }
 
-fn managed() -> impl Strategy<Value = Managed> {
-    (stream(), any::<bool>(), any::<u32>(), any::<u64>())
-        .prop_map(|(stream, is_resumable, max, unmanaged)| Managed { stream, is_resumable, max, unmanaged })
+fn managed() -> impl Strategy<Value = StreamManagementSnapshot> {
+    (stream(), any::<bool>(), any::<u32>(), any::<u64>()).prop_map(
+        |(stream, is_resumable, max, unmanaged)| StreamManagementSnapshot {
+            stream,
+            is_resumable,
+            max,
+            unmanaged,
+        },
+    )
 }
 
-fn snapshot() -> impl Strategy<Value = Snapshot> {
+fn snapshot() -> impl Strategy<Value = ResourceSnapshot> {
     let n = any::<u64>;
     let directed = proptest::collection::btree_set(full().prop_map(Jid::from), 1..4).prop_map(Arc::new);
     (n(), option::of(stanza(true)), any::<bool>(), option::of(directed), option::of(managed()), n()).prop_map(
-        |(since, presence, is_interested, directed, management, reached)| Snapshot {
-            switches: [("carbons", "1"), ("b", "")].into_iter().take(since as usize % 3).collect(),
+        |(since, presence, is_interested, directed, management, log_position)| ResourceSnapshot {
+            properties: [("carbons", "1"), ("b", "")].into_iter().take(since as usize % 3).collect(),
             since,
             presence,
             is_interested,
             directed,
             management,
-            reached: LogId(reached),
+            log_position: LogId(log_position),
         },
     )
 }
@@ -158,17 +163,25 @@ fn copies() -> impl Strategy<Value = Vec<OutboundCopy>> {
     vec(copy.prop_map(|(stanza, entry)| OutboundCopy { stanza, entry }), 0..4)
 }
 
-fn attach() -> impl Strategy<Value = Attach> {
+fn attach() -> impl Strategy<Value = SessionHandover> {
     let n = any::<u64>;
     let unconfirmed = prop_oneof![
-        stanza(true).prop_map(Unconfirmed::Stanza),
-        option::of(stanza(true)).prop_map(Unconfirmed::Passed)
+        stanza(true).prop_map(UnconfirmedStanza::Stanza),
+        option::of(stanza(true)).prop_map(UnconfirmedStanza::HandledLocally)
     ];
-    let numbers = (n(), n(), any::<u32>().prop_map(Counter));
-    let taken = vec(n().prop_map(LogId), 0..4);
-    (numbers, full(), peer(), snapshot(), vec(unconfirmed, 0..4), copies(), taken).prop_map(
-        |((attachment, confirmed, acknowledged), jid, peer, snapshot, unconfirmed, unacknowledged, taken)| {
-            Attach {
+    let numbers = (n(), n(), any::<u32>().prop_map(StanzaCounter));
+    let delivered = vec(n().prop_map(LogId), 0..4);
+    (numbers, full(), peer(), snapshot(), vec(unconfirmed, 0..4), copies(), delivered).prop_map(
+        |(
+            (attachment, confirmed, acknowledged),
+            jid,
+            peer,
+            snapshot,
+            unconfirmed,
+            unacknowledged,
+            delivered,
+        )| {
+            SessionHandover {
                 attachment,
                 jid,
                 peer,
@@ -177,7 +190,7 @@ fn attach() -> impl Strategy<Value = Attach> {
                 unconfirmed,
                 acknowledged,
                 unacknowledged,
-                taken,
+                delivered,
             }
         },
     )
@@ -185,21 +198,29 @@ fn attach() -> impl Strategy<Value = Attach> {
 
 fn to_session() -> BoxedStrategy<ToSession> {
     let n = any::<u64>;
-    let h = || any::<u32>().prop_map(Counter);
+    let h = || any::<u32>().prop_map(StanzaCounter);
     let shown = (snapshot(), managed())
-        .prop_map(|(snapshot, managed)| Box::new(Snapshot { management: Some(managed), ..snapshot }));
+        .prop_map(|(snapshot, managed)| Box::new(ResourceSnapshot { management: Some(managed), ..snapshot }));
     let resumed = (n(), full(), shown, n(), h(), copies(), vec(n().prop_map(LogId), 0..4));
     prop_oneof![
         (n(), full()).prop_map(|(attachment, jid)| ToSession::Bound { attachment, jid }),
-        stanza_error().prop_map(ToSession::BindRefused),
-        resumed.prop_map(|(attachment, jid, snapshot, handled, acknowledged, again, taken)| {
-            ToSession::Resumed(Resumed { attachment, jid, snapshot, handled, acknowledged, again, taken })
+        stanza_error().prop_map(ToSession::BindRejected),
+        resumed.prop_map(|(attachment, jid, snapshot, handled, acknowledged, resend, delivered)| {
+            ToSession::Resumed(ResumedStream {
+                attachment,
+                jid,
+                snapshot,
+                handled,
+                acknowledged,
+                resend,
+                delivered,
+            })
         }),
         option::of(h()).prop_map(|handled| ToSession::ResumeFailed { handled }),
         (option::of(stream()), any::<u32>())
             .prop_map(|(resumable, max)| ToSession::ManagementEnabled { resumable, max }),
         (n(), n()).prop_map(|(attachment, inbound)| ToSession::Confirmed { attachment, inbound }),
-        (n(), n()).prop_map(|(attachment, inbound)| ToSession::Answer { attachment, inbound }),
+        (n(), n()).prop_map(|(attachment, inbound)| ToSession::AckResponse { attachment, inbound }),
         (n(), bytes(), option::of(n()), n()).prop_map(|(attachment, stanza, entry, waiting)| {
             let (entry, waiting) = (entry.map(LogId), LogId(waiting));
             ToSession::Outbound { attachment, stanza, entry, waiting }
@@ -215,23 +236,24 @@ fn to_session() -> BoxedStrategy<ToSession> {
     .boxed()
 }
 
-fn command() -> BoxedStrategy<Command> {
+fn command() -> BoxedStrategy<EntityCommand> {
     let resource = || option::of("[a-z]{1,6}").prop_map(|resource| resource.map(String::into_boxed_str));
     prop_oneof![
-        bytes().prop_map(Command::CreateAccount),
-        (bytes(), resource()).prop_map(|(credentials, except)| Command::SetCredentials(credentials, except)),
-        LazyJust::new(|| Command::RemoveAccount),
-        (bare(), ".{0,8}").prop_map(|(jid, name)| Command::AddContact { jid, name }),
-        LazyJust::new(|| Command::Sessions),
-        LazyJust::new(|| Command::Describe),
-        (resource(), ".{0,8}").prop_map(|(resource, text)| Command::Kick(resource, text)),
-        prop_oneof![LazyJust::new(|| Command::Settle), LazyJust::new(|| Command::Expire)],
-        vec(any::<u64>().prop_map(LogId), 0..3).prop_map(Command::RemoveArchived),
+        bytes().prop_map(EntityCommand::CreateAccount),
+        (bytes(), resource())
+            .prop_map(|(credentials, except)| EntityCommand::SetCredentials(credentials, except)),
+        LazyJust::new(|| EntityCommand::RemoveAccount),
+        (bare(), ".{0,8}").prop_map(|(jid, name)| EntityCommand::AddContact { jid, name }),
+        LazyJust::new(|| EntityCommand::ListSessions),
+        LazyJust::new(|| EntityCommand::Describe),
+        (resource(), ".{0,8}").prop_map(|(resource, text)| EntityCommand::Kick(resource, text)),
+        prop_oneof![LazyJust::new(|| EntityCommand::Flush), LazyJust::new(|| EntityCommand::Expire)],
+        vec(any::<u64>().prop_map(LogId), 0..3).prop_map(EntityCommand::RemoveArchived),
     ]
     .boxed()
 }
 
-fn reply() -> BoxedStrategy<Reply> {
+fn reply() -> BoxedStrategy<CommandReply> {
     let info = (full(), any::<bool>(), any::<Option<i8>>(), any::<bool>(), any::<u64>(), peer()).prop_map(
         |(jid, is_connected, priority, is_managed, since, peer)| SessionInfo {
             jid,
@@ -243,69 +265,72 @@ fn reply() -> BoxedStrategy<Reply> {
         },
     );
     prop_oneof![
-        Just(Reply::Done),
-        Just(Reply::NotFound),
-        Just(Reply::Exists),
-        Just(Reply::Failed),
-        vec(info, 0..4).prop_map(Reply::Sessions),
-        (any::<u64>(), any::<u64>()).prop_map(|(contacts, waiting)| Reply::Account { contacts, waiting }),
+        Just(CommandReply::Done),
+        Just(CommandReply::NotFound),
+        Just(CommandReply::Exists),
+        Just(CommandReply::Failed),
+        vec(info, 0..4).prop_map(CommandReply::Sessions),
+        (any::<u64>(), any::<u64>())
+            .prop_map(|(contacts, waiting)| CommandReply::Account { contacts, waiting }),
     ]
     .boxed()
 }
 
-fn event() -> BoxedStrategy<Event> {
+fn event() -> BoxedStrategy<EntityEvent> {
     let outcome = prop_oneof![
-        Just(Outcome::Accepted),
-        stanza_error().prop_map(Outcome::Refused),
-        Just(Outcome::Gap),
-        Just(Outcome::Waiting)
+        Just(ForwardOutcome::Accepted),
+        stanza_error().prop_map(ForwardOutcome::Rejected),
+        Just(ForwardOutcome::Gap),
+        Just(ForwardOutcome::Deferred)
     ];
     let id = || any::<u64>().prop_map(LogId);
     prop_oneof![
-        (session(), from_session()).prop_map(|(session, message)| Event::Session(session, message)),
+        (session(), from_session()).prop_map(|(session, message)| EntityEvent::Session(session, message)),
         (key(), id(), option::of(id()), stanza(true)).prop_map(|(sender, id, previous, stanza)| {
-            Event::Forward(Forward { name: ForwardName { sender, id }, previous, stanza })
+            EntityEvent::Forward(ForwardedStanza { name: ForwardId { sender, id }, previous, stanza })
         }),
-        stanza(true).prop_map(Event::Relay),
-        (id(), key(), outcome)
-            .prop_map(|(id, target, outcome)| { Event::Confirm(Confirm { id, target, outcome }) }),
-        (any::<u64>(), command()).prop_map(|(ask, command)| Event::Command(Ask(ask), command)),
+        stanza(true).prop_map(EntityEvent::Relay),
+        (id(), key(), outcome).prop_map(|(id, target, outcome)| {
+            EntityEvent::Confirm(ForwardConfirmation { id, target, outcome })
+        }),
+        (any::<u64>(), command())
+            .prop_map(|(request_id, command)| EntityEvent::Command(RequestId(request_id), command)),
     ]
     .boxed()
 }
 
 /// A random message of any kind.
-pub(crate) fn carried() -> BoxedStrategy<Carried> {
+pub(crate) fn carried() -> BoxedStrategy<FramePayload> {
     let n = any::<u64>;
     let relayed = (full(), n()).prop_map(|(to, epoch)| (to.into(), Epoch(epoch)));
     let alone = || (source(), key(), n().prop_map(Epoch), event());
     prop_oneof![
         4 => alone().prop_map(|(source, target, epoch, event)| {
-            Carried::Event { source, target, epoch, event }
+            FramePayload::Event { source, target, epoch, event }
         }),
         4 => (entity(), session(), to_session()).prop_map(|(source, session, message)| {
-            Carried::Session { source, session, message }
+            FramePayload::Session { source, session, message }
         }),
         1 => (source(), stanza(false), vec(relayed, 0..5)).prop_map(|(source, stanza, to)| {
-            Carried::Relays(Relays { source, stanza, to })
+            FramePayload::RelayFanout(RelayFanout { source, stanza, to })
         }),
         1 => (entity(), bytes(), option::of(n()), n(), vec((session(), n()), 0..5)).prop_map(
             |(source, stanza, entry, waiting, to)| {
                 let entry = (entry.map(LogId), LogId(waiting));
-                Carried::Outbounds(Outbounds { source, stanza, entry, to })
+                FramePayload::OutboundFanout(OutboundFanout { source, stanza, entry, to })
             },
         ),
-        1 => (n(), reply()).prop_map(|(ask, reply)| Carried::Reply { ask: Ask(ask), reply }),
+        1 => (n(), reply()).prop_map(|(request_id, reply)| FramePayload::Reply { ask: RequestId(request_id), reply }),
         1 => (alone(), n()).prop_map(|((source, target, epoch, event), version)| {
-            Carried::Returned { source, target, epoch, event, version }
+            FramePayload::Returned { source, target, epoch, event, version }
         }),
-        1 => n().prop_map(|version| Carried::Peer(PeerMessage::Version(version))),
-        1 => n().prop_map(|version| Carried::Peer(PeerMessage::HandedOver { version })),
-        1 => n().prop_map(|number| Carried::Peer(PeerMessage::Passing(number))),
-        1 => n().prop_map(|number| Carried::Peer(PeerMessage::Passed(number))),
-        1 => bytes().prop_map(|bytes| Carried::Peer(PeerMessage::Membership(bytes))),
-        1 => (n(), bytes()).prop_map(|(id, body)| Carried::Question { id, body }),
-        1 => (n(), bytes()).prop_map(|(id, body)| Carried::Answer { id, body }),
+        1 => n().prop_map(|version| FramePayload::Peer(PeerMessage::Version(version))),
+        1 => n().prop_map(|version| FramePayload::Peer(PeerMessage::HandedOver { version })),
+        1 => n().prop_map(|number| FramePayload::Peer(PeerMessage::MoveBarrier(number))),
+        1 => n().prop_map(|number| FramePayload::Peer(PeerMessage::MoveBarrierAck(number))),
+        1 => bytes().prop_map(|bytes| FramePayload::Peer(PeerMessage::Membership(bytes))),
+        1 => (n(), bytes()).prop_map(|(id, body)| FramePayload::Request { id, body }),
+        1 => (n(), bytes()).prop_map(|(id, body)| FramePayload::Response { id, body }),
     ]
     .boxed()
 }

@@ -2,7 +2,7 @@
 
 use crate::fuzz::wire;
 use crate::golden::frames;
-use crate::random::Random;
+use crate::random::TestRng;
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 
@@ -14,15 +14,15 @@ const INTERESTING: &[u8] = &[
     b'/', b'&', b'@',
 ];
 
-fn damage(random: &mut Random, others: &[Vec<u8>], bytes: &mut Vec<u8>) {
-    let at = random.between(0, bytes.len() as u64) as usize;
-    match random.between(0, 6) {
+fn damage(test_rng: &mut TestRng, others: &[Vec<u8>], bytes: &mut Vec<u8>) {
+    let at = test_rng.between(0, bytes.len() as u64) as usize;
+    match test_rng.between(0, 6) {
         0 => bytes.truncate(at),
-        1 => bytes.insert(at, random.pick(INTERESTING).unwrap()),
-        2 => bytes.extend(&others[random.between(0, others.len() as u64 - 1) as usize]),
+        1 => bytes.insert(at, test_rng.pick(INTERESTING).unwrap()),
+        2 => bytes.extend(&others[test_rng.between(0, others.len() as u64 - 1) as usize]),
         3 => {
             // Replaces the end of this frame by the end of another.
-            let other = &others[random.between(0, others.len() as u64 - 1) as usize];
+            let other = &others[test_rng.between(0, others.len() as u64 - 1) as usize];
             bytes.truncate(at);
             bytes.extend(&other[at.min(other.len())..]);
         }
@@ -32,7 +32,7 @@ fn damage(random: &mut Random, others: &[Vec<u8>], bytes: &mut Vec<u8>) {
         }
         _ => {
             if let Some(byte) = bytes.get_mut(at) {
-                *byte = random.pick(INTERESTING).unwrap();
+                *byte = test_rng.pick(INTERESTING).unwrap();
             }
         }
     }
@@ -51,10 +51,10 @@ fn seeded_inputs() {
     let mut kinds = BTreeSet::new();
     let mut carried = 0;
     for seed in 0..INPUTS {
-        let mut random = Random::new(seed);
-        let mut bytes = frames[random.between(0, frames.len() as u64 - 1) as usize].clone();
-        for _ in 0..random.between(0, 3) {
-            damage(&mut random, &frames, &mut bytes);
+        let mut test_rng = TestRng::new(seed);
+        let mut bytes = frames[test_rng.between(0, frames.len() as u64 - 1) as usize].clone();
+        for _ in 0..test_rng.between(0, 3) {
+            damage(&mut test_rng, &frames, &mut bytes);
         }
         match catch_unwind(|| wire(&bytes)) {
             Ok(decoded) => {

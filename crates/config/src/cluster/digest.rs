@@ -28,7 +28,7 @@ pub fn settings_digest(config: &Config) -> u64 {
 /// Describes the difference to a member whose number is `theirs`. It can name a single host of this member that
 /// differs. The number does not reveal the name of a host that only the other member has. The store has checked
 /// before that `cluster.id` is equal.
-pub fn difference(config: &Config, theirs: u64) -> String {
+pub fn describe_difference(config: &Config, theirs: u64) -> String {
     let hosts = hosts(config);
     for (at, (domain, keep)) in hosts.iter().enumerate() {
         let mut changed = hosts.clone();
@@ -66,7 +66,7 @@ fn digest(config: &Config, hosts: &[(&str, bool)]) -> u64 {
         hosts.iter().map(|(domain, keep)| format!("host {domain} keep {keep}\n")).collect();
     let profiles = config.profiles.iter().filter(|it| it.name != DEFAULT_PROFILE || !it.settings.keep);
     lines.extend(profiles.map(|it| format!("profile {} keep {}\n", it.name, it.settings.keep)));
-    lines.extend(config.webhooks.iter().map(|webhook| format!("webhook {}\n", webhook.selection())));
+    lines.extend(config.webhooks.iter().map(|webhook| format!("webhook {}\n", webhook.event_filter_key())));
     lines.extend(config.scripts.iter().map(|script| format!("script {} {}\n", script.name, script.digest())));
     lines.sort();
     let text = format!("stentor settings 1\ncluster {id}\n{}", lines.concat());

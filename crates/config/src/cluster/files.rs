@@ -18,10 +18,10 @@ use zeroize::Zeroizing;
 
 use super::{ClusterConfig, MEMBER_DOMAIN};
 use crate::Config;
-use crate::certificate::{Check, Content};
+use crate::certificate::{FileChecker, FileSensitivity};
+use crate::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use crate::limits::PEM_BYTES_MAX;
-use crate::mistake::{Mistake, Severity};
-use crate::tree::{Node, Table};
+use crate::tree::{ConfigNode, ConfigTable};
 
 /// A gossip key.
 pub type GossipKeyBytes = Zeroizing<[u8; 32]>;
@@ -46,10 +46,10 @@ pub enum GossipKeysError {
 /// # Errors
 /// The file cannot be read, or has no such keys, or too many.
 pub fn read_gossip_keys(path: &Path) -> Result<Vec<GossipKeyBytes>, GossipKeysError> {
-    gossip_keys(&stentor_files::read(path, PEM_BYTES_MAX)?.bytes)
+    parse_gossip_keys(&stentor_files::read(path, PEM_BYTES_MAX)?.bytes)
 }
 
-fn gossip_keys(bytes: &[u8]) -> Result<Vec<GossipKeyBytes>, GossipKeysError> {
+fn parse_gossip_keys(bytes: &[u8]) -> Result<Vec<GossipKeyBytes>, GossipKeysError> {
     let mut keys = Vec::new();
     for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
         // Base64 has no `#`, so a comment can also follow a key.
@@ -70,59 +70,66 @@ fn gossip_keys(bytes: &[u8]) -> Result<Vec<GossipKeyBytes>, GossipKeysError> {
 }
 
 /// The mistakes in the files of `[cluster]` and `[store]`, which are sections of `root`.
-pub(crate) fn check(config: &Config, root: &Table, now: SystemTime) -> Vec<Mistake> {
-    let mut mistakes = Vec::new();
+pub(crate) fn check(config: &Config, root: &ConfigTable, now: SystemTime) -> Vec<ConfigDiagnostic> {
+    let mut diagnostics = Vec::new();
     if let Some(member) = &config.cluster {
-        mistakes.extend(check_member(member, root.get("cluster"), now));
+        diagnostics.extend(check_member(member, root.get("cluster"), now));
     }
     if config.store.engine.is_shared() {
-        let mut check = Check::new("store", root.get("store"));
+        let mut file_checker = FileChecker::new("store", root.get("store"));
         if let Some(path) = &config.store.authority {
-            check.chain("authority", path);
+            file_checker.read_chain("authority", path);
         }
-        mistakes.extend(check.mistakes);
+        diagnostics.extend(file_checker.diagnostics);
     }
-    mistakes
+    diagnostics
 }
 
-fn check_member(member: &ClusterConfig, table: Option<&Node>, now: SystemTime) -> Vec<Mistake> {
+fn check_member(
+    member: &ClusterConfig,
+    table: Option<&ConfigNode>,
+    now: SystemTime,
+) -> Vec<ConfigDiagnostic> {
     let is_named = |path: &Path| !path.as_os_str().is_empty();
-    let mut check = Check::new("cluster", table);
+    let mut file_checker = FileChecker::new("cluster", table);
     // If a file is not named, that was reported already.
-    let authorities =
-        is_named(&member.authority).then(|| check.chain("authority", &member.authority)).flatten();
-    if let Some((leaf, rest)) = check.certified(&member.certificate, &member.key).split_first() {
-        check.dates(&member.certificate, leaf, now);
+    let authorities = is_named(&member.authority)
+        .then(|| file_checker.read_chain("authority", &member.authority))
+        .flatten();
+    if let Some((leaf, rest)) =
+        file_checker.check_certified_key(&member.certificate, &member.key).split_first()
+    {
+        file_checker.check_dates(&member.certificate, leaf, now);
         if !member.name.is_empty() {
             let name = format!("{}.{MEMBER_DOMAIN}", member.name);
-            check.domain(&member.certificate, leaf, &name);
-            let of = authorities.and_then(|roots| vouches(roots, leaf, rest, &name, now).err());
+            file_checker.check_domain(&member.certificate, leaf, &name);
+            let of = authorities.and_then(|roots| check_trust(roots, leaf, rest, &name, now).err());
             if let Some(error) = of {
-                let what = format!("{} {}", member.certificate.display(), why_refused(&error, member));
+                let what = format!("{} {}", member.certificate.display(), describe_rejection(&error, member));
                 let allowed = "a certificate that `stentor cluster certificate` created with this authority";
-                check.note(Severity::Error, "certificate", what, allowed);
+                file_checker.report(DiagnosticSeverity::Error, "certificate", what, allowed);
             }
         }
     }
     if is_named(&member.gossip_keys) {
-        check.keys("gossip_keys", &member.gossip_keys);
+        file_checker.check_gossip_keys("gossip_keys", &member.gossip_keys);
     }
-    check.mistakes
+    file_checker.diagnostics
 }
 
-impl Check<'_> {
+impl FileChecker<'_> {
     /// Checks a file in the format of [`read_gossip_keys`].
-    pub(crate) fn keys(&mut self, key: &str, path: &Path) {
+    pub(crate) fn check_gossip_keys(&mut self, key: &str, path: &Path) {
         let allowed = "a file with keys that `stentor cluster key` created, one on each line";
-        if let Some(text) = self.read(key, path, Content::Private, allowed)
-            && let Err(error) = gossip_keys(&text)
+        if let Some(text) = self.read(key, path, FileSensitivity::Private, allowed)
+            && let Err(error) = parse_gossip_keys(&text)
         {
-            self.note(Severity::Error, key, format!("{} {error}", path.display()), allowed);
+            self.report(DiagnosticSeverity::Error, key, format!("{} {error}", path.display()), allowed);
         }
     }
 }
 
-fn why_refused(error: &rustls::Error, member: &ClusterConfig) -> String {
+fn describe_rejection(error: &rustls::Error, member: &ClusterConfig) -> String {
     use CertificateError::{InvalidPurpose, InvalidPurposeContext};
     match error {
         rustls::Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
@@ -135,7 +142,7 @@ fn why_refused(error: &rustls::Error, member: &ClusterConfig) -> String {
 
 /// True if the first certificate in the PEM file `certificate` is for `name`, and signed by an authority in the PEM
 /// file `authority`.
-pub fn is_of_authority(certificate: &[u8], authority: &[u8], name: &str, now: SystemTime) -> bool {
+pub fn is_signed_by_ca(certificate: &[u8], authority: &[u8], name: &str, now: SystemTime) -> bool {
     let chains =
         stentor_files::certificates(certificate).ok().zip(stentor_files::certificates(authority).ok());
     let Some((chain, authorities)) = chains else { return false };
@@ -144,7 +151,7 @@ pub fn is_of_authority(certificate: &[u8], authority: &[u8], name: &str, now: Sy
 }
 
 /// Checks that other members accept the certificate. Its dates and names are checked separately.
-fn vouches(
+fn check_trust(
     authorities: Vec<CertificateDer<'static>>,
     leaf: &CertificateDer<'_>,
     rest: &[CertificateDer<'_>],

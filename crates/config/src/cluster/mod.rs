@@ -10,17 +10,18 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use super::rule::{File, Integer, ListenAddress, Optional};
+use super::rule::{IntegerRule, ListenAddressRule, OptionalRule, PathRule};
 use super::setting::{
-    At, Change, Component, Diff, Listed, Reader, Reload, Rule, Section, Setting, Shown, live, restart,
+    ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SectionRule, SettingChange,
+    SettingInfo, SettingSpec, SettingValue, ValueRule, live, restart,
 };
 use super::store::SHARED_ENGINES;
-use super::tree::{Node, Table};
-pub use digest::{difference, settings_digest};
+use super::tree::{ConfigNode, ConfigTable};
+pub use digest::{describe_difference, settings_digest};
 pub(super) use files::check as check_files;
-pub use files::{GossipKeyBytes, GossipKeysError, is_of_authority, read_gossip_keys};
+pub use files::{GossipKeyBytes, GossipKeysError, is_signed_by_ca, read_gossip_keys};
 pub use rules::is_label;
-use rules::{DatagramAddress, Label, OtherAddress};
+use rules::{AdvertisedAddressRule, DnsLabelRule, UdpAddressRule};
 
 /// The ending of the DNS name in each member's certificate: `NAME.stentor-cluster`.
 pub const MEMBER_DOMAIN: &str = "stentor-cluster";
@@ -85,75 +86,89 @@ impl ClusterConfig {
     }
 }
 
-impl Component for ClusterConfig {
-    const SETTINGS: &'static [Setting<Self>] = &[
-        restart("id", &At(|config: &mut Self| &mut config.id, Label)),
-        restart("name", &At(|config: &mut Self| &mut config.name, Label)),
-        restart("link", &At(|config: &mut Self| &mut config.link, ListenAddress)),
+impl ConfigSection for ClusterConfig {
+    const SETTINGS: &'static [SettingSpec<Self>] = &[
+        restart("id", &FieldBinding(|config: &mut Self| &mut config.id, DnsLabelRule)),
+        restart("name", &FieldBinding(|config: &mut Self| &mut config.name, DnsLabelRule)),
+        restart("link", &FieldBinding(|config: &mut Self| &mut config.link, ListenAddressRule)),
         restart(
             "advertise_link",
-            &At(|config: &mut Self| &mut config.advertise_link, Optional(OtherAddress)),
+            &FieldBinding(
+                |config: &mut Self| &mut config.advertise_link,
+                OptionalRule(AdvertisedAddressRule),
+            ),
         ),
-        restart("gossip", &At(|config: &mut Self| &mut config.gossip, DatagramAddress)),
+        restart("gossip", &FieldBinding(|config: &mut Self| &mut config.gossip, UdpAddressRule)),
         restart(
             "advertise_gossip",
-            &At(|config: &mut Self| &mut config.advertise_gossip, Optional(OtherAddress)),
+            &FieldBinding(
+                |config: &mut Self| &mut config.advertise_gossip,
+                OptionalRule(AdvertisedAddressRule),
+            ),
         ),
         restart(
             "weight",
-            &At(|config: &mut Self| &mut config.weight, Integer { min: 1, max: 1_000, unit: "shares" }),
+            &FieldBinding(
+                |config: &mut Self| &mut config.weight,
+                IntegerRule { min: 1, max: 1_000, unit: "shares" },
+            ),
         ),
-        live("authority", &At(|config: &mut Self| &mut config.authority, File)),
-        live("certificate", &At(|config: &mut Self| &mut config.certificate, File)),
-        live("key", &At(|config: &mut Self| &mut config.key, File)),
-        live("gossip_keys", &At(|config: &mut Self| &mut config.gossip_keys, File)),
+        live("authority", &FieldBinding(|config: &mut Self| &mut config.authority, PathRule)),
+        live("certificate", &FieldBinding(|config: &mut Self| &mut config.certificate, PathRule)),
+        live("key", &FieldBinding(|config: &mut Self| &mut config.key, PathRule)),
+        live("gossip_keys", &FieldBinding(|config: &mut Self| &mut config.gossip_keys, PathRule)),
     ];
     const REQUIRED: &'static [&'static str] =
         &["id", "name", "link", "gossip", "authority", "certificate", "key", "gossip_keys"];
 }
 
 /// The rule of the section. A server without it is not in a cluster.
-pub(super) struct Membership;
+pub(super) struct ClusterSectionRule;
 
-impl Rule<Option<ClusterConfig>> for Membership {
+impl ValueRule<Option<ClusterConfig>> for ClusterSectionRule {
     fn allowed(&self) -> String {
-        Rule::<ClusterConfig>::allowed(&Section)
+        ValueRule::<ClusterConfig>::allowed(&SectionRule)
     }
 
-    fn read(&self, node: &Node, reader: &mut Reader) -> Option<Option<ClusterConfig>> {
-        Section.read(node, reader).map(Some)
+    fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<Option<ClusterConfig>> {
+        SectionRule.read(node, reader).map(Some)
     }
 
-    fn show(&self, value: &Option<ClusterConfig>) -> String {
+    fn format_value(&self, value: &Option<ClusterConfig>) -> String {
         value.as_ref().map_or_else(|| "alone".to_owned(), |config| format!("a member of {}", config.id))
     }
 
     fn compare(
         &self,
         path: &str,
-        reload: Reload,
+        reload: ReloadMode,
         old: &mut Option<ClusterConfig>,
         new: &mut Option<ClusterConfig>,
-        diff: &mut Diff,
+        diff: &mut ConfigDiff,
     ) {
         match (&mut *old, &mut *new) {
-            (Some(old), Some(new)) => Section.compare(path, reload, old, new, diff),
+            (Some(old), Some(new)) => SectionRule.compare(path, reload, old, new, diff),
             (None, None) => {}
             _ => {
-                let (old, new) = (self.show(old), self.show(new));
-                diff.needs_restart.push(Change { setting: path.to_owned(), old, new });
+                let (old, new) = (self.format_value(old), self.format_value(new));
+                diff.needs_restart.push(SettingChange { setting: path.to_owned(), old, new });
             }
         }
     }
 
-    fn apply(&self, reload: Reload, running: &mut Option<ClusterConfig>, new: &mut Option<ClusterConfig>) {
+    fn apply(
+        &self,
+        reload: ReloadMode,
+        running: &mut Option<ClusterConfig>,
+        new: &mut Option<ClusterConfig>,
+    ) {
         if let (Some(running), Some(new)) = (running, new) {
-            Section.apply(reload, running, new);
+            SectionRule.apply(reload, running, new);
         }
     }
 
-    fn list(&self, path: &str, reload: Reload, list: &mut Vec<Listed>) {
-        Rule::<ClusterConfig>::list(&Section, path, reload, list);
+    fn list(&self, path: &str, reload: ReloadMode, list: &mut Vec<SettingInfo>) {
+        ValueRule::<ClusterConfig>::list(&SectionRule, path, reload, list);
     }
 
     fn values(
@@ -161,20 +176,20 @@ impl Rule<Option<ClusterConfig>> for Membership {
         path: &str,
         value: &mut Option<ClusterConfig>,
         _: &mut Option<ClusterConfig>,
-        list: &mut Vec<Shown>,
+        list: &mut Vec<SettingValue>,
     ) {
         if let Some(cluster) = value {
-            Section.values(path, cluster, &mut ClusterConfig::default(), list);
+            SectionRule.values(path, cluster, &mut ClusterConfig::default(), list);
         }
     }
 }
 
 /// Checks settings that depend on each other. Each mistake is reported at its place.
-pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
+pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
     let Some(cluster) = &config.cluster else { return };
     if !config.store.engine.is_shared() {
         let what = "needs a store that its members share";
-        reader.at(root, &["cluster"], what, &format!("{SHARED_ENGINES} in [store]"));
+        reader.report_at(root, &["cluster"], what, &format!("{SHARED_ENGINES} in [store]"));
     }
     let places = [("link", cluster.link, "advertise_link"), ("gossip", cluster.gossip, "advertise_gossip")];
     for (key, address, advertise) in places {
@@ -182,7 +197,7 @@ pub(super) fn check(config: &Config, root: &Table, reader: &mut Reader) {
         if address.ip().is_unspecified() && root.node(&["cluster", advertise]).is_none() {
             let what = format!("is {address}, where no other member can find it");
             let allowed = format!("the address of one interface, or {advertise} beside it");
-            reader.at(root, &["cluster", key], &what, &allowed);
+            reader.report_at(root, &["cluster", key], &what, &allowed);
         }
     }
 }

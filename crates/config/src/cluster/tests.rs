@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use super::super::{Change, Config, difference, settings_digest};
+use super::super::{Config, SettingChange, describe_difference, settings_digest};
 
 const HOST: &str = "[[host]]\ndomain = 'example.org'\ncertificate = 'a.crt'\nkey = 'a.key'\n";
 const STORE: &str =
@@ -105,9 +105,12 @@ fn database_url_must_not_contain_a_password() {
         let found = parse(&member(|text| text.replace("postgresql://stentor@localhost/stentor", url)), &[]);
         match (found, expected) {
             (Ok(config), None) => assert_eq!(config.store.url.as_deref(), Some(url)),
-            (Err(mistake), Some(expected)) => {
-                assert!(mistake.starts_with(&format!("/etc/s.toml:7:7: store.url: {expected}")), "{mistake}");
-                assert!(!mistake.contains("secret"), "{mistake}");
+            (Err(diagnostic), Some(expected)) => {
+                assert!(
+                    diagnostic.starts_with(&format!("/etc/s.toml:7:7: store.url: {expected}")),
+                    "{diagnostic}"
+                );
+                assert!(!diagnostic.contains("secret"), "{diagnostic}");
             }
             (found, _) => panic!("{url}: {found:?}"),
         }
@@ -165,7 +168,8 @@ fn reload_changes_gossip_keys_but_not_membership() {
         &[],
     );
     let new = new.expect("no mistakes");
-    let names = |changes: &[Change]| changes.iter().map(|change| change.setting.clone()).collect::<Vec<_>>();
+    let names =
+        |changes: &[SettingChange]| changes.iter().map(|change| change.setting.clone()).collect::<Vec<_>>();
     let diff = Config::diff(&old, &new);
     assert_eq!(names(&diff.applied), ["cluster.gossip_keys"]);
     assert_eq!(names(&diff.needs_restart), ["cluster.link", "cluster.gossip"]);
@@ -228,18 +232,18 @@ fn different_settings_are_named() {
         (one.clone(), two.clone(), unnamed),
         (two, keeps_not(&one), unnamed),
     ] {
-        assert_eq!(difference(&parsed(&ours), settings_digest(&parsed(&theirs))), expected);
+        assert_eq!(describe_difference(&parsed(&ours), settings_digest(&parsed(&theirs))), expected);
     }
 }
 
 #[test]
 fn mongodb_has_its_own_url_and_limit() {
-    let mistake = |engine: &str, url: &str, more: &str| {
+    let diagnostic = |engine: &str, url: &str, more: &str| {
         let text = format!(
             "[[host]]\ndomain = 'a.example'\ncertificate = 'a.crt'\nkey = 'a.key'\n[store]\nengine = '{engine}'\nurl = '{url}'\n{more}"
         );
         let parsed = Config::parse(Path::new("s.toml"), &text, &[]);
-        parsed.err().map(|mistakes| mistakes.to_string()).unwrap_or_default()
+        parsed.err().map(|diagnostics| diagnostics.to_string()).unwrap_or_default()
     };
     for (engine, url, more, expected) in [
         ("mongodb", "mongodb://a@b:1,c/d", "", ""),
@@ -259,7 +263,7 @@ fn mongodb_has_its_own_url_and_limit() {
         ("postgres", "mongodb://a@b/d", "", "is not for the engine \"postgres\""),
         ("mongodb", "mongodb://a@b/d", "[limits]\nstanza_bytes_max = 15_000_000", "up to 14680064 bytes"),
     ] {
-        let found = mistake(engine, url, more);
+        let found = diagnostic(engine, url, more);
         assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{url}: {found}");
     }
 }

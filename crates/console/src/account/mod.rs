@@ -11,29 +11,29 @@ use actix_web::http::header::{CACHE_CONTROL, HeaderValue, SET_COOKIE, X_CONTENT_
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, web};
 use askama::Template;
-use stentor_admin::inputs::Account;
-use stentor_admin::limits::OWNER_LOGIN_TIME;
-use stentor_admin::{Answer, Context, ControlError};
-use stentor_http::{Frame, Language, Pages, Site};
+use stentor_admin::inputs::AccountJid;
+use stentor_admin::limits::OWNER_LOGIN_TTL;
+use stentor_admin::{AdminContext, ControlError, OperationResult};
+use stentor_http::{ExtraRoutes, PageLanguage, PageLayout, PublicSite};
 
-use crate::frame::{redirect, status_of};
-use crate::guard::{cookie, foreign, read_form};
+use crate::guard::{cookie, cross_site_error, read_form};
+use crate::layout::{error_status, redirect};
 use crate::limits::{ACCOUNT_FORM_BYTES_MAX, LOGIN_BYTES_MAX};
-use owner::Owner;
+use owner::AccountOwnerRequest;
 
 const COOKIE: &str = "stentor-account";
 
 #[derive(Template)]
 #[template(path = "account/login.html")]
-struct LoginForm<'a> {
-    words: &'a Language,
+struct AccountLoginForm<'a> {
+    words: &'a PageLanguage,
     problem: String,
     address: &'a str,
 }
 
 /// The routes of the page. The port opens before the server has its context, so that is set later.
-pub fn account_page(context: Arc<OnceLock<Context>>) -> Pages {
-    Pages(Box::new(move |app| {
+pub fn account_page(context: Arc<OnceLock<AdminContext>>) -> ExtraRoutes {
+    ExtraRoutes(Box::new(move |app| {
         let page = web::resource("/account/{action:[a-z]*}").app_data(web::Data::from(Arc::clone(&context)));
         app.route("/account", web::get().to(async || redirect("account/")))
             .route("/account/picture.js", web::get().to(script))
@@ -52,75 +52,94 @@ async fn script() -> HttpResponse {
 async fn answer(
     request: HttpRequest,
     body: web::Payload,
-    site: web::Data<Site>,
-    context: web::Data<OnceLock<Context>>,
+    site: web::Data<PublicSite>,
+    context: web::Data<OnceLock<AdminContext>>,
 ) -> HttpResponse {
-    let frame = Frame::new(&request, &site);
+    let page_layout = PageLayout::new(&request, &site);
     let answer = match context.get() {
-        Some(context) => guarded(context, &frame, &request, body).await,
+        Some(context) => handle_authenticated(context, &page_layout, &request, body).await,
         None => Err(ControlError::unavailable("the server is starting")),
     };
-    answer.unwrap_or_else(|error| login_form(&frame, status_of(&error), problem(&error), ""))
+    answer.unwrap_or_else(|error| login_form(&page_layout, error_status(&error), problem(&error), ""))
 }
 
-async fn guarded(
-    context: &Context,
-    frame: &Frame<'_>,
+async fn handle_authenticated(
+    context: &AdminContext,
+    page_layout: &PageLayout<'_>,
     request: &HttpRequest,
     body: web::Payload,
-) -> Answer<HttpResponse> {
+) -> OperationResult<HttpResponse> {
     let action = request.match_info().get("action").filter(|_| request.method() == Method::POST);
     let peer = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
     if action == Some("login") {
         let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
-        return log_in(context, frame, peer, values.get("address").trim(), values.get("password")).await;
+        return log_in(context, page_layout, peer, values.get("address").trim(), values.get("password"))
+            .await;
     }
     let secret = cookie(request, COOKIE).unwrap_or_default();
-    let Some(jid) = context.owner_of_login(secret).await? else {
+    let Some(jid) = context.authenticate_owner_login(secret).await? else {
         let status = if action.is_some() { StatusCode::FORBIDDEN } else { StatusCode::OK };
-        return Ok(login_form(frame, status, "", ""));
+        return Ok(login_form(page_layout, status, "", ""));
     };
-    let owner = Owner::new(context, frame, peer, jid, secret);
+    let owner = AccountOwnerRequest::new(context, page_layout, peer, jid, secret);
     let Some(action) = action else { return owner.show(request.query_string()).await };
     let values = read_form(request, body, ACCOUNT_FORM_BYTES_MAX, None).await?;
-    if !owner.login.is_proof(values.get("_proof")) {
-        return Err(foreign());
+    if !owner.login.is_valid_csrf_token(values.get("_proof")) {
+        return Err(cross_site_error());
     }
-    owner.act(action, &values).await
+    owner.handle_form(action, &values).await
 }
 
 /// A name without a domain is one of the domain to which the browser has come.
 async fn log_in(
-    context: &Context,
-    frame: &Frame<'_>,
+    context: &AdminContext,
+    page_layout: &PageLayout<'_>,
     peer: IpAddr,
     address: &str,
     password: &str,
-) -> Answer<HttpResponse> {
-    let whole = frame.domain().filter(|_| !address.contains('@')).map(|domain| format!("{address}@{domain}"));
-    if let Ok(jid) = whole.as_deref().unwrap_or(address).parse::<Account>()
+) -> OperationResult<HttpResponse> {
+    let whole =
+        page_layout.domain().filter(|_| !address.contains('@')).map(|domain| format!("{address}@{domain}"));
+    if let Ok(jid) = whole.as_deref().unwrap_or(address).parse::<AccountJid>()
         && context.verify_password(peer, &jid, password).await?
         && let Some(secret) = context.log_in_owner(&jid).await?
     {
         return Ok(with_login(redirect("./"), &secret));
     }
-    Ok(login_form(frame, StatusCode::FORBIDDEN, "account-wrong", address))
+    Ok(login_form(page_layout, StatusCode::FORBIDDEN, "account-wrong", address))
 }
 
 /// `problem` is the id of a message, or empty.
-fn login_form(frame: &Frame<'_>, status: StatusCode, problem: &str, address: &str) -> HttpResponse {
-    page(frame, status, &LoginForm { words: frame.language, problem: frame.language.text(problem), address })
+fn login_form(
+    page_layout: &PageLayout<'_>,
+    status: StatusCode,
+    problem: &str,
+    address: &str,
+) -> HttpResponse {
+    page(
+        page_layout,
+        status,
+        &AccountLoginForm {
+            words: page_layout.language,
+            problem: page_layout.language.text(problem),
+            address,
+        },
+    )
 }
 
-fn page(frame: &Frame<'_>, status: StatusCode, content: &impl Template) -> HttpResponse {
-    frame.page(status, &frame.language.text("account-title"), &content.render().unwrap_or_default())
+fn page(page_layout: &PageLayout<'_>, status: StatusCode, content: &impl Template) -> HttpResponse {
+    page_layout.page(
+        status,
+        &page_layout.language.text("account-title"),
+        &content.render().unwrap_or_default(),
+    )
 }
 
 /// The id of the message for an error.
 fn problem(error: &ControlError) -> &'static str {
-    match error.status() {
+    match error.http_status() {
         429 => "busy",
-        _ if error.is_lasting => "fault",
+        _ if error.is_permanent => "fault",
         500.. => "fault",
         _ => "account-refused",
     }
@@ -128,7 +147,7 @@ fn problem(error: &ControlError) -> &'static str {
 
 /// Sets the cookie, or with an empty secret removes it. Without a path, browsers send it only to this page's folder.
 fn with_login(mut answer: HttpResponse, secret: &str) -> HttpResponse {
-    let seconds = if secret.is_empty() { 0 } else { OWNER_LOGIN_TIME.as_secs() };
+    let seconds = if secret.is_empty() { 0 } else { OWNER_LOGIN_TTL.as_secs() };
     let cookie = format!("{COOKIE}={secret}; Max-Age={seconds}; HttpOnly; SameSite=Lax; Secure");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         answer.headers_mut().append(SET_COOKIE, cookie);

@@ -5,41 +5,43 @@ use std::net::IpAddr;
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use askama::Template;
-use stentor_admin::inputs::{Account, Password};
+use stentor_admin::inputs::{AccountJid, PasswordInput};
 use stentor_admin::operations::devices::{self, DeviceEntry};
 use stentor_admin::operations::invitations::{self, InvitationDetails};
-use stentor_admin::operations::profiles::{self, Profile};
-use stentor_admin::operations::user_export::{self, Exported};
+use stentor_admin::operations::profiles::{self, AccountProfile};
+use stentor_admin::operations::user_export::{self, AccountExport};
 use stentor_admin::operations::{invitation_list, users};
-use stentor_admin::{Answer, Caller, Chooser, Context, Identity, Operation, Role, qr};
-use stentor_http::{Frame, Language};
+use stentor_admin::{
+    AdminContext, AdminRole, Caller, CallerIdentity, Operation, OperationResult, PasswordOrigin, qr,
+};
+use stentor_http::{PageLanguage, PageLayout};
 
 use super::{page, problem, with_login};
 use crate::export::download;
-use crate::frame::{redirect, status_of};
+use crate::layout::{error_status, redirect};
 use crate::limits::{NAME_CHARS_MAX, OWN_INVITATIONS_MAX};
-use crate::login::Login;
-use crate::visit::Values;
+use crate::login::ConsoleLogin;
+use crate::request::FormValues;
 
 /// The ids of the messages that the page's address can name after a change.
-const NEWS: [&str; 2] = ["account-saved", "password-changed"];
+const FLASH_MESSAGE_IDS: [&str; 2] = ["account-saved", "password-changed"];
 
-pub(super) struct Owner<'a> {
-    context: &'a Context,
-    frame: &'a Frame<'a>,
+pub(super) struct AccountOwnerRequest<'a> {
+    context: &'a AdminContext,
+    frame: &'a PageLayout<'a>,
     peer: IpAddr,
-    jid: Account,
-    pub login: Login,
+    jid: AccountJid,
+    pub login: ConsoleLogin,
 }
 
 #[derive(Template)]
 #[template(path = "account/page.html")]
-struct Overview<'a> {
-    words: &'a Language,
+struct AccountOverview<'a> {
+    words: &'a PageLanguage,
     jid: &'a str,
-    proof: String,
-    note: Note,
-    profile: Profile,
+    csrf_token: String,
+    note: AccountNotice,
+    profile: AccountProfile,
     devices: Vec<DeviceEntry>,
     /// The number of open invitations. `None` if users do not invite.
     invitations: Option<usize>,
@@ -48,49 +50,59 @@ struct Overview<'a> {
 }
 
 /// What the page says at its top.
-enum Note {
+enum AccountNotice {
     Nothing,
     /// The id of a message.
-    News(&'static str),
+    Success(&'static str),
     /// The id of a message.
     Problem(&'static str),
     /// The link of a new invitation.
     Link(String),
 }
 
-impl Overview<'_> {
+impl AccountOverview<'_> {
     /// A message that may name the length of passwords.
     fn text(&self, id: &str) -> String {
-        self.words.with(id, &self.length_min.unwrap_or_default().to_string())
+        self.words.format(id, &self.length_min.unwrap_or_default().to_string())
     }
 
     fn seen(&self, device: &DeviceEntry) -> String {
-        let time =
-            Context::timestamp(Context::now().saturating_sub(device.seen_seconds.saturating_mul(1_000)));
-        self.words.with("account-seen", time.get(..10).unwrap_or_default())
+        let time = AdminContext::timestamp(
+            AdminContext::now().saturating_sub(device.seen_seconds.saturating_mul(1_000)),
+        );
+        self.words.format("account-seen", time.get(..10).unwrap_or_default())
     }
 }
 
-impl<'a> Owner<'a> {
+impl<'a> AccountOwnerRequest<'a> {
     pub(super) fn new(
-        context: &'a Context,
-        frame: &'a Frame<'a>,
+        context: &'a AdminContext,
+        page_layout: &'a PageLayout<'a>,
         peer: IpAddr,
-        jid: Account,
+        jid: AccountJid,
         secret: &str,
     ) -> Self {
-        let caller =
-            Caller::new(Identity::Owner(jid.0.clone()), Role::Administer, Some(jid.domain().to_owned()));
-        Self { context, frame, peer, jid, login: Login { caller, secret: secret.to_owned() } }
+        let caller = Caller::new(
+            CallerIdentity::Owner(jid.0.clone()),
+            AdminRole::Administer,
+            Some(jid.domain().to_owned()),
+        );
+        Self {
+            context,
+            frame: page_layout,
+            peer,
+            jid,
+            login: ConsoleLogin { caller, secret: secret.to_owned() },
+        }
     }
 
     /// Calls an operation with the rights of the owner. Its input must name the owner's own account.
-    async fn call<O: Operation>(&self, operation: O) -> Answer<O::Output> {
+    async fn call<O: Operation>(&self, operation: O) -> OperationResult<O::Output> {
         self.context.call(&self.login.caller, operation).await
     }
 
-    async fn invitations(&self) -> Answer<Option<usize>> {
-        if !self.context.do_users_invite(self.jid.domain()) {
+    async fn invitations(&self) -> OperationResult<Option<usize>> {
+        if !self.context.can_users_invite(self.jid.domain()) {
             return Ok(None);
         }
         let input =
@@ -100,16 +112,16 @@ impl<'a> Owner<'a> {
     }
 
     fn length_min(&self) -> Option<usize> {
-        let is_own = self.context.providers.of(self.jid.domain()).is_none();
-        is_own.then(|| self.context.administration.password_length_min(Chooser::Page))
+        let is_own = self.context.providers.for_domain(self.jid.domain()).is_none();
+        is_own.then(|| self.context.administration.password_length_min(PasswordOrigin::Page))
     }
 
-    async fn page(&self, status: StatusCode, note: Note) -> Answer<HttpResponse> {
-        let overview = Overview {
+    async fn page(&self, status: StatusCode, account_notice: AccountNotice) -> OperationResult<HttpResponse> {
+        let overview = AccountOverview {
             words: self.frame.language,
             jid: self.jid.as_str(),
-            proof: self.login.proof(),
-            note,
+            csrf_token: self.login.csrf_token(),
+            note: account_notice,
             profile: self.call(profiles::Show { jid: self.jid.clone() }).await?,
             devices: self.call(devices::List { jid: self.jid.clone() }).await?,
             invitations: self.invitations().await?,
@@ -118,26 +130,40 @@ impl<'a> Owner<'a> {
         Ok(page(self.frame, status, &overview))
     }
 
-    pub(super) async fn show(&self, query: &str) -> Answer<HttpResponse> {
-        self.page(StatusCode::OK, NEWS.into_iter().find(|id| *id == query).map_or(Note::Nothing, Note::News))
-            .await
+    pub(super) async fn show(&self, query: &str) -> OperationResult<HttpResponse> {
+        self.page(
+            StatusCode::OK,
+            FLASH_MESSAGE_IDS
+                .into_iter()
+                .find(|id| *id == query)
+                .map_or(AccountNotice::Nothing, AccountNotice::Success),
+        )
+        .await
     }
 
     /// Carries out a form whose proof is checked.
-    pub(super) async fn act(&self, action: &str, values: &Values) -> Answer<HttpResponse> {
-        let (status, problem) = match self.attempt(action, values).await {
-            Ok(Ok(answer)) => {
+    pub(super) async fn handle_form(
+        &self,
+        action: &str,
+        values: &FormValues,
+    ) -> OperationResult<HttpResponse> {
+        let (status, problem) = match self.try_action(action, values).await {
+            Ok(Ok(result)) => {
                 tracing::info!(account = %self.jid, action, address = %self.peer, "a user acted on the page of the account");
-                return Ok(answer);
+                return Ok(result);
             }
             Ok(Err(problem)) => (StatusCode::BAD_REQUEST, problem),
-            Err(error) => (status_of(&error), problem(&error)),
+            Err(error) => (error_status(&error), problem(&error)),
         };
-        self.page(status, Note::Problem(problem)).await
+        self.page(status, AccountNotice::Problem(problem)).await
     }
 
     /// The inner error is the id of a message.
-    async fn attempt(&self, action: &str, values: &Values) -> Answer<Result<HttpResponse, &'static str>> {
+    async fn try_action(
+        &self,
+        action: &str,
+        values: &FormValues,
+    ) -> OperationResult<Result<HttpResponse, &'static str>> {
         let jid = self.jid.clone();
         match (action, self.length_min()) {
             ("logout", _) => {
@@ -145,7 +171,7 @@ impl<'a> Owner<'a> {
                 return Ok(Ok(with_login(redirect("./"), "")));
             }
             ("export", _) => {
-                let Exported { xml, .. } = self.call(user_export::Export { jid }).await?;
+                let AccountExport { xml, .. } = self.call(user_export::Export { jid }).await?;
                 return Ok(Ok(download("account.xml", "application/xml").body(xml)));
             }
             ("invite", _) if self.invitations().await?.is_some_and(|open| open < OWN_INVITATIONS_MAX) => {
@@ -154,10 +180,10 @@ impl<'a> Owner<'a> {
                     host: None,
                     name: None,
                     groups: Vec::new(),
-                    days: invitations::DAYS,
+                    days: invitations::DEFAULT_DAYS,
                 };
                 let InvitationDetails { url, uri, .. } = self.call(input).await?;
-                return self.page(StatusCode::OK, Note::Link(url.unwrap_or(uri))).await.map(Ok);
+                return self.page(StatusCode::OK, AccountNotice::Link(url.unwrap_or(uri))).await.map(Ok);
             }
             ("password" | "delete", Some(_))
                 if !self.context.verify_password(self.peer, &self.jid, values.get("current")).await? =>
@@ -191,9 +217,9 @@ impl<'a> Owner<'a> {
     /// A new password ends all logins, so this browser gets another one.
     async fn change_password(
         &self,
-        values: &Values,
+        values: &FormValues,
         length_min: usize,
-    ) -> Answer<Result<HttpResponse, &'static str>> {
+    ) -> OperationResult<Result<HttpResponse, &'static str>> {
         let (new, repeated) = (values.get("password"), values.get("repeated"));
         if new != repeated {
             return Ok(Err("passwords-differ"));
@@ -201,9 +227,9 @@ impl<'a> Owner<'a> {
         if new.chars().count() < length_min {
             return Ok(Err("refused-short"));
         }
-        let input = users::Passwd { jid: self.jid.clone(), password: Password::new(new.to_owned()) };
+        let input = users::Passwd { jid: self.jid.clone(), password: PasswordInput::new(new.to_owned()) };
         match self.call(input).await {
-            Err(error) if error.status() == 422 => return Ok(Err("refused-password")),
+            Err(error) if error.http_status() == 422 => return Ok(Err("refused-password")),
             changed => changed?,
         };
         let secret = self.context.log_in_owner(&self.jid).await?.unwrap_or_default();

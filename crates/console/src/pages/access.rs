@@ -3,65 +3,69 @@
 use stentor_admin::operations::administrators::{self, AdministratorEntry};
 use stentor_admin::operations::audit::{self, AuditEntry};
 use stentor_admin::operations::tokens;
-use stentor_admin::{Answer, Operation, Outcome, Page as List};
+use stentor_admin::{AuditOutcome, Operation, OperationResult, ResultPage as List};
 
 use super::{AUDIT, TOKENS, accounts};
 use crate::export::export_url;
 use crate::limits::PAGE_ROWS;
-use crate::view::{Cell, Filters, Link, Page, Table, Tone};
-use crate::visit::{Visit, parse_optional};
+use crate::request::{ConsoleRequest, parse_optional};
+use crate::view::{ConsolePage, FilterForm, PageLink, StatusTone, TableCard, TableCell};
 
-pub(super) async fn tokens(visit: &Visit) -> Answer<Page> {
-    let after = parse_optional("after", visit.parameter("after"))?;
-    let list = visit.call(&tokens::List { after }).await?;
-    let mut tokens = Table::new("Tokens", &["Name", "Role", "Created", "Expires"], "There are no tokens.");
+pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let after = parse_optional("after", request.parameter("after"))?;
+    let list = request.call(&tokens::List { after }).await?;
+    let mut tokens =
+        TableCard::new("Tokens", &["Name", "Role", "Created", "Expires"], "There are no tokens.");
     for token in &list.entries {
         let cells = vec![
-            Cell::text(&token.name).with_note(&token.id),
-            Cell::text(token.role.within(token.domain.as_deref())),
-            Cell::time(&token.created),
-            token.expires.as_deref().map_or(Cell::text("never"), Cell::time),
+            TableCell::text(&token.name).with_note(&token.id),
+            TableCell::text(token.role.describe_with_domain(token.domain.as_deref())),
+            TableCell::time(&token.created),
+            token.expires.as_deref().map_or(TableCell::text("never"), TableCell::time),
         ];
-        tokens.add(cells, [visit.action("Delete", &tokens::Revoke::ABOUT, &[("id", &token.id)])]);
+        tokens.add(cells, [request.action("Delete", &tokens::Revoke::METADATA, &[("id", &token.id)])]);
     }
-    tokens.pages = visit.pages(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
-    let mut page = Page::new(TOKENS, "Tokens and roles");
+    tokens.pages =
+        request.paging_links(list.entries.last().filter(|_| list.has_more).map(|last| last.id.as_str()));
+    let mut page = ConsolePage::new(TOKENS, "Tokens and roles");
     page.intro =
         "A token lets a program use the API. An account with a role can log in here with its password."
             .to_owned();
     page.set_actions([
-        visit.action("Give an account a role", &administrators::Grant::ABOUT, &[]),
-        visit.action("Create a token", &tokens::Create::ABOUT, &[]).map(Link::main),
+        request.action("Give an account a role", &administrators::Grant::METADATA, &[]),
+        request.action("Create a token", &tokens::Create::METADATA, &[]).map(PageLink::main),
     ]);
     page.add(tokens);
-    page.add(administrators(visit).await?);
+    page.add(administrators(request).await?);
     Ok(page)
 }
 
-async fn administrators(visit: &Visit) -> Answer<Table> {
-    let list = visit.call(&administrators::List { after: None }).await?;
+async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> {
+    let list = request.call(&administrators::List { after: None }).await?;
     let mut table =
-        Table::new("Accounts with a role", &["Account", "Role", "Since"], "No account has a role.");
+        TableCard::new("Accounts with a role", &["Account", "Role", "Since"], "No account has a role.");
     for AdministratorEntry { jid, role, domain, since, .. } in &list.entries {
-        let cells = vec![accounts::link(jid), Cell::text(role.within(domain.as_deref())), Cell::time(since)];
+        let cells = vec![
+            accounts::link(jid),
+            TableCell::text(role.describe_with_domain(domain.as_deref())),
+            TableCell::time(since),
+        ];
         table.add(
             cells,
-            [visit.action("Take the role away", &administrators::Revoke::ABOUT, &[("jid", jid)])],
+            [request.action("Take the role away", &administrators::Revoke::METADATA, &[("jid", jid)])],
         );
     }
     let last = list.entries.last().filter(|_| list.has_more);
-    table.pages.extend(
-        last.and_then(|last| {
-            visit.action("Next page", &administrators::List::ABOUT, &[("after", &last.jid)])
-        }),
-    );
+    table.pages.extend(last.and_then(|last| {
+        request.action("Next page", &administrators::List::METADATA, &[("after", &last.jid)])
+    }));
     Ok(table)
 }
 
-pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
-    let filters = [("operation", "What"), ("about", "About"), ("by", "Who")];
-    let [operation, about, by] = filters.map(|(name, _)| visit.parameter(name));
-    let after = visit.parameter("after").parse::<u64>().ok();
+pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let filter_form = [("operation", "What"), ("about", "About"), ("by", "Who")];
+    let [operation, about, by] = filter_form.map(|(name, _)| request.parameter(name));
+    let after = request.parameter("after").parse::<u64>().ok();
     let input = audit::List {
         domain: None,
         operation: parse_optional("operation", operation)?,
@@ -71,34 +75,36 @@ pub(super) async fn audit(visit: &Visit) -> Answer<Page> {
         limit: PAGE_ROWS as u32,
     };
     let export = export_url(
-        &audit::List::ABOUT,
+        &audit::List::METADATA,
         &[("operation", operation), ("about", about), ("by", by), ("limit", "500")],
     );
-    let List { entries, has_more, .. } = visit.call(&input).await?;
-    let mut table = Table::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
-    for AuditEntry { time: when, deed, .. } in &entries {
+    let List { entries, has_more, .. } = request.call(&input).await?;
+    let mut table =
+        TableCard::new("", &["What", "About", "Who", "When", "Outcome"], "There is no such entry.");
+    for AuditEntry { time: when, event, .. } in &entries {
         let mut about =
-            [&deed.account, &deed.room, &deed.detail, &deed.created].into_iter().flatten().cloned();
-        let outcome = match deed.outcome {
-            Outcome::Begun => Cell::badge("Begun", Tone::Warn),
-            Outcome::Done => Cell::badge("Done", Tone::Good),
-            Outcome::Failed => Cell::badge("Failed", Tone::Bad),
+            [&event.account, &event.room, &event.detail, &event.created].into_iter().flatten().cloned();
+        let outcome = match event.outcome {
+            AuditOutcome::Begun => TableCell::badge("Begun", StatusTone::Warn),
+            AuditOutcome::Done => TableCell::badge("Done", StatusTone::Good),
+            AuditOutcome::Failed => TableCell::badge("Failed", StatusTone::Bad),
         };
         let cells = vec![
-            Cell::code(deed.operation.replace('.', " ")),
-            Cell::text(about.next().unwrap_or_default()).with_note(about.collect::<Vec<_>>().join(", ")),
-            Cell::text(&deed.by),
-            Cell::time(when),
-            outcome.with_note(deed.error.clone().unwrap_or_default()),
+            TableCell::code(event.operation.replace('.', " ")),
+            TableCell::text(about.next().unwrap_or_default()).with_note(about.collect::<Vec<_>>().join(", ")),
+            TableCell::text(&event.by),
+            TableCell::time(when),
+            outcome.with_note(event.error.clone().unwrap_or_default()),
         ];
         table.add(cells, []);
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.id.to_string()).as_deref());
-    let mut page = Page::new(AUDIT, "Audit log");
+    table.pages =
+        request.paging_links(entries.last().filter(|_| has_more).map(|last| last.id.to_string()).as_deref());
+    let mut page = ConsolePage::new(AUDIT, "Audit log");
     page.intro = "Each change, and each look at private data. The newest comes first.".to_owned();
-    page.set_actions([Some(Link::new("Export CSV", export))]);
-    page.add(Filters {
-        fields: filters.map(|(name, label)| (name, label, visit.parameter(name).to_owned())).into(),
+    page.set_actions([Some(PageLink::new("Export CSV", export))]);
+    page.add(FilterForm {
+        fields: filter_form.map(|(name, label)| (name, label, request.parameter(name).to_owned())).into(),
     });
     page.add(table);
     Ok(page)

@@ -1,42 +1,47 @@
 //! The list of accounts, and one account with its sessions, devices, groups and rooms.
 
-use stentor_admin::inputs::Account;
+use stentor_admin::inputs::AccountJid;
 use stentor_admin::operations::contacts::{self, AddressEntry};
 use stentor_admin::operations::user_list::{self, UserDetails};
 use stentor_admin::operations::{
     administrators, archives, ban, bulk, devices, files, invitations, memberships, nodes, password_reset,
     profiles, push, sessions, trace, user_export, users,
 };
-use stentor_admin::{Answer, Operation, Page as List};
+use stentor_admin::{Operation, OperationResult, ResultPage as List};
 
 use super::{ACCOUNTS, GROUPS, rooms};
 use crate::export::export_url;
+use crate::humanize::{ago, duration, number, sentence};
 use crate::limits::PAGE_ROWS;
-use crate::view::{Buttons, Cell, Facts, Link, Notice, Page, Search, Table, Tone, address};
-use crate::visit::{Visit, parse_optional, parse_required};
-use crate::words::{ago, duration, number, sentence};
+use crate::request::{ConsoleRequest, parse_optional, parse_required};
+use crate::view::{
+    ButtonCard, ConsolePage, NoticeBox, PageLink, PropertyCard, SearchForm, StatusTone, TableCard, TableCell,
+    address,
+};
 
 /// An address that leads to its account's page.
-pub(crate) fn link(jid: &str) -> Cell {
-    Cell::link(jid, address(ACCOUNTS, &[("show", jid)]))
+pub(crate) fn link(jid: &str) -> TableCell {
+    TableCell::link(jid, address(ACCOUNTS, &[("show", jid)]))
 }
 
-pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let (prefix, host) = (visit.parameter("q"), visit.parameter("domain"));
-    visit.caller.expect_role(&user_list::List::ABOUT)?;
+pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let (prefix, host) = (request.parameter("q"), request.parameter("domain"));
+    request.caller.require_role(&user_list::List::METADATA)?;
     let input = user_list::List {
-        after: parse_optional("after", visit.parameter("after"))?,
+        after: parse_optional("after", request.parameter("after"))?,
         host: parse_optional("host", host)?,
         prefix: parse_optional("prefix", prefix)?,
         limit: Some(PAGE_ROWS as u16),
     };
-    let List { entries, has_more, .. } = visit.call(&input).await?;
+    let List { entries, has_more, .. } = request.call(&input).await?;
     let empty = match prefix {
         "" => "There are no accounts yet.".to_owned(),
         _ => format!("No address begins with “{prefix}”."),
     };
-    let mut table =
-        Table { is_result: true, ..Table::new("", &["Account", "State", "Sessions", "Last seen"], empty) };
+    let mut table = TableCard {
+        is_result: true,
+        ..TableCard::new("", &["Account", "State", "Sessions", "Last seen"], empty)
+    };
     for user in &entries {
         let sessions = if user.is_sessions_unknown { "unknown".to_owned() } else { number(user.sessions) };
         let seen = user.seen_seconds.map_or("never".to_owned(), ago);
@@ -44,28 +49,30 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
             vec![
                 link(&user.jid),
                 state(user.is_disabled, user.sessions > 0),
-                Cell::text(sessions),
-                Cell::text(seen),
+                TableCell::text(sessions),
+                TableCell::text(seen),
             ],
             [],
         );
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
-    let mut page = Page::new(
+    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let mut page = ConsolePage::new(
         ACCOUNTS,
         if host.is_empty() { "Accounts".to_owned() } else { format!("Accounts of {host}") },
     );
     page.set_actions([
-        Some(Link::new("Export CSV", export_url(&user_list::List::ABOUT, &[("host", host)]))),
-        visit.action("Import CSV", &bulk::Bulk::ABOUT, &[("host", host)]),
-        visit.action("Create an account", &users::Add::ABOUT, &[("_domain", host)]),
-        visit.action("Invite somebody", &invitations::Invite::ABOUT, &[("host", host)]).map(Link::main),
+        Some(PageLink::new("Export CSV", export_url(&user_list::List::METADATA, &[("host", host)]))),
+        request.action("Import CSV", &bulk::Bulk::METADATA, &[("host", host)]),
+        request.action("Create an account", &users::Add::METADATA, &[("_domain", host)]),
+        request
+            .action("Invite somebody", &invitations::Invite::METADATA, &[("host", host)])
+            .map(PageLink::main),
     ]);
-    let mut domains = visit.domains().await;
+    let mut domains = request.domains().await;
     if domains.len() > 1 {
         domains.insert(0, String::new());
     }
-    page.add(Search {
+    page.add(SearchForm {
         text: prefix.to_owned(),
         domain: host.to_owned(),
         domains,
@@ -75,33 +82,35 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
     Ok(page)
 }
 
-fn state(is_disabled: bool, is_online: bool) -> Cell {
+fn state(is_disabled: bool, is_online: bool) -> TableCell {
     match (is_disabled, is_online) {
-        (true, _) => Cell::badge("Disabled", Tone::Bad),
-        (false, true) => Cell::badge("Online", Tone::Good),
-        (false, false) => Cell::badge("Offline", Tone::Plain),
+        (true, _) => TableCell::badge("Disabled", StatusTone::Bad),
+        (false, true) => TableCell::badge("Online", StatusTone::Good),
+        (false, false) => TableCell::badge("Offline", StatusTone::Plain),
     }
 }
 
-pub(super) async fn one(visit: &Visit, jid: &str) -> Answer<Page> {
-    visit.caller.expect_role(&user_list::Show::ABOUT)?;
-    let account: Account = parse_required("jid", jid)?;
-    let user = visit.call(&user_list::Show { jid: account.clone() }).await?;
+pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> OperationResult<ConsolePage> {
+    request.caller.require_role(&user_list::Show::METADATA)?;
+    let account: AccountJid = parse_required("jid", jid)?;
+    let user = request.call(&user_list::Show { jid: account.clone() }).await?;
     let jid = user.jid.as_str();
-    let action = |label, about| visit.action(label, about, &[("jid", jid)]);
+    let action = |label, metadata| request.action(label, metadata, &[("jid", jid)]);
     let is_disabled = user.disabled.is_some();
-    let mut page = Page::new(ACCOUNTS, jid);
-    page.back = Some(Link::new("Accounts", ACCOUNTS));
+    let mut page = ConsolePage::new(ACCOUNTS, jid);
+    page.back = Some(PageLink::new("Accounts", ACCOUNTS));
     page.state = Some(state(is_disabled, !user.sessions.is_empty()));
     page.set_actions([
-        action("Reset the password", &password_reset::Reset::ABOUT).filter(|_| !is_disabled).map(Link::main),
+        action("Reset the password", &password_reset::Reset::METADATA)
+            .filter(|_| !is_disabled)
+            .map(PageLink::main),
         if is_disabled {
-            action("Enable", &users::Enable::ABOUT)
+            action("Enable", &users::Enable::METADATA)
         } else {
-            action("Disable", &users::Disable::ABOUT)
+            action("Disable", &users::Disable::METADATA)
         },
-        action("Ban", &ban::Ban::ABOUT),
-        visit.action("Delete", &users::Remove::ABOUT, &[("jid", jid), ("_next", ACCOUNTS)]),
+        action("Ban", &ban::Ban::METADATA),
+        request.action("Delete", &users::Remove::METADATA, &[("jid", jid), ("_next", ACCOUNTS)]),
     ]);
     if let Some(disabled) = &user.disabled {
         let reason = disabled
@@ -109,61 +118,70 @@ pub(super) async fn one(visit: &Visit, jid: &str) -> Answer<Page> {
             .as_deref()
             .map(|reason| format!("Reason: {}", sentence(reason)))
             .unwrap_or_default();
-        page.add(Notice {
+        page.add(NoticeBox {
             lead: format!("Disabled {}.", ago(disabled.age_seconds)),
-            ..Notice::new(Tone::Bad, reason)
+            ..NoticeBox::new(StatusTone::Bad, reason)
         });
     }
     // The person may lack the role for these, or the server the format level.
-    let profile = visit.call(&profiles::Show { jid: account.clone() }).await.ok();
+    let profile = request.call(&profiles::Show { jid: account.clone() }).await.ok();
     let name = profile.and_then(|profile| profile.name);
-    let roles = visit.call(&administrators::List { after: None }).await.ok();
+    let roles = request.call(&administrators::List { after: None }).await.ok();
     let role = roles.iter().flat_map(|list| &list.entries).find(|it| it.jid == jid);
     let contacts = number(user.contacts);
-    let facts = [
-        ("Name", Cell::text(name.clone().unwrap_or_default())),
-        ("Role", Cell::text(role.map(|it| it.role.within(it.domain.as_deref())).unwrap_or_default())),
+    let property_card = [
+        ("Name", TableCell::text(name.clone().unwrap_or_default())),
+        (
+            "Role",
+            TableCell::text(
+                role.map(|it| it.role.describe_with_domain(it.domain.as_deref())).unwrap_or_default(),
+            ),
+        ),
         (
             "Contacts",
-            action("", &contacts::List::ABOUT)
-                .map_or(Cell::text(&contacts), |list| Cell::link(&contacts, list.href)),
+            action("", &contacts::List::METADATA)
+                .map_or(TableCell::text(&contacts), |list| TableCell::link(&contacts, list.href)),
         ),
-        ("Messages that wait", Cell::text(number(user.offline_messages))),
+        ("Messages that wait", TableCell::text(number(user.offline_messages))),
     ];
-    page.add(Facts { title: String::new(), facts: facts.map(|(name, cell)| (name.to_owned(), cell)).into() });
-    let export = Link::new("Export all data", export_url(&user_export::Export::ABOUT, &[("jid", jid)]));
+    page.add(PropertyCard {
+        title: String::new(),
+        facts: property_card.map(|(name, cell)| (name.to_owned(), cell)).into(),
+    });
+    let export =
+        PageLink::new("Export all data", export_url(&user_export::Export::METADATA, &[("jid", jid)]));
     let data = [
-        action("Contacts", &contacts::List::ABOUT),
-        action("Blocked addresses", &contacts::Blocked::ABOUT),
-        action("Files and space", &files::List::ABOUT),
-        action("Nodes", &nodes::List::ABOUT),
-        Some(export).filter(|_| visit.may(&user_export::Export::ABOUT)),
+        action("Contacts", &contacts::List::METADATA),
+        action("Blocked addresses", &contacts::Blocked::METADATA),
+        action("Files and space", &files::List::METADATA),
+        action("Nodes", &nodes::List::METADATA),
+        Some(export).filter(|_| request.may_call(&user_export::Export::METADATA)),
     ];
-    page.add(Buttons { title: "Data", actions: data.into_iter().flatten().collect() });
-    page.add(sessions(visit, &user));
-    page.add(devices(visit, &account).await?);
-    let group = |group: &str| Cell::link(group, address(GROUPS, &[("show", group)]));
-    if let Ok(list) = visit.call(&memberships::Groups { jid: account.clone(), after: None }).await {
-        let show_all = action("Show all", &memberships::Groups::ABOUT);
+    page.add(ButtonCard { title: "Data", actions: data.into_iter().flatten().collect() });
+    page.add(sessions(request, &user));
+    page.add(devices(request, &account).await?);
+    let group = |group: &str| TableCell::link(group, address(GROUPS, &[("show", group)]));
+    if let Ok(list) = request.call(&memberships::Groups { jid: account.clone(), after: None }).await {
+        let show_all = action("Show all", &memberships::Groups::METADATA);
         page.add(membership_table("Groups", &list.entries, group, show_all));
     }
-    if let Ok(list) = visit.call(&memberships::Rooms { jid: account, after: None }).await {
-        let show_all = action("Show all", &memberships::Rooms::ABOUT);
+    if let Ok(list) = request.call(&memberships::Rooms { jid: account, after: None }).await {
+        let show_all = action("Show all", &memberships::Rooms::METADATA);
         page.add(membership_table("Rooms", &list.entries, rooms::link, show_all));
     }
     let more = [
-        visit.action(
+        request.action(
             "Change the name",
-            &profiles::Change::ABOUT,
+            &profiles::Change::METADATA,
             &[("jid", jid), ("name", &name.unwrap_or_default())],
         ),
-        action("Set a password", &users::Passwd::ABOUT),
-        action("Give a role", &administrators::Grant::ABOUT),
-        action("Trace messages", &trace::Trace::ABOUT),
-        action("Check push", &push::Check::ABOUT),
-        action("Delete the archive", &archives::Delete::ABOUT),
+        action("Set a password", &users::Passwd::METADATA),
+        action("Give a role", &administrators::Grant::METADATA),
+        action("Trace messages", &trace::Trace::METADATA),
+        action("Check push", &push::Check::METADATA),
+        action("Delete the archive", &archives::Delete::METADATA),
     ];
-    page.add(Buttons { title: "More", actions: more.into_iter().flatten().collect() });
+    page.add(ButtonCard { title: "More", actions: more.into_iter().flatten().collect() });
     Ok(page)
 }
 
@@ -171,10 +189,10 @@ pub(super) async fn one(visit: &Visit, jid: &str) -> Answer<Page> {
 fn membership_table(
     title: &str,
     entries: &[AddressEntry],
-    link: fn(&str) -> Cell,
-    show_all: Option<Link>,
-) -> Table {
-    let mut table = Table::new(title, &[title], "The account is in none.");
+    link: fn(&str) -> TableCell,
+    show_all: Option<PageLink>,
+) -> TableCard {
+    let mut table = TableCard::new(title, &[title], "The account is in none.");
     for entry in entries.iter().take(PAGE_ROWS) {
         table.add(vec![link(&entry.jid)], []);
     }
@@ -184,34 +202,44 @@ fn membership_table(
     table
 }
 
-fn sessions(visit: &Visit, user: &UserDetails) -> Table {
-    let mut table = Table::new("Sessions", &["Resource", "From", "Online for"], "No client is connected.");
+fn sessions(request: &ConsoleRequest, user: &UserDetails) -> TableCard {
+    let mut table =
+        TableCard::new("Sessions", &["Resource", "From", "Online for"], "No client is connected.");
     for session in &user.sessions {
         let resource = session.jid.split_once('/').map_or("", |(_, resource)| resource);
-        let peer = session.peer.as_deref().map_or(Cell::badge("Waits to resume", Tone::Warn), Cell::text);
-        let end = visit.action("End", &sessions::Kick::ABOUT, &[("jid", &session.jid)]);
-        table.add(vec![Cell::text(resource), peer, Cell::text(duration(session.age_seconds))], [end]);
+        let peer = session
+            .peer
+            .as_deref()
+            .map_or(TableCell::badge("Waits to resume", StatusTone::Warn), TableCell::text);
+        let end = request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)]);
+        table.add(
+            vec![TableCell::text(resource), peer, TableCell::text(duration(session.age_seconds))],
+            [end],
+        );
     }
     table
 }
 
-async fn devices(visit: &Visit, account: &Account) -> Answer<Table> {
+async fn devices(request: &ConsoleRequest, account: &AccountJid) -> OperationResult<TableCard> {
     let jid = account.as_str();
-    let devices = visit.call(&devices::List { jid: account.clone() }).await?;
-    let mut table =
-        Table::new("Devices", &["Device", "Logs in by", "First seen", "Last login"], "No device is known.");
+    let devices = request.call(&devices::List { jid: account.clone() }).await?;
+    let mut table = TableCard::new(
+        "Devices",
+        &["Device", "Logs in by", "First seen", "Last login"],
+        "No device is known.",
+    );
     for device in devices {
         let cells = vec![
-            Cell::text(device.software.as_deref().unwrap_or("Unknown app"))
+            TableCell::text(device.software.as_deref().unwrap_or("Unknown app"))
                 .with_note(device.device.unwrap_or_default()),
-            Cell::text(if device.has_token { "token" } else { "password" }),
-            Cell::text(ago(device.age_seconds)),
-            Cell::text(ago(device.seen_seconds)),
+            TableCell::text(if device.has_token { "token" } else { "password" }),
+            TableCell::text(ago(device.age_seconds)),
+            TableCell::text(ago(device.seen_seconds)),
         ];
         table.add(
             cells,
             [device.id.and_then(|id| {
-                visit.action("Revoke", &devices::Remove::ABOUT, &[("jid", jid), ("id", &id)])
+                request.action("Revoke", &devices::Remove::METADATA, &[("jid", jid), ("id", &id)])
             })],
         );
     }

@@ -3,94 +3,95 @@
 use stentor_admin::operations::certificates::{self, CertificateEntry};
 use stentor_admin::operations::dns;
 use stentor_admin::operations::domains::{self, DomainEntry};
-use stentor_admin::{Answer, Operation, Page as List};
+use stentor_admin::{Operation, OperationResult, ResultPage as List};
 
 use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
-use crate::view::{Cell, Link, Page, Table, Tone, address};
-use crate::visit::{Visit, parse_optional};
-use crate::words::{capital, sentence};
+use crate::humanize::{capital, sentence};
+use crate::request::{ConsoleRequest, parse_optional};
+use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell, address};
 
-pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let after = parse_optional("after", visit.parameter("after"))?;
-    let List { entries, has_more, .. } = visit.call(&domains::List { after }).await?;
-    let is_global = visit.caller.domain.is_none();
-    let mut table = Table::new("", &["Domain", "State", "Settings"], "There are no more domains.");
+pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let after = parse_optional("after", request.parameter("after"))?;
+    let List { entries, has_more, .. } = request.call(&domains::List { after }).await?;
+    let is_global = request.caller.domain.is_none();
+    let mut table = TableCard::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
-        let tone = if state == "open" { Tone::Good } else { Tone::Warn };
+        let tone = if state == "open" { StatusTone::Good } else { StatusTone::Warn };
         let erasing = step.as_ref().map(|step| format!("erasing {step}")).unwrap_or_default();
         let settings =
             profile.as_ref().map_or("configuration file".to_owned(), |name| format!("profile {name}"));
         let tenant = tenant.as_ref().map(|name| format!("tenant {name}")).unwrap_or_default();
         let cells = vec![
-            Cell::text(domain),
-            Cell::badge(capital(state), tone).with_note(erasing),
-            Cell::text(settings).with_note(tenant),
+            TableCell::text(domain),
+            TableCell::badge(capital(state), tone).with_note(erasing),
+            TableCell::text(settings).with_note(tenant),
         ];
         let values = [("domain", domain.as_str())];
         // A host of the configuration changes only there.
-        let change =
-            |label, about| visit.action(label, about, &values).filter(|_| profile.is_some() && is_global);
+        let change = |label, metadata| {
+            request.action(label, metadata, &values).filter(|_| profile.is_some() && is_global)
+        };
         let actions = [
-            Some(Link::new("Accounts", address(ACCOUNTS, &values))),
-            Some(Link::new("Groups", address(GROUPS, &values))),
-            Some(Link::new("Rooms", address(ROOMS, &values))),
+            Some(PageLink::new("Accounts", address(ACCOUNTS, &values))),
+            Some(PageLink::new("Groups", address(GROUPS, &values))),
+            Some(PageLink::new("Rooms", address(ROOMS, &values))),
             if state == "closed" {
-                change("Open", &domains::Open::ABOUT)
+                change("Open", &domains::Open::METADATA)
             } else {
-                change("Close", &domains::Close::ABOUT)
+                change("Close", &domains::Close::METADATA)
             },
-            change("Delete", &domains::Remove::ABOUT),
+            change("Delete", &domains::Remove::METADATA),
         ];
         table.add(cells, actions);
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
-    let mut page = Page::new(DOMAINS, "Domains");
+    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let mut page = ConsolePage::new(DOMAINS, "Domains");
     let actions = [
-        visit.action("Check DNS", &dns::Check::ABOUT, &[]),
-        visit.action("Add domains", &domains::Add::ABOUT, &[]).map(Link::main),
+        request.action("Check DNS", &dns::Check::METADATA, &[]),
+        request.action("Add domains", &domains::Add::METADATA, &[]).map(PageLink::main),
     ];
     page.set_actions(actions.into_iter().filter(|_| is_global));
     page.add(table);
     Ok(page)
 }
 
-pub(super) async fn certificates(visit: &Visit) -> Answer<Page> {
-    let after = parse_optional("after", visit.parameter("after"))?;
-    let List { entries, has_more, .. } = visit.call(&certificates::List { after }).await?;
-    let mut table = Table::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
-    let change = |label, about, domain: &str| {
-        visit.action(label, about, &[("domain", domain)]).filter(|_| visit.caller.domain.is_none())
+pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let after = parse_optional("after", request.parameter("after"))?;
+    let List { entries, has_more, .. } = request.call(&certificates::List { after }).await?;
+    let mut table = TableCard::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
+    let change = |label, metadata, domain: &str| {
+        request.action(label, metadata, &[("domain", domain)]).filter(|_| request.caller.domain.is_none())
     };
     for CertificateEntry { domain, source, names, expires, order, error, .. } in &entries {
         let (text, tone) = match source.as_str() {
-            "none" if order.is_some() => ("Ordered", Tone::Warn),
-            "none" => ("Missing", Tone::Bad),
-            "acme" => ("Renews itself", Tone::Good),
-            "added" => ("Stored", Tone::Plain),
-            "files" => ("File", Tone::Plain),
-            _ => ("Wildcard", Tone::Plain),
+            "none" if order.is_some() => ("Ordered", StatusTone::Warn),
+            "none" => ("Missing", StatusTone::Bad),
+            "acme" => ("Renews itself", StatusTone::Good),
+            "added" => ("Stored", StatusTone::Plain),
+            "files" => ("File", StatusTone::Plain),
+            _ => ("Wildcard", StatusTone::Plain),
         };
         let cells = vec![
-            Cell::text(domain).with_note(
+            TableCell::text(domain).with_note(
                 names.iter().filter(|name| *name != domain).cloned().collect::<Vec<_>>().join(", "),
             ),
-            Cell::badge(text, if error.is_some() { Tone::Bad } else { tone })
+            TableCell::badge(text, if error.is_some() { StatusTone::Bad } else { tone })
                 .with_note(error.as_deref().map(sentence).unwrap_or_default()),
-            expires.as_deref().map_or(Cell::text(""), Cell::time),
+            expires.as_deref().map_or(TableCell::text(""), TableCell::time),
         ];
         let actions = [
             if order.is_some() {
-                change("Order now", &certificates::Renew::ABOUT, domain)
+                change("Order now", &certificates::Renew::METADATA, domain)
             } else {
-                change("Upload", &certificates::Add::ABOUT, domain)
+                change("Upload", &certificates::Add::METADATA, domain)
             },
-            change("Delete", &certificates::Remove::ABOUT, domain)
+            change("Delete", &certificates::Remove::METADATA, domain)
                 .filter(|_| matches!(source.as_str(), "acme" | "added")),
         ];
         table.add(cells, actions);
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
-    let mut page = Page::new(CERTIFICATES, "Certificates");
+    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.domain.as_str()));
+    let mut page = ConsolePage::new(CERTIFICATES, "Certificates");
     page.intro = "Clients and other servers connect to a domain only if it has one.".to_owned();
     page.add(table);
     Ok(page)

@@ -2,10 +2,10 @@
 
 mod access;
 pub(crate) mod accounts;
-mod connected;
+mod dashboard;
 mod domains;
-mod glance;
 mod groups;
+mod integrations;
 mod moderation;
 mod operations;
 mod overview;
@@ -14,10 +14,10 @@ mod scripts;
 mod servers;
 mod usage;
 
-use stentor_admin::{About, Answer, ControlError, Operation, operations as ops};
+use stentor_admin::{ControlError, Operation, OperationMetadata, OperationResult, operations as ops};
 
-use crate::view::Page;
-use crate::visit::Visit;
+use crate::request::ConsoleRequest;
+use crate::view::ConsolePage;
 
 const HOME: &str = "/console/";
 const ACCOUNTS: &str = "/console/accounts";
@@ -27,7 +27,7 @@ const INVITATIONS: &str = "/console/invitations";
 const REPORTS: &str = "/console/reports";
 const SESSIONS: &str = "/console/sessions";
 const SPACE: &str = "/console/space";
-const GLANCE: &str = "/console/glance";
+const DASHBOARD: &str = "/console/glance";
 const CERTIFICATES: &str = "/console/certificates";
 const COMPONENTS: &str = "/console/components";
 const WEBHOOKS: &str = "/console/webhooks";
@@ -46,7 +46,7 @@ pub(crate) struct MenuEntry {
     /// The path of its picture, in a square of 20.
     pub icon: &'static str,
     /// The operation that its page calls.
-    operation: &'static About,
+    operation: &'static OperationMetadata,
     /// True if the page is about the whole server, and not for a person who is limited to a domain.
     is_global: bool,
     /// True if a new part of the menu begins with it.
@@ -56,7 +56,7 @@ pub(crate) struct MenuEntry {
 const fn entry(
     path: &'static str,
     label: &'static str,
-    operation: &'static About,
+    operation: &'static OperationMetadata,
     icon: &'static str,
 ) -> MenuEntry {
     MenuEntry { path, label, icon, operation, is_global: false, is_first: false }
@@ -71,82 +71,93 @@ impl MenuEntry {
         Self { is_first: true, ..self }
     }
 
-    pub(crate) fn is_offered(&self, visit: &Visit) -> bool {
-        visit.may(self.operation) && !(self.is_global && visit.caller.domain.is_some())
+    pub(crate) fn is_visible(&self, request: &ConsoleRequest) -> bool {
+        request.may_call(self.operation) && !(self.is_global && request.caller.domain.is_some())
     }
 }
 
 pub(crate) static MENU: &[MenuEntry] = &[
-    entry(HOME, "Overview", &ops::overview::Show::ABOUT, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
+    entry(HOME, "Overview", &ops::overview::Show::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18").global(),
     entry(
-        GLANCE,
+        DASHBOARD,
         "At a glance",
-        &ops::process::Settings::ABOUT,
+        &ops::process::Settings::METADATA,
         "M2 10c4-7 12-7 16 0-4 7-12 7-16 0M10 8a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
     )
     .global(),
     entry(
         ACCOUNTS,
         "Accounts",
-        &ops::user_list::List::ABOUT,
+        &ops::user_list::List::METADATA,
         "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5",
     )
     .first(),
     entry(
         GROUPS,
         "Groups",
-        &ops::group_list::List::ABOUT,
+        &ops::group_list::List::METADATA,
         "M7.5 4a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5M2 16c0-2.5 2.3-4 5.5-4s5.5 1.5 5.5 4M13 4.2a2.5 2.5 0 0 1 0 4.6M15 12.4c1.8.6 3 1.8 3 3.6",
     ),
-    entry(ROOMS, "Rooms", &ops::rooms::List::ABOUT, "M3 4h14v10H9l-4 3v-3H3z"),
-    entry(INVITATIONS, "Invitations", &ops::invitation_list::List::ABOUT, "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5"),
-    entry(REPORTS, "Reports", &ops::reports::List::ABOUT, "M5 18V3h11l-2.5 4 2.5 4H5"),
-    entry(SESSIONS, "Sessions", &ops::sessions::List::ABOUT, "M6 2.5h8v15H6zM9.5 15h1"),
-    entry(SPACE, "Space", &ops::space::Files::ABOUT, "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5"),
+    entry(ROOMS, "Rooms", &ops::rooms::List::METADATA, "M3 4h14v10H9l-4 3v-3H3z"),
+    entry(
+        INVITATIONS,
+        "Invitations",
+        &ops::invitation_list::List::METADATA,
+        "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5",
+    ),
+    entry(REPORTS, "Reports", &ops::reports::List::METADATA, "M5 18V3h11l-2.5 4 2.5 4H5"),
+    entry(SESSIONS, "Sessions", &ops::sessions::List::METADATA, "M6 2.5h8v15H6zM9.5 15h1"),
+    entry(
+        SPACE,
+        "Space",
+        &ops::space::Files::METADATA,
+        "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5",
+    ),
     entry(
         DOMAINS,
         "Domains",
-        &ops::domains::List::ABOUT,
+        &ops::domains::List::METADATA,
         "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M3 10h14M10 3c-4 4-4 10 0 14 4-4 4-10 0-14",
     )
     .first(),
     entry(
         CERTIFICATES,
         "Certificates",
-        &ops::certificates::List::ABOUT,
+        &ops::certificates::List::METADATA,
         "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3",
     ),
     entry(
         LDAP,
         "LDAP",
-        &ops::ldap::Status::ABOUT,
+        &ops::ldap::Status::METADATA,
         "M8 3h4v4H8zM3 13h4v4H3zM13 13h4v4h-4zM10 7v3M5 13v-3h10v3",
     ),
-    entry(SERVERS, "Other servers", &ops::s2s::List::ABOUT, "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
+    entry(SERVERS, "Other servers", &ops::s2s::List::METADATA, "M3 6.5h13l-3-3M17 13.5H4l3 3").global(),
     entry(
         COMPONENTS,
         "Components",
-        &ops::components::List::ABOUT,
+        &ops::components::List::METADATA,
         "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3",
     )
     .global(),
-    entry(WEBHOOKS, "Webhooks", &ops::webhooks::List::ABOUT, "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z").global(),
+    entry(WEBHOOKS, "Webhooks", &ops::webhooks::List::METADATA, "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z")
+        .global(),
     entry(
         "/console/do/node.list",
         "Nodes",
-        &ops::nodes::List::ABOUT,
+        &ops::nodes::List::METADATA,
         "M4 15.5v0M4 9.5a6 6 0 0 1 6 6M4 4a11.5 11.5 0 0 1 11.5 11.5",
     ),
-    entry(SCRIPTS, "Scripts", &ops::scripts::List::ABOUT, "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
+    entry(SCRIPTS, "Scripts", &ops::scripts::List::METADATA, "M7 6l-4 4 4 4M13 6l4 4-4 4").global(),
     entry(
         TOKENS,
         "Tokens",
-        &ops::tokens::List::ABOUT,
+        &ops::tokens::List::METADATA,
         "M6.5 10a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7M9 11l8-8M14 6l2.5 2.5",
     )
     .first(),
-    entry(AUDIT, "Audit log", &ops::audit::List::ABOUT, "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
-    entry(OPERATIONS_PATH, "All operations", &ops::server::Status::ABOUT, "M4 5l5 5-5 5M11 15h5"),
+    entry(AUDIT, "Audit log", &ops::audit::List::METADATA, "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2"),
+    entry(OPERATIONS_PATH, "All operations", &ops::server::Status::METADATA, "M4 5l5 5-5 5M11 15h5"),
 ];
 
 /// The menu's entry to which an address belongs.
@@ -156,31 +167,31 @@ pub(crate) fn section_of(address: &str) -> &'static str {
 }
 
 /// The page at the visit's address. With the parameter `show`, a list gives way to the page of one entry.
-pub(crate) async fn page(visit: &Visit) -> Answer<Page> {
-    match (visit.path.as_str(), visit.parameter("show")) {
-        (HOME, _) if visit.caller.domain.is_none() => overview::page(visit).await,
-        (HOME | ACCOUNTS, "") => accounts::list(visit).await,
-        (ACCOUNTS, account) => accounts::one(visit, account).await,
-        (GROUPS, "") => groups::list(visit).await,
-        (GROUPS, group) => groups::one(visit, group).await,
-        (ROOMS, "") => rooms::list(visit).await,
-        (ROOMS, room) => rooms::one(visit, room).await,
-        (INVITATIONS, _) => moderation::invitations(visit).await,
-        (REPORTS, _) => moderation::reports(visit).await,
-        (SESSIONS, _) => usage::sessions(visit).await,
-        (SPACE, _) => usage::space(visit).await,
-        (GLANCE, _) => glance::page(visit).await,
-        (CERTIFICATES, _) => domains::certificates(visit).await,
-        (COMPONENTS, _) => connected::components(visit).await,
-        (WEBHOOKS, _) => connected::webhooks(visit).await,
-        (LDAP, _) => connected::directories(visit).await,
-        (DOMAINS, _) => domains::list(visit).await,
-        (SERVERS, "") => servers::list(visit).await,
-        (SERVERS, domain) => servers::one(visit, domain).await,
-        (SCRIPTS, _) => scripts::list(visit).await,
-        (TOKENS, _) => access::tokens(visit).await,
-        (AUDIT, _) => access::audit(visit).await,
-        (OPERATIONS_PATH, _) => Ok(operations::list(visit)),
+pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    match (request.path.as_str(), request.parameter("show")) {
+        (HOME, _) if request.caller.domain.is_none() => overview::page(request).await,
+        (HOME | ACCOUNTS, "") => accounts::list(request).await,
+        (ACCOUNTS, account) => accounts::detail_page(request, account).await,
+        (GROUPS, "") => groups::list(request).await,
+        (GROUPS, group) => groups::detail_page(request, group).await,
+        (ROOMS, "") => rooms::list(request).await,
+        (ROOMS, room) => rooms::detail_page(request, room).await,
+        (INVITATIONS, _) => moderation::invitations(request).await,
+        (REPORTS, _) => moderation::reports(request).await,
+        (SESSIONS, _) => usage::sessions(request).await,
+        (SPACE, _) => usage::space(request).await,
+        (DASHBOARD, _) => dashboard::page(request).await,
+        (CERTIFICATES, _) => domains::certificates(request).await,
+        (COMPONENTS, _) => integrations::components(request).await,
+        (WEBHOOKS, _) => integrations::webhooks(request).await,
+        (LDAP, _) => integrations::directories(request).await,
+        (DOMAINS, _) => domains::list(request).await,
+        (SERVERS, "") => servers::list(request).await,
+        (SERVERS, domain) => servers::detail_page(request, domain).await,
+        (SCRIPTS, _) => scripts::list(request).await,
+        (TOKENS, _) => access::tokens(request).await,
+        (AUDIT, _) => access::audit(request).await,
+        (OPERATIONS_PATH, _) => Ok(operations::list(request)),
         _ => Err(ControlError::not_found("there is no such page")),
     }
 }

@@ -1,18 +1,18 @@
 //! The scripts, and what they have done.
 
-use stentor_admin::Answer;
+use stentor_admin::OperationResult;
 use stentor_admin::operations::scripts::{self, ScriptList};
 
 use super::SCRIPTS;
-use crate::view::{Cell, Page, Table, Tone};
-use crate::visit::Visit;
-use crate::words::number;
+use crate::humanize::number;
+use crate::request::ConsoleRequest;
+use crate::view::{ConsolePage, StatusTone, TableCard, TableCell};
 
-pub(super) async fn list(visit: &Visit) -> Answer<Page> {
-    let ScriptList { scripts } = visit.call(&scripts::List {}).await?;
-    let mut page = Page::new(SCRIPTS, "Scripts");
+pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let ScriptList { scripts } = request.call(&scripts::List {}).await?;
+    let mut page = ConsolePage::new(SCRIPTS, "Scripts");
     let columns = ["Script", "Calls", "Refusals", "Failures"];
-    let mut table = Table::new("Since the start", &columns, "The settings have no script.");
+    let mut table = TableCard::new("Since the start", &columns, "The settings have no script.");
     for script in &scripts {
         let is_twice = scripts.iter().any(|other| other.name == script.name && other.digest != script.digest);
         let version = if is_twice {
@@ -22,12 +22,13 @@ pub(super) async fn list(visit: &Visit) -> Answer<Page> {
         };
         let counters: Vec<_> =
             script.counters.iter().map(|(name, count)| format!("{name}: {}", number(*count))).collect();
-        let tone = if script.failures > 0 { Tone::Bad } else { Tone::Plain };
+        let tone = if script.failures > 0 { StatusTone::Bad } else { StatusTone::Plain };
         let cells = vec![
-            Cell::text(&script.name).with_note(script.hooks.join(", ") + &version),
-            Cell::text(number(script.calls)).with_note(counters.join(", ")),
-            Cell::text(number(script.refusals)),
-            Cell::badge(number(script.failures), tone).with_note(script.failure.clone().unwrap_or_default()),
+            TableCell::text(&script.name).with_note(script.hooks.join(", ") + &version),
+            TableCell::text(number(script.calls)).with_note(counters.join(", ")),
+            TableCell::text(number(script.refusals)),
+            TableCell::badge(number(script.failures), tone)
+                .with_note(script.failure.clone().unwrap_or_default()),
         ];
         table.add(cells, []);
     }

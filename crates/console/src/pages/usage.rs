@@ -1,47 +1,52 @@
 //! Who is connected, and who takes the space.
 
 use stentor_admin::operations::{announce, sessions, space};
-use stentor_admin::{Answer, Operation, Page as List};
+use stentor_admin::{Operation, OperationResult, ResultPage as List};
 
 use super::{SESSIONS, SPACE, accounts};
-use crate::results;
-use crate::view::{Cell, Notice, Page, Table, Tone};
-use crate::visit::{Visit, parse_optional};
-use crate::words::{duration, sentence};
+use crate::custom_output;
+use crate::humanize::{duration, sentence};
+use crate::request::{ConsoleRequest, parse_optional};
+use crate::view::{ConsolePage, NoticeBox, StatusTone, TableCard, TableCell};
 
-pub(super) async fn sessions(visit: &Visit) -> Answer<Page> {
-    visit.caller.expect_role(&sessions::List::ABOUT)?;
-    let after = parse_optional("after", visit.parameter("after"))?;
-    let List { entries, has_more, .. } = visit.call(&sessions::List { user: None, after }).await?;
-    let mut table = Table::new("", &["Account", "From", "Online for"], "No client is connected.");
+pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    request.caller.require_role(&sessions::List::METADATA)?;
+    let after = parse_optional("after", request.parameter("after"))?;
+    let List { entries, has_more, .. } = request.call(&sessions::List { user: None, after }).await?;
+    let mut table = TableCard::new("", &["Account", "From", "Online for"], "No client is connected.");
     for session in &entries {
         let (account, resource) = session.jid.split_once('/').unwrap_or((&session.jid, ""));
-        let peer = session.peer.as_deref().map_or(Cell::badge("Waits to resume", Tone::Warn), Cell::text);
+        let peer = session
+            .peer
+            .as_deref()
+            .map_or(TableCell::badge("Waits to resume", StatusTone::Warn), TableCell::text);
         let cells = vec![
             accounts::link(account).with_note(resource),
             peer,
-            Cell::text(duration(session.age_seconds)),
+            TableCell::text(duration(session.age_seconds)),
         ];
-        table.add(cells, [visit.action("End", &sessions::Kick::ABOUT, &[("jid", &session.jid)])]);
+        table.add(cells, [request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)])]);
     }
-    table.pages = visit.pages(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
-    let mut page = Page::new(SESSIONS, "Sessions");
-    page.set_actions([visit.action("Announce", &announce::Announce::ABOUT, &[])]);
+    table.pages = request.paging_links(entries.last().filter(|_| has_more).map(|last| last.jid.as_str()));
+    let mut page = ConsolePage::new(SESSIONS, "Sessions");
+    page.set_actions([request.action("Announce", &announce::Announce::METADATA, &[])]);
     page.add(table);
     Ok(page)
 }
 
 /// Counting the messages reads them all, so that waits for a button.
-pub(super) async fn space(visit: &Visit) -> Answer<Page> {
-    let mut page = Page::new(SPACE, "Space");
+pub(super) async fn space(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let mut page = ConsolePage::new(SPACE, "Space");
     page.intro = "The accounts whose uploaded files take the most.".to_owned();
     page.set_actions([
-        visit.action("Messages of accounts", &space::Accounts::ABOUT, &[("_run", "yes")]),
-        visit.action("Messages of rooms", &space::Rooms::ABOUT, &[("_run", "yes")]),
+        request.action("Messages of accounts", &space::Accounts::METADATA, &[("_run", "yes")]),
+        request.action("Messages of rooms", &space::Rooms::METADATA, &[("_run", "yes")]),
     ]);
-    match visit.call(&space::Files { host: None, limit: space::LARGEST }).await {
-        Err(error) if error.is_lasting => page.add(Notice::new(Tone::Plain, sentence(&error.message))),
-        space => page.add(results::space(visit, space::Files::ABOUT.name, &space?)),
+    match request.call(&space::Files { host: None, limit: space::DEFAULT_LIMIT }).await {
+        Err(error) if error.is_permanent => {
+            page.add(NoticeBox::new(StatusTone::Plain, sentence(&error.message)))
+        }
+        space => page.add(custom_output::space(request, space::Files::METADATA.name, &space?)),
     }
     Ok(page)
 }

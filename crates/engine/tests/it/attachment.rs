@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use stentor_engine::limits::{INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use stentor_engine::{
-    Attach, Attachment, FromSession, LogId, Managed, OutboundCopy, Resumed, Snapshot, StreamId, Unconfirmed,
+    Attachment, FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, SessionHandover, StreamId,
+    StreamManagementSnapshot, UnconfirmedStanza,
 };
-use stentor_xmpp::{Counter, FullJid, MessageType, PresenceType, Stanza};
+use stentor_xmpp::{FullJid, MessageType, PresenceType, Stanza, StanzaCounter};
 
 fn attachment() -> Attachment {
     Attachment::bound(1, FullJid::parse("a@example.org/x").expect("an address"))
@@ -29,11 +30,11 @@ fn stanzas_are_counted_from_enabling_management() {
     assert!(attachment.enable(StreamId(7), true, None).is_some());
     assert!(attachment.enable(StreamId(8), true, None).is_none(), "only once");
     assert_eq!(first(&attachment.receive(stanzas(1))), 3);
-    attachment.enabled(Some(StreamId(7)));
-    assert!(matches!(attachment.passed(None), FromSession::Passed { number: 4, .. }));
-    assert_eq!(attachment.handled(), Counter(0));
+    attachment.on_enabled(Some(StreamId(7)));
+    assert!(matches!(attachment.handled_locally(None), FromSession::HandledLocally { number: 4, .. }));
+    assert_eq!(attachment.handled(), StanzaCounter(0));
     attachment.confirmed(3);
-    assert_eq!(attachment.handled(), Counter(1));
+    assert_eq!(attachment.handled(), StanzaCounter(1));
     assert!(!attachment.is_confirmed());
     attachment.confirmed(4);
     assert!(attachment.is_confirmed());
@@ -43,20 +44,20 @@ fn stanzas_are_counted_from_enabling_management() {
 fn unconfirmed_stanzas_are_limited() {
     let mut attachment = attachment();
     attachment.receive(stanzas(INBOUND_STANZAS_MAX));
-    assert_eq!(attachment.room(), 0);
+    assert_eq!(attachment.remaining_capacity(), 0);
     attachment.confirmed(1);
-    assert_eq!(attachment.room(), 1);
+    assert_eq!(attachment.remaining_capacity(), 1);
     attachment.confirmed(INBOUND_STANZAS_MAX as u64);
     let mut large = Stanza::message(MessageType::Chat);
     let body = stentor_xml::ElementBuilder::new("body", "jabber:client").text(&"x".repeat(INBOUND_BYTES_MAX));
     large.push(&body.build());
     attachment.receive(vec![large]);
-    assert_eq!(attachment.room(), 0);
+    assert_eq!(attachment.remaining_capacity(), 0);
 }
 
-fn attach(attachment: &Attachment) -> Option<Attach> {
+fn attach(attachment: &Attachment) -> Option<SessionHandover> {
     match attachment.attach(None)? {
-        FromSession::Attach(attach) => Some(*attach),
+        FromSession::Attach(handover) => Some(*handover),
         other => panic!("{other:?}"),
     }
 }
@@ -69,10 +70,13 @@ fn copy(text: &'static str, entry: Option<u64>) -> OutboundCopy {
 fn unmanaged_stream_survives_without_unconfirmed_messages() {
     let mut attachment = attachment();
     attachment.receive(vec![Stanza::presence(PresenceType::Available)]);
-    attachment.passed(None);
+    attachment.handled_locally(None);
     let attach_of = attach(&attachment).expect("presence is copied");
     assert_eq!((attach_of.attachment, attach_of.confirmed), (1, 0));
-    assert!(matches!(*attach_of.unconfirmed, [Unconfirmed::Stanza(_), Unconfirmed::Passed(None)]));
+    assert!(matches!(
+        *attach_of.unconfirmed,
+        [UnconfirmedStanza::Stanza(_), UnconfirmedStanza::HandledLocally(None)]
+    ));
     attachment.receive(stanzas(1));
     assert!(attach(&attachment).is_none());
     attachment.confirmed(3);
@@ -85,27 +89,32 @@ fn session_hands_over_its_copies_and_counts() {
     attachment.receive(stanzas(2));
     attachment.confirmed(2);
     attachment.enable(StreamId(7), true, None);
-    attachment.enabled(Some(StreamId(7)));
-    let management = Managed { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 2 };
-    attachment.note(Box::new(Snapshot { management: Some(management), since: 5, ..Snapshot::default() }));
+    attachment.on_enabled(Some(StreamId(7)));
+    let management =
+        StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 2 };
+    attachment.set_snapshot(Box::new(ResourceSnapshot {
+        management: Some(management),
+        since: 5,
+        ..ResourceSnapshot::default()
+    }));
     attachment.receive(stanzas(3));
     attachment.confirmed(3);
     for (text, entry) in [("one", Some(4)), ("two", None), ("three", Some(6)), ("four", Some(9))] {
-        attachment.sent(&Bytes::from_static(text.as_bytes()), entry.map(LogId), LogId(0));
+        attachment.on_sent(&Bytes::from_static(text.as_bytes()), entry.map(LogId), LogId(0));
     }
-    attachment.acknowledged(Counter(2)).expect("it was sent");
+    attachment.on_ack(StanzaCounter(2)).expect("it was sent");
     let held = attach(&attachment).expect("it is managed");
-    assert_eq!((held.confirmed, held.unconfirmed.len(), held.acknowledged), (3, 2, Counter(2)));
+    assert_eq!((held.confirmed, held.unconfirmed.len(), held.acknowledged), (3, 2, StanzaCounter(2)));
     assert_eq!(held.unacknowledged, [copy("three", Some(6)), copy("four", Some(9))]);
     assert_eq!(
-        (held.taken.as_slice(), held.snapshot.reached, held.snapshot.since),
+        (held.delivered.as_slice(), held.snapshot.log_position, held.snapshot.since),
         ([LogId(4)].as_slice(), LogId(9), 5)
     );
-    attachment.attached(12, 4);
-    assert_eq!((attachment.number(), attachment.handled()), (12, Counter(2)));
+    attachment.on_attached(12, 4);
+    assert_eq!((attachment.number(), attachment.handled()), (12, StanzaCounter(2)));
     // Once the session knows that an entry has left the log, it does not name the entry again.
-    attachment.sent(&Bytes::from_static(b"five"), Some(LogId(10)), LogId(5));
-    assert_eq!(attach(&attachment).expect("it is managed").taken, []);
+    attachment.on_sent(&Bytes::from_static(b"five"), Some(LogId(10)), LogId(5));
+    assert_eq!(attach(&attachment).expect("it is managed").delivered, []);
 }
 
 #[test]
@@ -114,12 +123,16 @@ fn unanswered_enable_request_is_repeated() {
     attachment.receive(vec![Stanza::presence(PresenceType::Available)]);
     attachment.enable(StreamId(7), true, Some(9));
     // The user had enabled stream management, but was lost before its answer left.
-    let management = Managed { stream: StreamId(7), is_resumable: true, max: 9, unmanaged: 1 };
-    attachment.note(Box::new(Snapshot { management: Some(management), ..Snapshot::default() }));
+    let management =
+        StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 9, unmanaged: 1 };
+    attachment.set_snapshot(Box::new(ResourceSnapshot {
+        management: Some(management),
+        ..ResourceSnapshot::default()
+    }));
     assert_eq!(attach(&attachment).expect("nothing is under way").snapshot.management, None);
-    attachment.attached(3, 1);
+    attachment.on_attached(3, 1);
     assert!(matches!(
-        attachment.asks_to_enable(),
+        attachment.pending_enable_request(),
         Some(FromSession::EnableManagement {
             attachment: 3,
             stream: StreamId(7),
@@ -127,49 +140,50 @@ fn unanswered_enable_request_is_repeated() {
             max: Some(9)
         })
     ));
-    attachment.enabled(Some(StreamId(7)));
-    assert!(attachment.asks_to_enable().is_none());
+    attachment.on_enabled(Some(StreamId(7)));
+    assert!(attachment.pending_enable_request().is_none());
 }
 
 #[test]
 fn acknowledging_unsent_stanzas_fails() {
     let mut attachment = attachment();
-    attachment.sent(&Bytes::from_static(b"before"), None, LogId(0));
+    attachment.on_sent(&Bytes::from_static(b"before"), None, LogId(0));
     attachment.enable(StreamId(7), true, None);
-    attachment.enabled(None);
-    attachment.sent(&Bytes::from_static(b"one"), None, LogId(0));
-    attachment.sent(&Bytes::from_static(b"three"), None, LogId(0));
+    attachment.on_enabled(None);
+    attachment.on_sent(&Bytes::from_static(b"one"), None, LogId(0));
+    attachment.on_sent(&Bytes::from_static(b"three"), None, LogId(0));
     assert_eq!(attachment.unacknowledged(), (2, 8));
-    assert!(attachment.acknowledged(Counter(3)).is_err());
-    assert!(attachment.acknowledged(Counter(1)).is_ok());
+    assert!(attachment.on_ack(StanzaCounter(3)).is_err());
+    assert!(attachment.on_ack(StanzaCounter(1)).is_ok());
     assert_eq!(attachment.unacknowledged(), (1, 5));
 }
 
 #[test]
 fn resumed_stream_continues_its_counts() {
     let jid = FullJid::parse("a@example.org/x").expect("an address");
-    let managed = Managed { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 4 };
-    let mut attachment = Attachment::resumed(&Resumed {
+    let snapshot =
+        StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 4 };
+    let mut attachment = Attachment::resumed(&ResumedStream {
         attachment: 2,
         jid,
-        snapshot: Box::new(Snapshot {
-            management: Some(managed),
+        snapshot: Box::new(ResourceSnapshot {
+            management: Some(snapshot),
             is_interested: true,
-            ..Snapshot::default()
+            ..ResourceSnapshot::default()
         }),
         handled: 10,
-        acknowledged: Counter(20),
-        again: vec![copy("again", None)],
-        taken: vec![LogId(3)],
+        acknowledged: StanzaCounter(20),
+        resend: vec![copy("again", None)],
+        delivered: vec![LogId(3)],
     });
-    assert_eq!(attachment.handled(), Counter(6));
+    assert_eq!(attachment.handled(), StanzaCounter(6));
     assert_eq!(first(&attachment.receive(stanzas(1))), 11);
-    assert!(attachment.acknowledged(Counter(22)).is_err());
-    assert!(attachment.acknowledged(Counter(21)).is_ok());
+    assert!(attachment.on_ack(StanzaCounter(22)).is_err());
+    assert!(attachment.on_ack(StanzaCounter(21)).is_ok());
     assert_eq!(attachment.unacknowledged(), (0, 0));
 
     // The user is lost before it sent anything more.
     let Some(FromSession::Attach(attach)) = attachment.attach(None) else { panic!("it goes on") };
-    assert_eq!(attach.snapshot.management, Some(managed));
+    assert_eq!(attach.snapshot.management, Some(snapshot));
     assert!(attach.snapshot.is_interested);
 }

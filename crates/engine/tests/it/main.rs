@@ -1,7 +1,7 @@
 //! The engine, through its public interface.
 
 mod attachment;
-mod heard;
-mod keeper;
 mod offers;
+mod room_cursors;
 mod shell;
+mod supervisor;

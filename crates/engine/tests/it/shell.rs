@@ -3,39 +3,40 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use stentor_engine::{
-    Ask, Collection, Effects, Entity, Epoch, Event, FromSession, Key, MemberId, Now, Output, Query, Reply,
-    Retirement, Rows, Sent, SessionKey, Shell, ToSession, Write,
+    Collection, CommandReply, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, MemberId, Now,
+    OutgoingEffect, QueryResult, RequestId, RetireReason, SessionKey, Shell, ShellOutput, StoreQuery,
+    StoreWrite, ToSession,
 };
 use stentor_xmpp::{BareJid, StreamCondition};
 
 /// An entity that follows the event's token. Bit 0 says whether it writes. The other bits are the number of sends.
-struct Scripted {
+struct ScriptedEntity {
     events: u64,
 }
 
-impl Entity for Scripted {
+impl Entity for ScriptedEntity {
     type Context = ();
 
-    fn new(_: Key, _: Epoch, (): &()) -> (Self, Vec<Query>) {
-        (Self { events: 0 }, vec![Query::Tail])
+    fn new(_: EntityKey, _: Epoch, (): &()) -> (Self, Vec<StoreQuery>) {
+        (Self { events: 0 }, vec![StoreQuery::Tail])
     }
 
-    fn loaded(&mut self, _: Now, _: Vec<Rows>, _: &mut Effects) {}
+    fn on_loaded(&mut self, _: Now, _: Vec<QueryResult>, _: &mut Effects) {}
 
-    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         let script = match event {
-            Event::Timer(script) => script,
-            Event::Session(session, FromSession::Gone) => {
+            EntityEvent::Timer(script) => script,
+            EntityEvent::Session(session, FromSession::Aborted) => {
                 effects.put(Collection("c"), "k", Bytes::new());
-                effects.session(session, ToSession::Confirmed { attachment: 1, inbound: 1 });
-                return effects.session(session, ToSession::Confirmed { attachment: 1, inbound: 2 });
+                effects.send_to_session(session, ToSession::Confirmed { attachment: 1, inbound: 1 });
+                return effects.send_to_session(session, ToSession::Confirmed { attachment: 1, inbound: 2 });
             }
-            Event::Session(session, _) => {
-                return effects.session(session, ToSession::End(StreamCondition::Conflict.into()));
+            EntityEvent::Session(session, _) => {
+                return effects.send_to_session(session, ToSession::End(StreamCondition::Conflict.into()));
             }
             // After a reload, the entity uses the same tokens again, from 1.
-            Event::Gathered => return effects.query(1, vec![Query::Tail]),
-            Event::Rows(token, _) => return effects.reply(Ask(token), Reply::Done),
+            EntityEvent::ReattachComplete => return effects.query(1, vec![StoreQuery::Tail]),
+            EntityEvent::Rows(token, _) => return effects.reply(RequestId(token), CommandReply::Done),
             _ => return,
         };
         self.events += 1;
@@ -43,7 +44,7 @@ impl Entity for Scripted {
             effects.put(Collection("c"), "k", Bytes::new());
         }
         for _ in 0..script >> 1 {
-            effects.reply(Ask(self.events), Reply::Done);
+            effects.reply(RequestId(self.events), CommandReply::Done);
         }
     }
 
@@ -51,12 +52,12 @@ impl Entity for Scripted {
 
     fn abandon(self, _: &mut Effects) {}
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        effects.session(session(9), ToSession::Reattach);
-        vec![Event::Timer(2)]
+    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent> {
+        effects.send_to_session(session(9), ToSession::Reattach);
+        vec![EntityEvent::Timer(2)]
     }
 
-    fn retire(&mut self, _: Now, _: Retirement, effects: &mut Effects) {
+    fn retire(&mut self, _: Now, _: RetireReason, effects: &mut Effects) {
         effects.put(Collection("c"), "retired", Bytes::new());
     }
 
@@ -65,42 +66,46 @@ impl Entity for Scripted {
     }
 }
 
-fn shell(outputs: &mut Vec<Output>) -> Shell<Scripted> {
-    Shell::new(Key::User(BareJid::parse("a@example.org").expect("an address")), Epoch(1), &(), outputs)
+fn shell(outputs: &mut Vec<ShellOutput>) -> Shell<ScriptedEntity> {
+    Shell::new(EntityKey::User(BareJid::parse("a@example.org").expect("an address")), Epoch(1), &(), outputs)
 }
 
 fn session(serial: u64) -> SessionKey {
     SessionKey { member: MemberId(1), arbiter: 0, serial }
 }
 
-fn told(outputs: &[Output]) -> Vec<(u64, bool)> {
-    let told = |output: &Output| match output {
-        Output::Sent(Sent::Session(session, ToSession::Reattach)) => Some((session.serial, true)),
-        Output::Sent(Sent::Session(session, ToSession::End(_))) => Some((session.serial, false)),
+fn session_messages(outputs: &[ShellOutput]) -> Vec<(u64, bool)> {
+    let session_messages = |output: &ShellOutput| match output {
+        ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) => {
+            Some((session.serial, true))
+        }
+        ShellOutput::Send(OutgoingEffect::Session(session, ToSession::End(_))) => {
+            Some((session.serial, false))
+        }
         _ => None,
     };
-    outputs.iter().filter_map(told).collect()
+    outputs.iter().filter_map(session_messages).collect()
 }
 
-fn asks(outputs: &[Output]) -> Vec<u64> {
-    let ask = |output: &Output| match output {
-        Output::Sent(Sent::Reply(ask, _)) => Some(ask.0),
+fn replied_ids(outputs: &[ShellOutput]) -> Vec<u64> {
+    let request_id = |output: &ShellOutput| match output {
+        ShellOutput::Send(OutgoingEffect::Reply(request_id, _)) => Some(request_id.0),
         _ => None,
     };
-    outputs.iter().filter_map(ask).collect()
+    outputs.iter().filter_map(request_id).collect()
 }
 
 #[test]
 fn events_wait_until_the_entity_is_loaded() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    assert!(matches!(outputs.as_slice(), [Output::Load(_)]));
+    assert!(matches!(outputs.as_slice(), [ShellOutput::Load(_)]));
     outputs.clear();
-    shell.handle(Now::default(), Event::Timer(2), &mut outputs);
-    shell.handle(Now::default(), Event::Timer(2), &mut outputs);
+    shell.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
+    shell.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
     assert!(outputs.is_empty() && !shell.may_stop());
-    shell.loaded(Now::default(), vec![], &mut outputs);
-    assert_eq!(asks(&outputs), [1, 2]);
+    shell.on_loaded(Now::default(), vec![], &mut outputs);
+    assert_eq!(replied_ids(&outputs), [1, 2]);
     assert!(shell.may_stop());
 }
 
@@ -108,43 +113,43 @@ fn events_wait_until_the_entity_is_loaded() {
 fn later_sends_wait_behind_earlier_ones() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    shell.loaded(Now::default(), vec![], &mut outputs);
+    shell.on_loaded(Now::default(), vec![], &mut outputs);
     for script in [3, 2, 3] {
-        shell.handle(Now::default(), Event::Timer(script), &mut outputs);
+        shell.handle(Now::default(), EntityEvent::Timer(script), &mut outputs);
     }
-    assert_eq!(asks(&outputs), [] as [u64; 0]);
+    assert_eq!(replied_ids(&outputs), [] as [u64; 0]);
     assert!(!shell.may_stop());
-    shell.committed(1, &mut outputs);
+    shell.on_committed(1, &mut outputs);
     // The second event wrote nothing. Its answer only waited for the first.
-    assert_eq!(asks(&outputs), [1, 2]);
-    shell.committed(2, &mut outputs);
-    assert_eq!(asks(&outputs), [1, 2, 3]);
+    assert_eq!(replied_ids(&outputs), [1, 2]);
+    shell.on_committed(2, &mut outputs);
+    assert_eq!(replied_ids(&outputs), [1, 2, 3]);
 }
 
 #[test]
 fn sessions_reattach_when_their_entity_is_lost() {
     let mut outputs = Vec::new();
     let mut lost = shell(&mut outputs);
-    lost.loaded(Now::default(), vec![], &mut outputs);
-    lost.handle(Now::default(), Event::Session(session(1), FromSession::Gone), &mut outputs);
-    lost.handle(Now::default(), Event::Session(session(2), FromSession::Gone), &mut outputs);
+    lost.on_loaded(Now::default(), vec![], &mut outputs);
+    lost.handle(Now::default(), EntityEvent::Session(session(1), FromSession::Aborted), &mut outputs);
+    lost.handle(Now::default(), EntityEvent::Session(session(2), FromSession::Aborted), &mut outputs);
     lost.handle(
         Now::default(),
-        Event::Session(session(2), FromSession::Request { attachment: 1 }),
+        EntityEvent::Session(session(2), FromSession::AckRequest { attachment: 1 }),
         &mut outputs,
     );
-    lost.handle(Now::default(), Event::Timer(2), &mut outputs);
+    lost.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
     outputs.clear();
     lost.reload(&(), &mut outputs);
     // Each session is asked once to attach again. The session that was to end does end.
-    assert_eq!(told(&outputs), [(2, false), (1, true), (9, true)]);
+    assert_eq!(session_messages(&outputs), [(2, false), (1, true), (9, true)]);
     assert!(matches!(
-        outputs.iter().find(|o| matches!(o, Output::Sent(Sent::Reply(..)))),
-        Some(Output::Sent(Sent::Reply(_, Reply::Failed)))
+        outputs.iter().find(|o| matches!(o, ShellOutput::Send(OutgoingEffect::Reply(..)))),
+        Some(ShellOutput::Send(OutgoingEffect::Reply(_, CommandReply::Failed)))
     ));
     outputs.clear();
-    lost.loaded(Now::default(), vec![], &mut outputs);
-    assert_eq!(asks(&outputs), [1], "what the lost one left is handled first");
+    lost.on_loaded(Now::default(), vec![], &mut outputs);
+    assert_eq!(replied_ids(&outputs), [1], "what the lost one left is handled first");
 }
 
 #[test]
@@ -154,43 +159,44 @@ fn reloaded_entity_ignores_answers_for_the_lost_one() {
     let mut asked = Vec::new();
     for _ in 0..2 {
         shell.reload(&(), &mut outputs);
-        shell.loaded(Now::default(), vec![], &mut outputs);
+        shell.on_loaded(Now::default(), vec![], &mut outputs);
         outputs.clear();
-        shell.handle(Now::default(), Event::Gathered, &mut outputs);
-        assert!(!shell.is_quiet());
+        shell.handle(Now::default(), EntityEvent::ReattachComplete, &mut outputs);
+        assert!(!shell.is_drained());
         asked.extend(outputs.iter().filter_map(|output| match output {
-            Output::Sent(Sent::Query(number, _)) => Some(*number),
+            ShellOutput::Send(OutgoingEffect::Query(number, _)) => Some(*number),
             _ => None,
         }));
     }
     outputs.clear();
     for (number, expected) in asked.into_iter().zip([&[][..], &[1]]) {
-        shell.handle(Now::default(), Event::Rows(number, vec![]), &mut outputs);
-        assert_eq!(asks(&outputs), expected);
-        assert_eq!(shell.is_quiet(), !expected.is_empty());
+        shell.handle(Now::default(), EntityEvent::Rows(number, vec![]), &mut outputs);
+        assert_eq!(replied_ids(&outputs), expected);
+        assert_eq!(shell.is_drained(), !expected.is_empty());
     }
 }
 
 /// The events that waited for the entity may cause writes that must happen before another member takes it.
 #[test]
 fn entity_retires_after_it_is_loaded() {
-    let retires = |write: &Write| matches!(write, Write::Put { key, .. } if &**key == "retired");
-    let is_retired = |output: &Output| matches!(output, Output::Write(set) if set.writes.iter().any(retires));
-    let retired = |outputs: &[Output]| outputs.iter().map(is_retired).collect::<Vec<_>>();
+    let retires = |write: &StoreWrite| matches!(write, StoreWrite::Put { key, .. } if &**key == "retired");
+    let is_retired =
+        |output: &ShellOutput| matches!(output, ShellOutput::Write(set) if set.writes.iter().any(retires));
+    let retired = |outputs: &[ShellOutput]| outputs.iter().map(is_retired).collect::<Vec<_>>();
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    shell.handle(Now::default(), Event::Timer(2), &mut outputs);
+    shell.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
     outputs.clear();
-    shell.retire(Now::default(), Retirement::Move, &mut outputs);
+    shell.retire(Now::default(), RetireReason::Move, &mut outputs);
     assert!(outputs.is_empty());
-    shell.loaded(Now::default(), vec![], &mut outputs);
+    shell.on_loaded(Now::default(), vec![], &mut outputs);
     assert_eq!(retired(&outputs), [false, true], "after what waited");
     outputs.clear();
-    shell.handle(Now::default(), Event::Timer(0), &mut outputs);
+    shell.handle(Now::default(), EntityEvent::Timer(0), &mut outputs);
     assert_eq!(retired(&outputs), [true], "what comes then is settled too");
     shell.reload(&(), &mut outputs);
     outputs.clear();
-    shell.loaded(Now::default(), vec![], &mut outputs);
+    shell.on_loaded(Now::default(), vec![], &mut outputs);
     assert_eq!(retired(&outputs), [false, true], "so does the one in its place");
 }
 
@@ -198,10 +204,10 @@ fn entity_retires_after_it_is_loaded() {
 fn abandoned_entity_ends_its_sessions() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    shell.handle(Now::default(), Event::Session(session(1), FromSession::Gone), &mut outputs);
+    shell.handle(Now::default(), EntityEvent::Session(session(1), FromSession::Aborted), &mut outputs);
     outputs.clear();
     shell.abandon(&mut outputs);
-    assert_eq!(told(&outputs), [(1, false)]);
+    assert_eq!(session_messages(&outputs), [(1, false)]);
 }
 
 proptest! {
@@ -211,7 +217,7 @@ proptest! {
     fn effects_never_leave_before_their_writes(steps in prop::collection::vec((0_u64..8, any::<bool>()), 1..60)) {
         let mut outputs = Vec::new();
         let mut shell = shell(&mut outputs);
-        shell.loaded(Now::default(), vec![], &mut outputs);
+        shell.on_loaded(Now::default(), vec![], &mut outputs);
         let (mut event, mut issued, mut durable) = (0, 0, 0);
         // For each event: the write that its sends wait for, and the number of sends.
         let mut depends = Vec::new();
@@ -219,19 +225,19 @@ proptest! {
             let before = outputs.len();
             if is_commit && durable < issued {
                 durable += 1;
-                shell.committed(durable, &mut outputs);
+                shell.on_committed(durable, &mut outputs);
             } else {
                 event += 1;
                 issued += script & 1;
                 depends.push((issued, script >> 1));
-                shell.handle(Now::default(), Event::Timer(script), &mut outputs);
+                shell.handle(Now::default(), EntityEvent::Timer(script), &mut outputs);
             }
-            for ask in asks(&outputs[before..]) {
-                prop_assert!(depends[ask as usize - 1].0 <= durable, "event {ask} left too early");
+            for request_id in replied_ids(&outputs[before..]) {
+                prop_assert!(depends[request_id as usize - 1].0 <= durable, "event {request_id} left too early");
             }
         }
-        shell.committed(issued, &mut outputs);
-        let sent = asks(&outputs);
+        shell.on_committed(issued, &mut outputs);
+        let sent = replied_ids(&outputs);
         prop_assert!(sent.is_sorted());
         prop_assert_eq!(sent.len() as u64, depends.iter().map(|(_, sends)| sends).sum::<u64>());
         prop_assert_eq!(shell.issued(), issued);

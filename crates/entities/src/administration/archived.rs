@@ -1,16 +1,16 @@
 //! The archive of an account or a room, as operators read it.
 
-use crate::archive::{IDS, Ids, aliases};
-use crate::mail::entry::{Entry, Way};
-use crate::mail::first_of;
+use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD, aliases};
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::delivery::first_id_at;
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
 use crate::{protocol, room, user};
-use stentor_engine::{Key, LogId, LogRow, Query, Record};
+use stentor_engine::{EntityKey, LogId, LogRow, StoreQuery, StoredRecord};
 use stentor_xmpp::{BareJid, Stanza};
 
 /// A message in an archive.
 #[derive(Clone, Debug)]
-pub struct Archived {
+pub struct ArchivedMessage {
     /// When it was archived, as XEP-0082 writes times.
     pub time: String,
     /// The message, as it was sent.
@@ -19,12 +19,12 @@ pub struct Archived {
     pub author: Option<BareJid>,
 }
 
-impl Archived {
+impl ArchivedMessage {
     /// The message of a log entry. `None` if the entry is not in the archive.
-    pub fn of(row: &LogRow) -> Option<Self> {
-        let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+    pub fn from_row(row: &LogRow) -> Option<Self> {
+        let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         let (mut stanza, author) =
-            (entry.stanza, if let Way::Said(by) = entry.way { Some(by) } else { None });
+            (entry.stanza, if let EntryDirection::Groupchat(by) = entry.direction { Some(by) } else { None });
         protocol::strip(&mut stanza).ok()?;
         Some(Self { time: timestamp(entry.at), stanza, author })
     }
@@ -32,28 +32,31 @@ impl Archived {
 
 /// The ids by which clients know the messages of one archive.
 #[derive(Debug)]
-pub struct ArchiveIds(Ids);
+pub struct ArchiveIds(ArchiveIdCipher);
 
 impl ArchiveIds {
     /// Asks for their key.
-    pub fn query(owner: &Key) -> Query {
-        let collection =
-            if matches!(owner, Key::Room(_)) { room::collection::ROOM } else { user::collection::STATE };
-        Query::Record { collection, key: IDS.into() }
+    pub fn query(owner: &EntityKey) -> StoreQuery {
+        let collection = if matches!(owner, EntityKey::Room(_)) {
+            room::collection::ROOM
+        } else {
+            user::collection::STATE
+        };
+        StoreQuery::Record { collection, key: ID_KEY_RECORD.into() }
     }
 
     /// Reads the answer.
-    pub fn read(record: Option<&Record>) -> Self {
-        Self(record.map(|record| Ids::recover(&record.value)).unwrap_or_default())
+    pub fn from_record(record: Option<&StoredRecord>) -> Self {
+        Self(record.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default())
     }
 
     /// The id of an entry.
-    pub fn name(&self, row: &LogRow) -> String {
-        aliases::name_of(row, &self.0)
+    pub fn id_for(&self, row: &LogRow) -> String {
+        aliases::public_id(row, &self.0)
     }
 }
 
 /// The first log id of this time. `None` if the text is not a time in the format of XEP-0082.
-pub fn log_from(time: &str) -> Option<LogId> {
-    parse_timestamp(time).map(|(unix, _)| first_of(unix))
+pub fn first_log_id_at(time: &str) -> Option<LogId> {
+    parse_timestamp(time).map(|(unix, _)| first_id_at(unix))
 }

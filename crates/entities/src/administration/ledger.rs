@@ -3,48 +3,48 @@
 //! The entity decides nothing. It accepts a change only from a caller that has seen all earlier ones.
 
 use crate::Hosts;
-use crate::protocol::Internal;
+use crate::protocol::InternalElement;
 use bytes::Bytes;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use stentor_engine::{Append, Command, Effects, Entity, Epoch, Event, Key};
-use stentor_engine::{LOG, LogId, Now, QUIET, Query, Reply, Rows};
+use stentor_engine::{CommandReply, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery};
+use stentor_engine::{Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, LogAppend};
 use stentor_xmpp::Stanza;
 
 /// The content of a [`Ledger`]: the format of its changes, and the records that they write.
-pub(crate) trait Content {
+pub(crate) trait LedgerContent {
     /// The name of the element that carries a change.
     const ELEMENT: &str;
     /// Changes that stay in the log. A member that has missed more reads all records again.
-    const CHANGES_KEPT: u64;
+    const RETAINED_CHANGES_MAX: u64;
     /// A decoded change.
     type Change;
 
     /// Decodes a change. Also returns its entry for the log.
-    fn read(text: &str) -> Option<(Self::Change, Bytes)>;
+    fn decode(text: &str) -> Option<(Self::Change, Bytes)>;
 
     /// Writes the records of a change.
     fn write(change: Self::Change, effects: &mut Effects);
 }
 
 /// A change as text. It is stored if `after` is the last one.
-pub(crate) struct Entry<C> {
+pub(crate) struct LedgerRequest<C> {
     pub after: LogId,
     pub text: String,
     content: PhantomData<C>,
 }
 
-impl<C> Entry<C> {
+impl<C> LedgerRequest<C> {
     pub(crate) fn new(after: LogId, text: String) -> Self {
         Self { after, text, content: PhantomData }
     }
 }
 
 /// The command that stores a change.
-pub(crate) fn command<C: Content>(after: LogId, text: &str) -> Command {
-    let mut request = Entry::<C>::new(after, text.into()).to_iq();
+pub(crate) fn command<C: LedgerContent>(after: LogId, text: &str) -> EntityCommand {
+    let mut request = LedgerRequest::<C>::new(after, text.into()).to_iq();
     request.set_id(Some("change"));
-    Command::Request(request)
+    EntityCommand::Request(request)
 }
 
 /// An entity that applies changes of this content, one after the other.
@@ -55,46 +55,48 @@ pub(crate) struct Ledger<C> {
     content: PhantomData<C>,
 }
 
-impl<C: Content> Ledger<C> {
-    fn change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let Entry { after, text, .. } = Entry::<C>::within(request)?;
-        let (change, entry) = C::read(&text)?;
+impl<C: LedgerContent> Ledger<C> {
+    fn apply_change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
+        let LedgerRequest { after, text, .. } = LedgerRequest::<C>::from_stanza(request)?;
+        let (change, ledger_request) = C::decode(&text)?;
         if after != self.position? {
-            return Some(Reply::Exists);
+            return Some(CommandReply::Exists);
         }
         C::write(change, effects);
         if after == LogId(0) {
             // The log has nothing to send, so no start needs to load this entity.
-            effects.put(LOG, QUIET, "{\"v\":1}");
+            effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
         }
         let id = *self.position.insert(after.next());
-        effects.append(Append { id, contact: None, value: entry });
-        if id.0 > C::CHANGES_KEPT {
-            effects.remove(LogId(id.0 - C::CHANGES_KEPT));
+        effects.append(LogAppend { id, contact: None, value: ledger_request });
+        if id.0 > C::RETAINED_CHANGES_MAX {
+            effects.remove(LogId(id.0 - C::RETAINED_CHANGES_MAX));
         }
-        Some(Reply::Done)
+        Some(CommandReply::Done)
     }
 }
 
-impl<C: Content> Entity for Ledger<C> {
+impl<C: LedgerContent> Entity for Ledger<C> {
     type Context = Arc<Hosts>;
 
-    fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        (Self { position: None, content: PhantomData }, vec![Query::Tail])
+    fn new(_: EntityKey, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
+        (Self { position: None, content: PhantomData }, vec![StoreQuery::Tail])
     }
 
-    fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
-        if let [Rows::Tail(tail)] = rows[..] {
+    fn on_loaded(&mut self, _: Now, query_result: Vec<QueryResult>, _: &mut Effects) {
+        if let [QueryResult::Tail(tail)] = query_result[..] {
             self.position = Some(tail);
         }
     }
 
-    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
-        let Event::Command(ask, command) = event else { return };
+    fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
+        let EntityEvent::Command(ask, command) = event else { return };
         let reply = match command {
-            Command::Request(request) => self.change(&request, effects).unwrap_or(Reply::Failed),
-            Command::Settle => Reply::Done,
-            _ => Reply::NotFound,
+            EntityCommand::Request(request) => {
+                self.apply_change(&request, effects).unwrap_or(CommandReply::Failed)
+            }
+            EntityCommand::Flush => CommandReply::Done,
+            _ => CommandReply::NotFound,
         };
         effects.reply(ask, reply);
     }

@@ -3,14 +3,16 @@
 //! Its records are the tokens of the API and the list of administrators. Its log is the audit log. Members read both
 //! straight from the store. The entity only puts the writes in order, and does not look into the values.
 
-use crate::protocol::Internal;
-use crate::state::Questions;
+use crate::protocol::InternalElement;
+use crate::state::PendingQueries;
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
-use stentor_engine::{Append, Ask, Collection, Command, Effects, Entity, Epoch, Event, Key};
-use stentor_engine::{LOG, LogId, Now, QUIET, Query, Reply, Rows, Write};
+use stentor_engine::{
+    Collection, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, LogAppend, RequestId,
+};
+use stentor_engine::{CommandReply, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
 /// The address of the registry. No stanza reaches a service with such a localpart.
@@ -18,31 +20,31 @@ pub const ADDRESS: &str = "+admin@stentor.invalid";
 /// All its records. A name begins with the record's kind.
 pub const RECORDS: Collection = Collection("registry");
 /// The number of entries that each domain has in the audit log.
-const COUNTS: Collection = Collection("audit");
+const AUDIT_COUNTS: Collection = Collection("audit");
 /// Entries that stay in the audit log, for each domain. So no tenant can push out those of another. Each takes some
 /// hundred bytes.
-pub const ENTRIES_KEPT: u64 = 1_000_000;
+pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
 /// Entries that are removed at once. Further ones follow with the next entry.
-const REMOVED_MAX: u32 = 8;
+const REMOVAL_BATCH_MAX: u32 = 8;
 /// The domain of entries about the whole server.
-const SERVER: &str = "*";
+const SERVER_SCOPE: &str = "*";
 
 /// The key of the registry.
-pub fn key() -> Key {
-    static KEY: LazyLock<Key> =
-        LazyLock::new(|| Key::Service(BareJid::parse(ADDRESS).expect("the constant is an address")));
+pub fn key() -> EntityKey {
+    static KEY: LazyLock<EntityKey> =
+        LazyLock::new(|| EntityKey::Service(BareJid::parse(ADDRESS).expect("the constant is an address")));
     KEY.clone()
 }
 
 /// A request to the registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Change {
+pub enum RegistryRequest {
     /// Writes these records, and deletes those without a value.
     Write(Vec<(String, Option<String>)>),
-    /// Deletes these records if the first exists. Of several such requests, only one gets [`Reply::Done`].
+    /// Deletes these records if the first exists. Of several such requests, only one gets [`CommandReply::Done`].
     Take(Vec<String>),
-    /// Appends to the audit log. [`appended`] reads the answer.
+    /// Appends to the audit log. [`appended_id`] reads the answer.
     Append {
         /// The domain by which the entry can be found.
         domain: Option<String>,
@@ -53,147 +55,160 @@ pub enum Change {
     Amend(u64, String),
 }
 
-impl Change {
+impl RegistryRequest {
     /// The command for the registry.
-    pub fn command(&self) -> Command {
-        Command::Request(self.to_iq())
+    pub fn command(&self) -> EntityCommand {
+        EntityCommand::Request(self.to_iq())
     }
 }
 
-/// The id of the entry in the answer to [`Change::Append`].
-pub fn appended(reply: &Reply) -> Option<u64> {
-    let Reply::Answer(answer) = reply else { return None };
+/// The id of the entry in the answer to [`RegistryRequest::Append`].
+pub fn appended_id(reply: &CommandReply) -> Option<u64> {
+    let CommandReply::Response(answer) = reply else { return None };
     answer.id()?.parse().ok()
 }
 
 /// The entity with the records and the audit log.
 #[derive(Debug, Default)]
-pub(crate) struct Registry {
+pub(crate) struct AdminRegistry {
     /// The last entry. `None` if the store could not be read.
     position: Option<LogId>,
     /// A member has a limit for its open asks.
-    questions: Questions<Due>,
+    queries: PendingQueries<RegistryQuery>,
     /// The new entries of each domain whose count is being read.
     uncounted: BTreeMap<Box<str>, u64>,
 }
 
 /// The work that waits for the store.
 #[derive(Debug)]
-enum Due {
-    Take(Ask, Vec<String>),
-    Count(Box<str>),
+enum RegistryQuery {
+    Take(RequestId, Vec<String>),
+    AuditEntryCount(Box<str>),
 }
 
-/// A record of [`COUNTS`].
+/// A record of [`AUDIT_COUNTS`].
 #[derive(Serialize, Deserialize)]
-struct Count {
+struct AuditEntryCount {
     v: u8,
     entries: u64,
 }
 
-impl Registry {
-    fn change(&mut self, ask: Ask, request: &Stanza, effects: &mut Effects) -> Option<()> {
+impl AdminRegistry {
+    fn handle_request(
+        &mut self,
+        request_id: RequestId,
+        request: &Stanza,
+        effects: &mut Effects,
+    ) -> Option<()> {
         let position = self.position?;
-        let reply = match Change::within(request)? {
-            Change::Write(records) => {
+        let reply = match RegistryRequest::from_stanza(request)? {
+            RegistryRequest::Write(records) => {
                 for (name, value) in records {
                     match value {
                         Some(value) => effects.put(RECORDS, name, value),
                         None => effects.delete(RECORDS, name),
                     }
                 }
-                Reply::Done
+                CommandReply::Done
             }
-            Change::Take(names) if self.is_taking(names.first()) => Reply::NotFound,
-            Change::Take(names) => {
-                let query = Query::Record { collection: RECORDS, key: names.first()?.as_str().into() };
-                self.questions.ask(Due::Take(ask, names), vec![query], effects);
+            RegistryRequest::Take(names) if self.is_taking(names.first()) => CommandReply::NotFound,
+            RegistryRequest::Take(names) => {
+                let query = StoreQuery::Record { collection: RECORDS, key: names.first()?.as_str().into() };
+                self.queries.query(RegistryQuery::Take(request_id, names), vec![query], effects);
                 return Some(());
             }
-            Change::Append { domain, value } => {
+            RegistryRequest::Append { domain, value } => {
                 if position == LogId(0) {
                     // The log has nothing to send, so no start needs to load this entity.
-                    effects.put(LOG, QUIET, "{\"v\":1}");
+                    effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
                 }
                 let id = *self.position.insert(position.next());
-                let domain: Box<str> = domain.as_deref().unwrap_or(SERVER).into();
-                effects.append(Append { id, contact: Some(domain.clone()), value: value.into() });
-                self.begin_count(domain, id, effects);
-                Reply::Answer(Stanza::iq(IqType::Result, &id.0.to_string()))
+                let domain: Box<str> = domain.as_deref().unwrap_or(SERVER_SCOPE).into();
+                effects.append(LogAppend { id, contact: Some(domain.clone()), value: value.into() });
+                self.query_count(domain, id, effects);
+                CommandReply::Response(Stanza::iq(IqType::Result, &id.0.to_string()))
             }
-            Change::Amend(id, value) => {
-                effects.write(Write::Amend { id: LogId(id), value: Some(value.into()) });
-                Reply::Done
+            RegistryRequest::Amend(id, value) => {
+                effects.write(StoreWrite::Amend { id: LogId(id), value: Some(value.into()) });
+                CommandReply::Done
             }
         };
-        effects.reply(ask, reply);
+        effects.reply(request_id, reply);
         Some(())
     }
 
     fn is_taking(&self, name: Option<&String>) -> bool {
-        self.questions.iter().any(|due| matches!(due, Due::Take(_, taken) if taken.first() == name))
+        self.queries.iter().any(
+            |registry_query| matches!(registry_query, RegistryQuery::Take(_, taken) if taken.first() == name),
+        )
     }
 
     /// A domain has a new entry. Asks for its count and its oldest entries, unless that is under way.
-    fn begin_count(&mut self, domain: Box<str>, before: LogId, effects: &mut Effects) {
+    fn query_count(&mut self, domain: Box<str>, before: LogId, effects: &mut Effects) {
         let uncounted = self.uncounted.entry(domain.clone()).or_default();
         *uncounted += 1;
         if *uncounted == 1 {
-            let (contact, after, limit) = (Some(domain.clone()), LogId(0), REMOVED_MAX);
-            let oldest = Query::LogBetween { contact, after, before, is_backward: false, limit };
-            let count = Query::Record { collection: COUNTS, key: domain.clone() };
-            self.questions.ask(Due::Count(domain), vec![count, oldest], effects);
+            let (contact, after, limit) = (Some(domain.clone()), LogId(0), REMOVAL_BATCH_MAX);
+            let oldest = StoreQuery::LogBetween { contact, after, before, is_backward: false, limit };
+            let count = StoreQuery::Record { collection: AUDIT_COUNTS, key: domain.clone() };
+            self.queries.query(RegistryQuery::AuditEntryCount(domain), vec![count, oldest], effects);
         }
     }
 
-    fn count(&mut self, domain: &str, rows: &[Rows], effects: &mut Effects) {
+    fn on_count_result(&mut self, domain: &str, query_result: &[QueryResult], effects: &mut Effects) {
         let new = self.uncounted.remove(domain).unwrap_or_default();
-        let [Rows::Record(count), Rows::Log(oldest)] = rows else { return };
-        let count = count.as_ref().and_then(|record| stored::read::<Count>(&record.value));
+        let [QueryResult::Record(count), QueryResult::Log(oldest)] = query_result else { return };
+        let count = count.as_ref().and_then(|record| stored::decode::<AuditEntryCount>(&record.value));
         let mut entries = count.map_or(0, |count| count.entries) + new;
-        for (row, _) in oldest.iter().zip(ENTRIES_KEPT..entries) {
+        for (row, _) in oldest.iter().zip(AUDIT_ENTRIES_MAX..entries) {
             effects.remove(row.id);
             entries -= 1;
         }
-        effects.put(COUNTS, domain, stored::write(&Count { v: 1, entries }));
+        effects.put(AUDIT_COUNTS, domain, stored::encode(&AuditEntryCount { v: 1, entries }));
     }
 
-    fn take(ask: Ask, names: Vec<String>, rows: &[Rows], effects: &mut Effects) {
-        let reply = match rows {
-            [Rows::Record(Some(_))] => {
+    fn on_take_result(
+        request_id: RequestId,
+        names: Vec<String>,
+        query_result: &[QueryResult],
+        effects: &mut Effects,
+    ) {
+        let reply = match query_result {
+            [QueryResult::Record(Some(_))] => {
                 names.into_iter().for_each(|name| effects.delete(RECORDS, name));
-                Reply::Done
+                CommandReply::Done
             }
-            [Rows::Record(None)] => Reply::NotFound,
-            _ => Reply::Failed,
+            [QueryResult::Record(None)] => CommandReply::NotFound,
+            _ => CommandReply::Failed,
         };
-        effects.reply(ask, reply);
+        effects.reply(request_id, reply);
     }
 }
 
-impl Entity for Registry {
+impl Entity for AdminRegistry {
     type Context = Arc<Hosts>;
 
-    fn new(_: Key, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<Query>) {
-        (Self::default(), vec![Query::Tail])
+    fn new(_: EntityKey, _: Epoch, _: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
+        (Self::default(), vec![StoreQuery::Tail])
     }
 
-    fn loaded(&mut self, _: Now, rows: Vec<Rows>, _: &mut Effects) {
-        if let [Rows::Tail(tail)] = rows[..] {
+    fn on_loaded(&mut self, _: Now, query_result: Vec<QueryResult>, _: &mut Effects) {
+        if let [QueryResult::Tail(tail)] = query_result[..] {
             self.position = Some(tail);
         }
     }
 
-    fn handle(&mut self, _: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
         match event {
-            Event::Command(ask, Command::Request(request)) => {
-                self.change(ask, &request, effects).unwrap_or_else(|| effects.reply(ask, Reply::Failed));
+            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+                self.handle_request(ask, &request, effects)
+                    .unwrap_or_else(|| effects.reply(ask, CommandReply::Failed));
             }
-            Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
-            Event::Rows(token, rows) => match self.questions.answered(token) {
-                Some(Due::Take(ask, names)) => Self::take(ask, names, &rows, effects),
-                Some(Due::Count(domain)) => self.count(&domain, &rows, effects),
+            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
+            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
+            EntityEvent::Rows(token, rows) => match self.queries.complete(token) {
+                Some(RegistryQuery::Take(ask, names)) => Self::on_take_result(ask, names, &rows, effects),
+                Some(RegistryQuery::AuditEntryCount(domain)) => self.on_count_result(&domain, &rows, effects),
                 None => {}
             },
             _ => {}
@@ -201,65 +216,85 @@ impl Entity for Registry {
     }
 
     fn abandon(self, effects: &mut Effects) {
-        for due in self.questions.into_all() {
-            if let Due::Take(ask, _) = due {
-                effects.reply(ask, Reply::Failed);
+        for registry_query in self.queries.into_all() {
+            if let RegistryQuery::Take(ask, _) = registry_query {
+                effects.reply(ask, CommandReply::Failed);
             }
         }
     }
 
     fn is_idle(&self) -> bool {
-        self.questions.is_empty()
+        self.queries.is_empty()
     }
 
     /// It is loaded by one question to the store, so it need not stay in memory.
     fn is_vacant(&self) -> bool {
-        self.questions.is_empty()
+        self.queries.is_empty()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stentor_engine::{LogRow, Record, Sent};
+    use stentor_engine::{LogRow, OutgoingEffect, StoredRecord};
 
-    fn ask(registry: &mut Registry, number: u64, change: &Change) -> Effects {
+    fn ask(registry: &mut AdminRegistry, number: u64, request: &RegistryRequest) -> Effects {
         let mut effects = Effects::new();
-        registry.handle(Now::default(), Event::Command(Ask(number), change.command()), &mut effects);
+        registry.handle(
+            Now::default(),
+            EntityEvent::Command(RequestId(number), request.command()),
+            &mut effects,
+        );
         effects
     }
 
     #[test]
     fn full_domain_loses_only_its_own_oldest_entries() {
-        let mut registry = Registry { position: Some(LogId(9)), ..Registry::default() };
-        let change = Change::Append { domain: Some("a.example".into()), value: "\u{ffff}<&".to_owned() };
-        let first = ask(&mut registry, 1, &change);
-        let entry = Append { id: LogId(10), contact: Some("a.example".into()), value: "\u{ffff}<&".into() };
-        assert_eq!(first.writes(), [Write::Append(entry)]);
-        let [Sent::Query(token, queries), _] = first.sent() else { panic!("{first:?}") };
-        assert!(matches!(&queries[1], Query::LogBetween { contact: Some(it), .. } if &**it == "a.example"));
-        (2..=3).for_each(|number| assert_eq!(ask(&mut registry, number, &change).sent().len(), 1));
+        let mut registry = AdminRegistry { position: Some(LogId(9)), ..AdminRegistry::default() };
+        let request =
+            RegistryRequest::Append { domain: Some("a.example".into()), value: "\u{ffff}<&".to_owned() };
+        let first = ask(&mut registry, 1, &request);
+        let entry =
+            LogAppend { id: LogId(10), contact: Some("a.example".into()), value: "\u{ffff}<&".into() };
+        assert_eq!(first.writes(), [StoreWrite::Append(entry)]);
+        let [OutgoingEffect::Query(token, queries), _] = first.outgoing() else { panic!("{first:?}") };
+        assert!(
+            matches!(&queries[1], StoreQuery::LogBetween { contact: Some(it), .. } if &**it == "a.example")
+        );
+        (2..=3).for_each(|number| assert_eq!(ask(&mut registry, number, &request).outgoing().len(), 1));
 
-        let value = stored::write(&Count { v: 1, entries: ENTRIES_KEPT - 1 }).into();
-        let count = Rows::Record(Some(Record { key: "a.example".into(), version: 1, value }));
-        let oldest = Rows::Log([3, 5, 8].map(|id| LogRow { id: LogId(id), value: "{}".into() }).to_vec());
+        let value = stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX - 1 }).into();
+        let count = QueryResult::Record(Some(StoredRecord { key: "a.example".into(), version: 1, value }));
+        let oldest =
+            QueryResult::Log([3, 5, 8].map(|id| LogRow { id: LogId(id), value: "{}".into() }).to_vec());
         let (mut effects, mut expected) = (Effects::new(), Effects::new());
-        registry.handle(Now::default(), Event::Rows(*token, vec![count, oldest]), &mut effects);
+        registry.handle(Now::default(), EntityEvent::Rows(*token, vec![count, oldest]), &mut effects);
         [3, 5].into_iter().for_each(|id| expected.remove(LogId(id)));
-        expected.put(COUNTS, "a.example", stored::write(&Count { v: 1, entries: ENTRIES_KEPT }));
+        expected.put(
+            AUDIT_COUNTS,
+            "a.example",
+            stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX }),
+        );
         assert_eq!(effects.writes(), expected.writes());
     }
 
     #[test]
     fn record_is_taken_only_once() {
-        let mut registry = Registry { position: Some(LogId(0)), ..Registry::default() };
-        let change = Change::Take(vec!["a".to_owned()]);
-        assert!(matches!(ask(&mut registry, 1, &change).sent(), [Sent::Query(0, _)]));
-        assert!(matches!(ask(&mut registry, 2, &change).sent(), [Sent::Reply(Ask(2), Reply::NotFound)]));
+        let mut registry = AdminRegistry { position: Some(LogId(0)), ..AdminRegistry::default() };
+        let request = RegistryRequest::Take(vec!["a".to_owned()]);
+        assert!(matches!(ask(&mut registry, 1, &request).outgoing(), [OutgoingEffect::Query(0, _)]));
+        assert!(matches!(
+            ask(&mut registry, 2, &request).outgoing(),
+            [OutgoingEffect::Reply(RequestId(2), CommandReply::NotFound)]
+        ));
         let (record, mut effects) =
-            (Record { key: "a".into(), version: 1, value: "{}".into() }, Effects::new());
-        registry.handle(Now::default(), Event::Rows(0, vec![Rows::Record(Some(record))]), &mut effects);
-        assert_eq!(effects.writes(), [Write::Delete { collection: RECORDS, key: "a".into() }]);
-        assert!(matches!(effects.sent(), [Sent::Reply(Ask(1), Reply::Done)]));
+            (StoredRecord { key: "a".into(), version: 1, value: "{}".into() }, Effects::new());
+        registry.handle(
+            Now::default(),
+            EntityEvent::Rows(0, vec![QueryResult::Record(Some(record))]),
+            &mut effects,
+        );
+        assert_eq!(effects.writes(), [StoreWrite::Delete { collection: RECORDS, key: "a".into() }]);
+        assert!(matches!(effects.outgoing(), [OutgoingEffect::Reply(RequestId(1), CommandReply::Done)]));
     }
 }

@@ -5,40 +5,40 @@
 //! ones. The store refuses a second receipt too, but that ends the entity, and with it the first write if both are in
 //! one batch.
 
-use crate::protocol::Internal;
+use crate::protocol::InternalElement;
 use crate::{protocol, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
-use stentor_engine::{Collection, Command, Effects, Expect, Now, Reply, Write};
-use stentor_xmpp::{Condition, IqType, Stanza, StanzaError};
+use stentor_engine::{Collection, CommandReply, Effects, EntityCommand, Now, Precondition, StoreWrite};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError};
 
 /// The receipts of an entity, each under a digest of its idempotency key.
 pub const RECEIPTS: Collection = Collection("receipts");
 
 /// How long an entity remembers a receipt, in milliseconds. It is far above the time of a commit.
-const REMEMBERED_MS: u64 = 60_000;
+const RECEIPT_CACHE_TTL: u64 = 60_000;
 /// How many it remembers at most. The limits for running operations keep fewer than this under way.
-const REMEMBERED_MAX: usize = 4_096;
+const CACHED_RECEIPTS_MAX: usize = 4_096;
 
 /// The latest receipts of an entity, oldest first: the time on the monotonic clock, and the name.
 #[derive(Debug, Default)]
-pub(crate) struct Latest(VecDeque<(u64, String)>);
+pub(crate) struct RecentReceipts(VecDeque<(u64, String)>);
 
-impl Latest {
-    fn has(&self, now: Now, name: &str) -> bool {
-        self.0.iter().any(|(at, known)| known == name && at + REMEMBERED_MS > now.monotonic)
+impl RecentReceipts {
+    fn contains(&self, now: Now, name: &str) -> bool {
+        self.0.iter().any(|(at, known)| known == name && at + RECEIPT_CACHE_TTL > now.monotonic)
     }
 
-    fn add(&mut self, now: Now, name: String) {
-        let over = self.0.partition_point(|(at, _)| at + REMEMBERED_MS <= now.monotonic);
-        self.0.drain(..over.max((self.0.len() + 1).saturating_sub(REMEMBERED_MAX)));
+    fn insert(&mut self, now: Now, name: String) {
+        let over = self.0.partition_point(|(at, _)| at + RECEIPT_CACHE_TTL <= now.monotonic);
+        self.0.drain(..over.max((self.0.len() + 1).saturating_sub(CACHED_RECEIPTS_MAX)));
         self.0.push_back((now.monotonic, name));
     }
 }
 
 /// The proof that a stanza was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Receipt {
+pub struct SubmissionReceipt {
     v: u8,
     /// Milliseconds since 1970 UTC.
     pub at: u64,
@@ -48,16 +48,16 @@ pub struct Receipt {
     pub id: String,
 }
 
-impl Receipt {
+impl SubmissionReceipt {
     /// Decodes a record. `None` if it is damaged, or has a newer version.
-    pub fn read(value: &[u8]) -> Option<Self> {
-        stored::checked(value).ok()
+    pub fn decode(value: &[u8]) -> Option<Self> {
+        stored::decode_checked(value).ok()
     }
 }
 
 /// A stanza on its way to the entity that decides about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Submission {
+pub struct StanzaSubmission {
     /// The stanza, as XML.
     pub stanza: String,
     /// The name of its receipt, and the digest for it. `None` without an idempotency key.
@@ -66,41 +66,47 @@ pub struct Submission {
     pub expired: Vec<String>,
 }
 
-impl Submission {
+impl StanzaSubmission {
     /// The command for the entity. The id of the result is that of the receipt.
-    pub fn command(&self) -> Command {
-        Command::Request(self.to_iq())
+    pub fn command(&self) -> EntityCommand {
+        EntityCommand::Request(self.to_iq())
     }
 
     /// Answers a submission. `accept` gets its stanza, and returns the id for the answer. A repeat of one of
-    /// the entity's `latest` receipts gets [`Reply::Exists`], which leaves once that receipt is on disk.
-    pub(crate) fn decide<E>(
+    /// the entity's `receipts` receipts gets [`CommandReply::Exists`], which leaves once that receipt is on disk.
+    pub(crate) fn process<E>(
         self,
         entity: &mut E,
-        latest: fn(&mut E) -> &mut Option<Box<Latest>>,
+        receipts: fn(&mut E) -> &mut Option<Box<RecentReceipts>>,
         now: Now,
         request: &Stanza,
         effects: &mut Effects,
         accept: impl FnOnce(&mut E, Stanza, &mut Effects) -> Result<String, StanzaError>,
-    ) -> Reply {
+    ) -> CommandReply {
         let Self { stanza, receipt, expired } = self;
-        if latest(entity).as_ref().zip(receipt.as_ref()).is_some_and(|(it, (name, _))| it.has(now, name)) {
-            return Reply::Exists;
+        if receipts(entity)
+            .as_ref()
+            .zip(receipt.as_ref())
+            .is_some_and(|(it, (name, _))| it.contains(now, name))
+        {
+            return CommandReply::Exists;
         }
-        let stanza = Stanza::parse(&stanza).map_err(|_| Condition::BadRequest);
+        let stanza = Stanza::parse(&stanza).map_err(|_| StanzaCondition::BadRequest);
         let stanza = stanza.and_then(|mut stanza| protocol::strip(&mut stanza).map(|()| stanza));
         let id = match stanza.map_err(StanzaError::from).and_then(|stanza| accept(entity, stanza, effects)) {
             Ok(id) => id,
-            Err(error) => return request.error_reply(error).map_or(Reply::Failed, Reply::Answer),
+            Err(error) => {
+                return request.error_reply(error).map_or(CommandReply::Failed, CommandReply::Response);
+            }
         };
         let answer = Stanza::iq(IqType::Result, &id);
         expired.into_iter().for_each(|name| effects.delete(RECEIPTS, name));
         if let Some((name, digest)) = receipt {
-            latest(entity).get_or_insert_default().add(now, name.clone());
-            let value = stored::write(&Receipt { v: 1, at: now.unix, digest, id }).into();
+            receipts(entity).get_or_insert_default().insert(now, name.clone());
+            let value = stored::encode(&SubmissionReceipt { v: 1, at: now.unix, digest, id }).into();
             let key = name.into();
-            effects.write(Write::Put { collection: RECEIPTS, key, value, expect: Expect::Absent });
+            effects.write(StoreWrite::Put { collection: RECEIPTS, key, value, expect: Precondition::Absent });
         }
-        Reply::Answer(answer)
+        CommandReply::Response(answer)
     }
 }

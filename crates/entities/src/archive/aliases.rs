@@ -1,11 +1,11 @@
 //! The ids that imported messages had at their old server. Clients have them in replies, read marks and as positions
 //! for paging, so these messages keep them. The entry has its alias, and a record leads from the alias to the entry.
 
-use super::Ids;
-use crate::mail::entry::Entry;
+use super::ArchiveIdCipher;
+use crate::delivery::entry::LogEntry;
 use crate::stored;
-use stentor_engine::{Collection, Effects, LogId, LogRow, Query, Record};
-use stentor_xml::{Element, Node};
+use stentor_engine::{Collection, Effects, LogId, LogRow, StoreQuery, StoredRecord};
+use stentor_xml::{Element, ElementRef};
 use stentor_xmpp::ns;
 
 /// One record for each alias, with the id of its entry.
@@ -13,7 +13,7 @@ const ALIASES: Collection = Collection("aliases");
 /// Bytes of an alias. Those of known servers have up to 36.
 const BYTES_MAX: usize = 256;
 /// Aliases that are looked up for one query. It is more than a query may name.
-const NAMED_MAX: usize = 256;
+const LOOKUPS_MAX: usize = 256;
 
 /// True if the text can be the name of a record.
 pub(crate) fn is_valid(alias: &str) -> bool {
@@ -26,38 +26,39 @@ pub(crate) fn put(alias: &str, id: LogId, effects: &mut Effects) {
 }
 
 /// Deletes the alias of an entry that leaves the log, if it has one.
-pub(super) fn forget(row: &LogRow, effects: &mut Effects) {
-    if let Some(alias) = Entry::alias(&row.value) {
+pub(super) fn delete(row: &LogRow, effects: &mut Effects) {
+    if let Some(alias) = LogEntry::alias(&row.value) {
         effects.delete(ALIASES, alias);
     }
 }
 
 /// Asks for the entries with these aliases.
-pub(crate) fn query(keys: Vec<Box<str>>) -> Query {
-    Query::RecordsNamed { collection: ALIASES, keys }
+pub(crate) fn query(keys: Vec<Box<str>>) -> StoreQuery {
+    StoreQuery::RecordsByKey { collection: ALIASES, keys }
 }
 
 /// The entry that a record of the answer names.
-pub(crate) fn entry_in(record: &Record) -> Option<LogId> {
-    stored::read(&record.value).map(LogId)
+pub(crate) fn parse_entry_id(record: &StoredRecord) -> Option<LogId> {
+    stored::decode(&record.value).map(LogId)
 }
 
 /// The ids in a query (XEP-0313 4.1.3, 4.3) that are not the log's own, and may be aliases.
-pub(super) fn named_in(query: &Element, ids: &Ids) -> Vec<Box<str>> {
-    let page = query.child("set", ns::RESULT_SETS).into_iter().flat_map(Node::children);
+pub(super) fn aliases_in_query(query: &Element, cipher: &ArchiveIdCipher) -> Vec<Box<str>> {
+    let page = query.child("set", ns::RESULT_SETS).into_iter().flat_map(ElementRef::children);
     let page = page.filter(|child| matches!(child.name(), "after" | "before"));
-    let fields = query.child("x", ns::DATA_FORMS).into_iter().flat_map(Node::children);
+    let fields = query.child("x", ns::DATA_FORMS).into_iter().flat_map(ElementRef::children);
     let fields =
         fields.filter(|field| matches!(field.attribute("var"), Some("after-id" | "before-id" | "ids")));
-    let named = page.chain(fields.flat_map(Node::children)).map(|id| Box::<str>::from(id.text().trim()));
+    let named =
+        page.chain(fields.flat_map(ElementRef::children)).map(|id| Box::<str>::from(id.text().trim()));
     let mut named: Vec<_> =
-        named.filter(|id| is_valid(id) && ids.parse(id).is_none()).take(NAMED_MAX).collect();
+        named.filter(|id| is_valid(id) && cipher.decode(id).is_none()).take(LOOKUPS_MAX).collect();
     named.sort_unstable();
     named.dedup();
     named
 }
 
 /// The id that clients see for an entry.
-pub(crate) fn name_of(row: &LogRow, ids: &Ids) -> String {
-    Entry::alias(&row.value).map_or_else(|| ids.text(row.id), Into::into)
+pub(crate) fn public_id(row: &LogRow, cipher: &ArchiveIdCipher) -> String {
+    LogEntry::alias(&row.value).map_or_else(|| cipher.encode(row.id), Into::into)
 }

@@ -14,36 +14,36 @@ use stentor_engine::LogId;
 use stentor_xmpp::BareJid;
 
 /// The name of the record with the key.
-pub(crate) const IDS: &str = "ids";
+pub(crate) const ID_KEY_RECORD: &str = "ids";
 
 /// The key of one log. `None` until the log has an entry.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct Ids(Option<[u128; 2]>);
+pub(crate) struct ArchiveIdCipher(Option<[u128; 2]>);
 
-impl core::fmt::Debug for Ids {
+impl core::fmt::Debug for ArchiveIdCipher {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Ids")
     }
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredIdKey {
     v: u8,
     /// Two numbers in hexadecimal, 32 digits each.
     key: [String; 2],
 }
 
-impl Ids {
+impl ArchiveIdCipher {
     /// Restores the key from its record.
     pub(crate) fn recover(value: &[u8]) -> Self {
-        let stored = stored::read::<Stored>(value);
+        let stored = stored::decode::<StoredIdKey>(value);
         let number = |digits: &String| u128::from_str_radix(digits, 16).ok();
-        Self(stored.and_then(|Stored { key: [one, other], .. }| Some([number(&one)?, number(&other)?])))
+        Self(stored.and_then(|StoredIdKey { key: [one, other], .. }| Some([number(&one)?, number(&other)?])))
     }
 
     /// Creates the key of a log that has none yet, and returns its record. Entities draw no random numbers. So the
     /// key is computed from the seed of the process, and from data that no other log has.
-    pub(crate) fn make(&mut self, seed: &[u8; 32], owner: &BareJid, unix: u64) -> Option<Vec<u8>> {
+    pub(crate) fn generate_key(&mut self, seed: &[u8; 32], owner: &BareJid, unix: u64) -> Option<Vec<u8>> {
         if self.0.is_some() {
             return None;
         }
@@ -55,35 +55,35 @@ impl Ids {
             hasher.finish128().as_u128()
         });
         self.0 = Some(key);
-        let stored = Stored { v: 1, key: key.map(|number| format!("{number:032x}")) };
+        let stored = StoredIdKey { v: 1, key: key.map(|number| format!("{number:032x}")) };
         serde_json::to_vec(&stored).ok()
     }
 
-    /// The key for a reader of the log, which can read each name that [`Self::text`] writes.
+    /// The key for a reader of the log, which can read each name that [`Self::encode`] writes.
     pub(crate) fn for_reader(&self) -> Self {
         Self(Some(self.0.unwrap_or_default()))
     }
 
     /// The name of an entry.
-    pub(crate) fn text(&self, id: LogId) -> String {
+    pub(crate) fn encode(&self, id: LogId) -> String {
         let [tagging, hiding] = self.0.unwrap_or_default();
-        let tag = keyed(tagging, id.0);
-        let hidden = id.0 ^ keyed(hiding, tag);
+        let tag = keyed_hash(tagging, id.0);
+        let hidden = id.0 ^ keyed_hash(hiding, tag);
         URL_SAFE_NO_PAD.encode((u128::from(tag) << 64 | u128::from(hidden)).to_be_bytes())
     }
 
     /// The entry with this name. `None` if this log never created the name.
-    pub(crate) fn parse(&self, name: &str) -> Option<LogId> {
+    pub(crate) fn decode(&self, name: &str) -> Option<LogId> {
         let [tagging, hiding] = self.0?;
         let name: [u8; 16] = URL_SAFE_NO_PAD.decode(name).ok()?.try_into().ok()?;
         let name = u128::from_be_bytes(name);
         let (tag, hidden) = ((name >> 64) as u64, name as u64);
-        let id = hidden ^ keyed(hiding, tag);
-        (keyed(tagging, id) == tag).then_some(LogId(id))
+        let id = hidden ^ keyed_hash(hiding, tag);
+        (keyed_hash(tagging, id) == tag).then_some(LogId(id))
     }
 }
 
-fn keyed(key: u128, number: u64) -> u64 {
+fn keyed_hash(key: u128, number: u64) -> u64 {
     let mut hasher = SipHasher24::new_with_key(&key.to_be_bytes());
     hasher.write(&number.to_be_bytes());
     hasher.finish()
@@ -95,16 +95,20 @@ mod tests {
 
     #[test]
     fn invented_archive_id_is_unknown() {
-        let ids = Ids(Some([1, 2]));
-        let names: Vec<String> = (0..100).map(|id| ids.text(LogId(id))).collect();
+        let cipher = ArchiveIdCipher(Some([1, 2]));
+        let names: Vec<String> = (0..100).map(|id| cipher.encode(LogId(id))).collect();
         for (id, name) in (0..).zip(&names) {
-            assert_eq!(ids.parse(name), Some(LogId(id)), "{name}");
-            assert_eq!(Ids(Some([1, 3])).parse(name), None, "{name} of another account");
+            assert_eq!(cipher.decode(name), Some(LogId(id)), "{name}");
+            assert_eq!(ArchiveIdCipher(Some([1, 3])).decode(name), None, "{name} of another account");
             assert_eq!(name.len(), 22);
         }
         for name in ["", "1", "AAAAAAAAAAAAAAAAAAAAAA", "é", &names[1][1..], &format!("{}=", names[1])] {
-            assert_eq!(ids.parse(name), None, "{name}");
+            assert_eq!(cipher.decode(name), None, "{name}");
         }
-        assert_eq!(Ids::default().parse(&Ids::default().text(LogId(1))), None, "without a key there is none");
+        assert_eq!(
+            ArchiveIdCipher::default().decode(&ArchiveIdCipher::default().encode(LogId(1))),
+            None,
+            "without a key there is none"
+        );
     }
 }

@@ -2,39 +2,39 @@
 //! Each of them decides what is archived, and who may ask.
 
 pub(crate) mod aliases;
-mod edges;
 mod ids;
+mod metadata;
 mod retention;
 mod xep_0313_search;
 mod xep_0431_fulltext;
 
-pub(crate) use ids::{IDS, Ids};
-pub(crate) use retention::Expiry;
-pub use xep_0431_fulltext::Words;
+pub(crate) use ids::{ArchiveIdCipher, ID_KEY_RECORD};
+pub(crate) use retention::ArchiveExpiry;
+pub use xep_0431_fulltext::FullTextFilter;
 
-use crate::mail::entry::contact;
-use crate::stanza::xep_0297_forwarding::Forwarded;
+use crate::delivery::entry::contact;
+use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use bytes::Bytes;
-use edges::Edges;
-use stentor_engine::{LogId, LogRow, Query, Record, Rows};
+use metadata::MetadataQuery;
+use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery, StoredRecord};
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, MessageType, Stanza, StanzaError, ns};
-use xep_0313_search::{Search, supported};
+use stentor_xmpp::{FullJid, IqType, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
+use xep_0313_search::{ArchiveSearch, query_form};
 
 /// The features of an archive, for service discovery.
 pub(crate) const FEATURES: &[&str] =
     &[ns::ARCHIVE, ns::ARCHIVE_EXTENDED, ns::ARCHIVE_GROUPCHAT_FIELD, ns::FULLTEXT];
 
 /// A log that clients can query.
-pub(crate) trait Archived {
+pub(crate) trait ArchiveSource {
     /// The key of the names that clients use for its entries.
-    fn ids(&self) -> &Ids;
+    fn ids(&self) -> &ArchiveIdCipher;
 
     /// True if the log was imported, so that entries may have aliases.
     fn has_aliases(&self) -> bool;
 
     /// The most milliseconds by which the id of an entry is ahead of its time.
-    fn lead(&self) -> u64;
+    fn max_id_skew(&self) -> u64;
 
     /// The message of an entry, as the client that asks may see it. `None` if the entry is not in the archive, or has
     /// nothing to do with the address `with`.
@@ -49,47 +49,47 @@ pub(crate) trait Archived {
     ///
     /// # Errors
     /// The client that asks may not know what this address wrote.
-    fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, Condition> {
+    fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, StanzaCondition> {
         Ok(Some(contact(with)))
     }
 }
 
 /// A query that waits for the store.
-pub(crate) enum Question {
+pub(crate) enum ArchiveQuery {
     /// A query that names the old ids of imported messages. These are looked up first.
     Aliases(Box<Element>),
     /// A search for messages.
-    Search(Box<Search>),
+    Search(Box<ArchiveSearch>),
     /// A search for the first and the last message.
-    Edges(Edges),
+    Metadata(MetadataQuery),
 }
 
 /// The next step of a query.
-pub(crate) enum Step {
+pub(crate) enum ArchiveStep {
     /// Ask the store this.
-    Ask(Question, Vec<Query>),
+    Query(ArchiveQuery, Vec<StoreQuery>),
     /// Send these messages to the client, and then this result.
-    Answer(Vec<Found>, Element),
+    Respond(Vec<ArchiveResult>, Element),
 }
 
 /// A message that was found.
-pub(crate) struct Found {
+pub(crate) struct ArchiveResult {
     /// Its log entry.
     pub id: LogId,
     /// The start tag of the result.
-    start: String,
-    forwarded: Forwarded,
+    start_tag: String,
+    forwarded: ForwardedMessage,
 }
 
-impl Found {
+impl ArchiveResult {
     /// The message that carries the result to a client. `archive` is the address of the archive.
-    pub(crate) fn carried(&self, archive: &Jid, to: &FullJid) -> Bytes {
-        self.forwarded.carried_by(MessageType::Normal, archive, to, (&self.start, "</result>"))
+    pub(crate) fn to_message(&self, archive: &Jid, to: &FullJid) -> Bytes {
+        self.forwarded.wrap(MessageType::Normal, archive, to, (&self.start_tag, "</result>"))
     }
 }
 
 /// True if a request searches for words. Its results do not show a chat, so they do not count as delivered.
-pub(crate) fn has_words(payload: &Element) -> bool {
+pub(crate) fn is_full_text_search(payload: &Element) -> bool {
     let mut fields = payload.child("x", ns::DATA_FORMS).into_iter().flat_map(|form| form.children());
     fields.any(|field| {
         field.attribute("var").is_some_and(|name| xep_0431_fulltext::FIELDS.contains(&name))
@@ -97,52 +97,67 @@ pub(crate) fn has_words(payload: &Element) -> bool {
     })
 }
 
-impl Question {
+impl ArchiveQuery {
     /// Reads a request.
     ///
     /// # Errors
     /// The request cannot be read, or names an entry that the archive does not have.
-    pub(crate) fn ask(kind: IqType, payload: &Element, archive: &impl Archived) -> Result<Step, StanzaError> {
+    pub(crate) fn start(
+        kind: IqType,
+        payload: &Element,
+        archive: &impl ArchiveSource,
+    ) -> Result<ArchiveStep, StanzaError> {
         match (payload.name(), kind) {
             ("query", IqType::Set) => {
-                let named = archive.has_aliases().then(|| aliases::named_in(payload, archive.ids()));
+                let named = archive.has_aliases().then(|| aliases::aliases_in_query(payload, archive.ids()));
                 match named.filter(|named| !named.is_empty()) {
-                    Some(named) => {
-                        Ok(Step::Ask(Self::Aliases(Box::new(payload.clone())), vec![aliases::query(named)]))
-                    }
+                    Some(named) => Ok(ArchiveStep::Query(
+                        Self::Aliases(Box::new(payload.clone())),
+                        vec![aliases::query(named)],
+                    )),
                     None => Self::search(payload, archive, &[]),
                 }
             }
-            ("query", _) => Ok(Step::Answer(Vec::new(), supported())),
+            ("query", _) => Ok(ArchiveStep::Respond(Vec::new(), query_form())),
             ("metadata", IqType::Get) => {
-                let (edges, query) = Edges::ask();
-                Ok(Step::Ask(Self::Edges(edges), vec![query]))
+                let (metadata_query, query) = MetadataQuery::start();
+                Ok(ArchiveStep::Query(Self::Metadata(metadata_query), vec![query]))
             }
-            ("metadata", _) => Err(Condition::NotAllowed.into()),
-            _ => Err(Condition::FeatureNotImplemented.into()),
+            ("metadata", _) => Err(StanzaCondition::NotAllowed.into()),
+            _ => Err(StanzaCondition::FeatureNotImplemented.into()),
         }
     }
 
-    fn search(payload: &Element, archive: &impl Archived, aliases: &[Record]) -> Result<Step, StanzaError> {
-        let (search, queries) = Search::parse(payload, archive, aliases)?;
-        Ok(Step::Ask(Self::Search(Box::new(search)), queries))
+    fn search(
+        payload: &Element,
+        archive: &impl ArchiveSource,
+        aliases: &[StoredRecord],
+    ) -> Result<ArchiveStep, StanzaError> {
+        let (search, queries) = ArchiveSearch::parse(payload, archive, aliases)?;
+        Ok(ArchiveStep::Query(Self::Search(Box::new(search)), queries))
     }
 
     /// Continues with the answer of the store.
     ///
     /// # Errors
     /// The store failed, or an id in the query is not in the archive.
-    pub(crate) fn goes_on(self, archive: &impl Archived, rows: Vec<Rows>) -> Result<Step, StanzaError> {
-        if let (Self::Aliases(payload), [Rows::Records(aliases)]) = (&self, &rows[..]) {
+    pub(crate) fn resume(
+        self,
+        archive: &impl ArchiveSource,
+        query_result: Vec<QueryResult>,
+    ) -> Result<ArchiveStep, StanzaError> {
+        if let (Self::Aliases(payload), [QueryResult::Records(aliases)]) = (&self, &query_result[..]) {
             return Self::search(payload, archive, aliases);
         }
-        let log = |rows| if let Rows::Log(rows) = rows { Some(rows) } else { None };
-        let pages: Option<Vec<Vec<LogRow>>> = rows.into_iter().map(log).collect();
-        let pages = pages.ok_or(Condition::InternalServerError)?;
+        let log = |query_result| {
+            if let QueryResult::Log(query_result) = query_result { Some(query_result) } else { None }
+        };
+        let pages: Option<Vec<Vec<LogRow>>> = query_result.into_iter().map(log).collect();
+        let pages = pages.ok_or(StanzaCondition::InternalServerError)?;
         match self {
-            Self::Aliases(_) => Err(Condition::InternalServerError.into()),
-            Self::Search(search) => search.goes_on(archive, pages),
-            Self::Edges(edges) => Ok(edges.goes_on(archive, &pages.concat())),
+            Self::Aliases(_) => Err(StanzaCondition::InternalServerError.into()),
+            Self::Search(search) => search.resume(archive, pages),
+            Self::Metadata(edges) => Ok(edges.resume(archive, &pages.concat())),
         }
     }
 }

@@ -1,38 +1,38 @@
 //! Removes messages that are older than the archive should keep them (XEP-0313 3.2), the oldest first and a few at a
 //! time. Entries that are not settled stay. The store knows who has such messages, and the runtime sends those entities
-//! [`Command::Expire`](stentor_engine::Command::Expire). So no entity needs a timer for it.
+//! [`AdHocCommand::Expire`](stentor_engine::EntityCommand::Expire). So no entity needs a timer for it.
 
-use crate::Archive;
-use crate::mail::{Mail, first_of};
-use crate::state::Questions;
-use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows, Write};
+use crate::ArchiveRetention;
+use crate::delivery::{ReliableDelivery, first_id_at};
+use crate::state::PendingQueries;
+use stentor_engine::{CommandReply, Effects, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite};
 
 /// Entries that are removed together.
-const ENTRIES: u32 = 100;
+const BATCH_SIZE: u32 = 100;
 /// Milliseconds between two removals.
-const PAUSE: u64 = 100;
+const BATCH_INTERVAL: u64 = 100;
 const DAY: u64 = 24 * 3_600 * 1_000;
 
 /// The entity's questions, and what it continues with when old entries were read.
-type Read<'a, T> = (&'a mut Questions<T>, T);
+type RetentionQueries<'a, T> = (&'a mut PendingQueries<T>, T);
 
 /// The removal of old entries from an entity's log, while one is under way.
 #[derive(Debug, Default)]
-pub(crate) struct Expiry(Option<Box<Run>>);
+pub(crate) struct ArchiveExpiry(Option<Box<ExpiryRun>>);
 
 #[derive(Debug)]
-struct Run {
+struct ExpiryRun {
     /// The last entry that was looked at.
     after: LogId,
     /// The first entry that is kept.
     before: LogId,
     /// The command that waits for the end.
-    ask: Option<Ask>,
-    step: Step,
+    request_id: Option<RequestId>,
+    phase: RetentionPhase,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum RetentionPhase {
     /// The store reads the next entries.
     Reading,
     /// The store reads entries for limits that have changed since.
@@ -41,31 +41,31 @@ enum Step {
     Pausing,
 }
 
-impl Archive {
+impl ArchiveRetention {
     /// The first entry that is kept. `None` if all are kept.
-    pub(crate) fn oldest_kept(self, now: Now) -> Option<LogId> {
+    pub(crate) fn oldest_retained(self, now: Now) -> Option<LogId> {
         match self {
-            Self::Days(days) => Some(first_of(now.unix.saturating_sub(u64::from(days) * DAY))),
+            Self::Days(days) => Some(first_id_at(now.unix.saturating_sub(u64::from(days) * DAY))),
             Self::Off | Self::Forever => None,
         }
     }
 }
 
-impl Expiry {
+impl ArchiveExpiry {
     /// Begins to remove the entries before the first that is kept. This replaces a removal under way.
     pub(crate) fn begin<T>(
         &mut self,
-        oldest_kept: LogId,
-        ask: Option<Ask>,
-        read: Read<'_, T>,
+        oldest_retained: LogId,
+        request_id: Option<RequestId>,
+        queries: RetentionQueries<'_, T>,
         effects: &mut Effects,
     ) {
-        let is_under_way = self.0.is_some();
+        let is_in_flight = self.0.is_some();
         self.cancel(effects);
-        let step = self.0.as_ref().map_or(Step::Pausing, |run| run.step);
-        self.0 = Some(Box::new(Run { after: LogId(0), before: oldest_kept, ask, step }));
-        if !is_under_way {
-            self.go_on(read, effects);
+        let phase = self.0.as_ref().map_or(RetentionPhase::Pausing, |run| run.phase);
+        self.0 = Some(Box::new(ExpiryRun { after: LogId(0), before: oldest_retained, request_id, phase }));
+        if !is_in_flight {
+            self.on_timer(queries, effects);
         }
     }
 
@@ -73,60 +73,66 @@ impl Expiry {
     pub(crate) fn cancel(&mut self, effects: &mut Effects) {
         let Some(run) = &mut self.0 else { return };
         run.before = LogId(0);
-        if run.step == Step::Reading {
-            run.step = Step::Outdated;
+        if run.phase == RetentionPhase::Reading {
+            run.phase = RetentionPhase::Outdated;
         }
-        run.ask.take().into_iter().for_each(|ask| effects.reply(ask, Reply::Done));
+        run.request_id
+            .take()
+            .into_iter()
+            .for_each(|request_id| effects.reply(request_id, CommandReply::Done));
     }
 
     /// The timer has run out: asks the store for the next entries.
-    pub(crate) fn go_on<T>(&mut self, (questions, then): Read<'_, T>, effects: &mut Effects) {
-        let Some(run) = self.0.as_mut().filter(|run| run.step == Step::Pausing) else { return };
-        run.step = Step::Reading;
-        let (after, before, limit) = (run.after, run.before, ENTRIES);
-        let query = Query::LogBetween { contact: None, after, before, is_backward: false, limit };
-        questions.ask(then, vec![query], effects);
+    pub(crate) fn on_timer<T>(&mut self, (queries, then): RetentionQueries<'_, T>, effects: &mut Effects) {
+        let Some(run) = self.0.as_mut().filter(|run| run.phase == RetentionPhase::Pausing) else { return };
+        run.phase = RetentionPhase::Reading;
+        let (after, before, limit) = (run.after, run.before, BATCH_SIZE);
+        let query = StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit };
+        queries.query(then, vec![query], effects);
     }
 
     /// Removes the old entries that the store has read, and returns them. If there may be more, it sets `timer`.
     pub(crate) fn remove(
         &mut self,
-        rows: &[Rows],
-        is_under_way: impl Fn(LogId) -> bool,
-        mail: &Mail,
+        query_result: &[QueryResult],
+        is_in_flight: impl Fn(LogId) -> bool,
+        delivery: &ReliableDelivery,
         timer: u64,
         effects: &mut Effects,
     ) -> Vec<LogId> {
-        let Some(mut run) = self.0.take_if(|run| run.step != Step::Pausing) else { return Vec::new() };
+        let Some(mut run) = self.0.take_if(|run| run.phase != RetentionPhase::Pausing) else {
+            return Vec::new();
+        };
         let mut removed = Vec::new();
-        let reply = match rows {
-            _ if run.step == Step::Outdated => None,
-            [Rows::Log(rows)] => {
+        let reply = match query_result {
+            _ if run.phase == RetentionPhase::Outdated => None,
+            [QueryResult::Log(query_result)] => {
                 // An answer to an earlier entity with this address can have later entries.
-                let ids: Vec<LogId> = rows.iter().map(|row| row.id).filter(|id| *id < run.before).collect();
-                for range in ids.split(|id| is_under_way(*id)) {
+                let ids: Vec<LogId> =
+                    query_result.iter().map(|row| row.id).filter(|id| *id < run.before).collect();
+                for range in ids.split(|id| is_in_flight(*id)) {
                     let Some((&first, &last)) = range.first().zip(range.last()) else { continue };
-                    effects.write(Write::Trim { first, last });
+                    effects.write(StoreWrite::Trim { first, last });
                     removed.extend(range);
                 }
-                let gone = rows.iter().filter(|row| removed.binary_search(&row.id).is_ok());
-                gone.for_each(|row| super::aliases::forget(row, effects));
-                run.after = rows.last().map_or(run.after, |row| row.id);
-                (rows.len() < ENTRIES as usize).then_some(Reply::Done)
+                let gone = query_result.iter().filter(|row| removed.binary_search(&row.id).is_ok());
+                gone.for_each(|row| super::aliases::delete(row, effects));
+                run.after = query_result.last().map_or(run.after, |row| row.id);
+                (query_result.len() < BATCH_SIZE as usize).then_some(CommandReply::Done)
             }
-            _ => Some(Reply::Failed),
+            _ => Some(CommandReply::Failed),
         };
-        match (reply, run.ask) {
+        match (reply, run.request_id) {
             (None, _) => {
-                effects.timer(PAUSE, timer);
-                run.step = Step::Pausing;
+                effects.set_timer(BATCH_INTERVAL, timer);
+                run.phase = RetentionPhase::Pausing;
                 self.0 = Some(run);
             }
-            (Some(reply), Some(ask)) => {
-                if reply == Reply::Done {
-                    mail.end_check(effects);
+            (Some(reply), Some(request_id)) => {
+                if reply == CommandReply::Done {
+                    delivery.end_retention_check(effects);
                 }
-                effects.reply(ask, reply);
+                effects.reply(request_id, reply);
             }
             (Some(_), None) => {}
         }

@@ -2,17 +2,17 @@
 //!
 //! Log entries that are not in the archive are skipped, so a page may need several questions to the store.
 
-use super::xep_0431_fulltext::{FIELDS, Words};
-use super::{Archived, Found, Question, Step, aliases};
-use crate::mail::entry::Entry;
-use crate::mail::first_of;
-use crate::stanza::xep_0059_paging::{Page, set};
+use super::xep_0431_fulltext::{FIELDS, FullTextFilter};
+use super::{ArchiveQuery, ArchiveResult, ArchiveSource, ArchiveStep, aliases};
+use crate::delivery::entry::LogEntry;
+use crate::delivery::first_id_at;
+use crate::stanza::xep_0059_paging::{RsmRequest, set};
 use crate::stanza::xep_0203_delay::parse_timestamp;
-use crate::stanza::xep_0297_forwarding::Forwarded;
+use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use core::ops::RangeInclusive;
-use stentor_engine::{LogId, LogRow, Query, Record};
-use stentor_xml::{Element, ElementBuilder, Node, escape_attribute};
-use stentor_xmpp::{Condition, Jid, StanzaError, ns};
+use stentor_engine::{LogId, LogRow, StoreQuery, StoredRecord};
+use stentor_xml::{Element, ElementBuilder, ElementRef, escape_attribute};
+use stentor_xmpp::{Jid, StanzaCondition, StanzaError, ns};
 
 /// Messages in one page.
 const PAGE_MAX: usize = 250;
@@ -21,17 +21,17 @@ const PAGE_BYTES_MAX: usize = 256 * 1024;
 /// Message ids in one query.
 const IDS_MAX: usize = 250;
 /// The number of entries to read next if the first ones did not fill the page, or if messages are only counted.
-const FURTHER: u32 = 100;
+const NEXT_BATCH_SIZE: u32 = 100;
 /// The number of entries that are read at most to count messages. If there are more, the answer has no count.
 const COUNTED_MAX: usize = 10_000;
 
 /// A query that is under way.
-pub(crate) struct Search {
+pub(crate) struct ArchiveSearch {
     query_id: Option<String>,
     /// The address to search for, and the text by which the log finds it.
     with: Option<Jid>,
     contact: Option<Box<str>>,
-    words: Words,
+    words: FullTextFilter,
     /// For a search for words: the id of the last entry that was read. The client continues from there.
     cursor: Option<String>,
     /// Only entries between these.
@@ -42,86 +42,92 @@ pub(crate) struct Search {
     /// Only entries with these ids. If it is empty, the ids do not matter.
     ids: Vec<LogId>,
     /// Ids in the query. The store still has to confirm that these entries exist.
-    named: Vec<LogId>,
-    page: Page<LogId>,
+    unverified_ids: Vec<LogId>,
+    page: RsmRequest<LogId>,
     /// Entries that are read at once.
     limit: u32,
     is_flipped: bool,
     /// The entries, each with the id that the client gets.
-    found: Vec<(LogId, String, Forwarded)>,
+    found: Vec<(LogId, String, ForwardedMessage)>,
     bytes: usize,
     /// If the client asked only for the count: the messages counted so far, and the entries read for that.
     count: usize,
-    counted: usize,
+    scanned: usize,
 }
 
-impl Search {
+impl ArchiveSearch {
     /// 4.1: reads the query, and asks for its first entries. Each id in the query must exist.
     pub(super) fn parse(
         payload: &Element,
-        archive: &impl Archived,
-        aliases: &[Record],
-    ) -> Result<(Self, Vec<Query>), StanzaError> {
-        let alias = |id: &str| aliases.iter().find(|record| &*record.key == id).and_then(aliases::entry_in);
-        let known = |id: &str| archive.ids().parse(id).or_else(|| alias(id)).ok_or(Condition::ItemNotFound);
-        let page = Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, known)?;
+        archive: &impl ArchiveSource,
+        aliases: &[StoredRecord],
+    ) -> Result<(Self, Vec<StoreQuery>), StanzaError> {
+        let alias =
+            |id: &str| aliases.iter().find(|record| &*record.key == id).and_then(aliases::parse_entry_id);
+        let known =
+            |id: &str| archive.ids().decode(id).or_else(|| alias(id)).ok_or(StanzaCondition::ItemNotFound);
+        let rsm_request = RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, known)?;
         let mut search = Self {
             query_id: payload.attribute("queryid").map(Into::into),
             with: None,
             contact: None,
-            words: Words::default(),
+            words: FullTextFilter::default(),
             cursor: None,
             after: LogId(0),
             before: LogId::END,
             times: 0..=u64::MAX,
             ids: Vec::new(),
-            named: page.after.into_iter().chain(page.before).collect(),
+            unverified_ids: rsm_request.after.into_iter().chain(rsm_request.before).collect(),
             is_flipped: payload.child("flip-page", ns::ARCHIVE).is_some(),
             found: Vec::new(),
             bytes: 0,
             count: 0,
-            counted: 0,
+            scanned: 0,
             // One more than fits shows whether this is the last page.
-            limit: if page.max == 0 { FURTHER } else { u32::try_from(page.max + 1).unwrap_or(u32::MAX) },
-            page,
+            limit: if rsm_request.max == 0 {
+                NEXT_BATCH_SIZE
+            } else {
+                u32::try_from(rsm_request.max + 1).unwrap_or(u32::MAX)
+            },
+            page: rsm_request,
         };
         let form = payload.child("x", ns::DATA_FORMS);
         for field in
-            form.into_iter().flat_map(Node::children).filter(|child| child.is("field", ns::DATA_FORMS))
+            form.into_iter().flat_map(ElementRef::children).filter(|child| child.is("field", ns::DATA_FORMS))
         {
             let values: Vec<String> =
-                field.children().filter(|v| v.is("value", ns::DATA_FORMS)).map(Node::text).collect();
-            search.filter(field.attribute("var").unwrap_or_default(), &values, known)?;
+                field.children().filter(|v| v.is("value", ns::DATA_FORMS)).map(ElementRef::text).collect();
+            search.apply_filter(field.attribute("var").unwrap_or_default(), &values, known)?;
         }
         if let Some(with) = &search.with {
             search.contact = archive.contact(with)?;
         }
-        let earliest = LogId(first_of(*search.times.start()).0.saturating_sub(1));
-        let latest = first_of(search.times.end().saturating_add(archive.lead() + 1));
+        let earliest = LogId(first_id_at(*search.times.start()).0.saturating_sub(1));
+        let latest = first_id_at(search.times.end().saturating_add(archive.max_id_skew() + 1));
         search.after = search.after.max(earliest).max(search.page.after.unwrap_or_default());
         search.before = search.before.min(latest).min(search.page.before.unwrap_or(LogId::END));
-        let one = |id: &LogId| Query::LogBetween {
+        let one = |id: &LogId| StoreQuery::LogBetween {
             contact: None,
             after: LogId(id.0.saturating_sub(1)),
             before: id.next(),
             is_backward: false,
             limit: 1,
         };
-        let mut queries: Vec<Query> = search.named.iter().map(one).collect();
+        let mut queries: Vec<StoreQuery> = search.unverified_ids.iter().map(one).collect();
         queries.extend(search.ids.is_empty().then(|| search.query()));
         Ok((search, queries))
     }
 
-    fn filter(
+    fn apply_filter(
         &mut self,
         name: &str,
         values: &[String],
-        known: impl Fn(&str) -> Result<LogId, Condition>,
+        known: impl Fn(&str) -> Result<LogId, StanzaCondition>,
     ) -> Result<(), StanzaError> {
         let value = values.first().map_or("", |value| value.trim());
-        let time = || parse_timestamp(value).ok_or(Condition::BadRequest);
+        let time = || parse_timestamp(value).ok_or(StanzaCondition::BadRequest);
         match name {
-            "with" => self.with = Some(Jid::parse(value).map_err(|_| Condition::JidMalformed)?),
+            "with" => self.with = Some(Jid::parse(value).map_err(|_| StanzaCondition::JidMalformed)?),
             // 4.1.2: the times themselves are included.
             "start" => {
                 let (_, from) = time()?;
@@ -133,7 +139,7 @@ impl Search {
             }
             "after-id" | "before-id" => {
                 let id = known(value)?;
-                self.named.push(id);
+                self.unverified_ids.push(id);
                 match name {
                     "after-id" => self.after = self.after.max(id),
                     _ => self.before = self.before.min(id),
@@ -141,45 +147,55 @@ impl Search {
             }
             "ids" if values.len() > IDS_MAX => {
                 let text = format!("A query can name at most {IDS_MAX} messages.");
-                return Err(StanzaError::from(Condition::PolicyViolation).with_text(text));
+                return Err(StanzaError::from(StanzaCondition::PolicyViolation).with_text(text));
             }
             "ids" => {
                 self.ids = values.iter().map(|id| known(id.trim())).collect::<Result<_, _>>()?;
-                self.named.extend(&self.ids);
+                self.unverified_ids.extend(&self.ids);
             }
             _ if FIELDS.contains(&name) => {
-                let refused = |text| StanzaError::from(Condition::PolicyViolation).with_text(text);
-                self.words = Words::of(value).map_err(refused)?;
+                let refused = |text| StanzaError::from(StanzaCondition::PolicyViolation).with_text(text);
+                self.words = FullTextFilter::parse(value).map_err(refused)?;
             }
             // An account's archive has no messages of rooms, so the option changes nothing.
             "FORM_TYPE" | "include-groupchat" => {}
             // 4.1.5.
-            _ => return Err(Condition::FeatureNotImplemented.into()),
+            _ => return Err(StanzaCondition::FeatureNotImplemented.into()),
         }
         Ok(())
     }
 
     /// Asks for the next entries.
-    fn query(&self) -> Query {
+    fn query(&self) -> StoreQuery {
         let (contact, is_backward) = (self.contact.clone(), self.page.is_backward);
-        Query::LogBetween { contact, after: self.after, before: self.before, is_backward, limit: self.limit }
+        StoreQuery::LogBetween {
+            contact,
+            after: self.after,
+            before: self.before,
+            is_backward,
+            limit: self.limit,
+        }
     }
 
     /// Continues with the answer of the store. It begins with the entry of each id in the query.
-    pub(super) fn goes_on(
+    pub(super) fn resume(
         mut self: Box<Self>,
-        archive: &impl Archived,
+        archive: &impl ArchiveSource,
         pages: Vec<Vec<LogRow>>,
-    ) -> Result<Step, StanzaError> {
+    ) -> Result<ArchiveStep, StanzaError> {
         let mut pages = pages.into_iter();
         let mut of_ids = Vec::new();
-        for id in std::mem::take(&mut self.named) {
+        for id in std::mem::take(&mut self.unverified_ids) {
             let is_there = |row: &LogRow| match self.ids.contains(&id) {
                 true => archive.message(row, None).is_some(),
                 false => archive.is_position(row),
             };
-            let row =
-                pages.next().unwrap_or_default().pop().filter(is_there).ok_or(Condition::ItemNotFound)?;
+            let row = pages
+                .next()
+                .unwrap_or_default()
+                .pop()
+                .filter(is_there)
+                .ok_or(StanzaCondition::ItemNotFound)?;
             if self.ids.contains(&id) && self.after < id && id < self.before {
                 of_ids.push(row);
             }
@@ -187,70 +203,79 @@ impl Search {
         if self.ids.is_empty() {
             let rows = pages.next().unwrap_or_default();
             let is_end = rows.len() < self.limit as usize;
-            return Ok(self.take(archive, &rows, is_end));
+            return Ok(self.add_rows(archive, &rows, is_end));
         }
         of_ids.sort_unstable_by_key(|row| row.id);
         of_ids.dedup_by_key(|row| row.id);
         if self.page.is_backward {
             of_ids.reverse();
         }
-        Ok(self.take(archive, &of_ids, true))
+        Ok(self.add_rows(archive, &of_ids, true))
     }
 
     /// Adds entries to the page, and then asks for more or answers. `is_end`: there are no more entries.
-    fn take(mut self: Box<Self>, archive: &impl Archived, rows: &[LogRow], is_end: bool) -> Step {
+    fn add_rows(
+        mut self: Box<Self>,
+        archive: &impl ArchiveSource,
+        rows: &[LogRow],
+        is_end: bool,
+    ) -> ArchiveStep {
         let (with, times, mut words) =
             (self.with.take(), self.times.clone(), std::mem::take(&mut self.words));
         let message = |row: &LogRow| {
-            let at = Some(Entry::time(&row.value)).filter(|at| times.contains(at) && words.may_be_in(row))?;
-            Some((archive.message(row, with.as_ref()).filter(|message| words.are_in(message))?, at))
+            let at =
+                Some(LogEntry::time(&row.value)).filter(|at| times.contains(at) && words.may_match(row))?;
+            Some((archive.message(row, with.as_ref()).filter(|message| words.matches(message))?, at))
         };
         if self.page.max == 0 {
             self.count += rows.iter().filter_map(message).count();
-            self.counted += rows.len();
-            if is_end || self.counted >= COUNTED_MAX {
+            self.scanned += rows.len();
+            if is_end || self.scanned >= COUNTED_MAX {
                 let fin = fin(is_end && self.count == 0, set(None, is_end.then_some(self.count)));
-                return Step::Answer(Vec::new(), fin);
+                return ArchiveStep::Respond(Vec::new(), fin);
             }
         }
         let wanted: &[LogRow] = if self.page.max == 0 { &[] } else { rows };
         for row in wanted {
             let Some((stanza, at)) = message(row) else { continue };
             if self.found.len() >= self.page.max || self.bytes >= PAGE_BYTES_MAX {
-                return self.answer(false);
+                return self.respond(false);
             }
-            let forwarded = Forwarded::of(&stanza, Some(at));
+            let forwarded = ForwardedMessage::new(&stanza, Some(at));
             self.bytes += forwarded.size();
-            self.found.push((row.id, aliases::name_of(row, archive.ids()), forwarded));
+            self.found.push((row.id, aliases::public_id(row, archive.ids()), forwarded));
         }
-        let Some(last) = rows.last().filter(|_| !is_end) else { return self.answer(true) };
-        if !words.is_empty() && !words.spend(rows) && self.page.max > 0 {
+        let Some(last) = rows.last().filter(|_| !is_end) else { return self.respond(true) };
+        if !words.is_empty() && !words.consume_budget(rows) && self.page.max > 0 {
             let position = rows.iter().rfind(|row| archive.is_position(row));
-            self.cursor = position.map(|row| aliases::name_of(row, archive.ids()));
+            self.cursor = position.map(|row| aliases::public_id(row, archive.ids()));
             if self.cursor.is_some() {
-                return self.answer(false);
+                return self.respond(false);
             }
         }
         match self.page.is_backward {
             true => self.before = last.id,
             false => self.after = last.id,
         }
-        (self.limit, self.with, self.words) = (FURTHER, with, words);
-        let query = self.words.pace(self.query());
-        Step::Ask(Question::Search(self), vec![query])
+        (self.limit, self.with, self.words) = (NEXT_BATCH_SIZE, with, words);
+        let query = self.words.throttle(self.query());
+        ArchiveStep::Query(ArchiveQuery::Search(self), vec![query])
     }
 
     /// 4.2, 4.3: the messages for the client, and then the result of the query.
-    fn answer(self: Box<Self>, is_complete: bool) -> Step {
-        let Self { mut found, page, is_flipped, query_id, cursor, .. } = *self;
+    fn respond(self: Box<Self>, is_complete: bool) -> ArchiveStep {
+        let Self { found: mut archive_result, page, is_flipped, query_id, cursor, .. } = *self;
         if page.is_backward {
-            found.reverse();
+            archive_result.reverse();
         }
-        let edge = |found: Option<&(LogId, String, Forwarded)>| found.map(|(_, name, _)| name.clone());
-        let [first, last] = [found.first(), found.last()].map(|found| edge(found).or(cursor.clone()));
+        let edge = |archive_result: Option<&(LogId, String, ForwardedMessage)>| {
+            archive_result.map(|(_, name, _)| name.clone())
+        };
+        let [first, last] = [archive_result.first(), archive_result.last()]
+            .map(|archive_result| edge(archive_result).or(cursor.clone()));
         let edges = if page.is_backward { cursor.or(first).zip(last) } else { first.zip(cursor.or(last)) };
         if is_flipped {
-            found.reverse();
+            archive_result.reverse();
         }
         let mut attributes = String::new();
         if let Some(query_id) = query_id {
@@ -258,13 +283,16 @@ impl Search {
             escape_attribute(&query_id, &mut attributes);
             attributes.push('\'');
         }
-        let result = |(id, name, forwarded): (LogId, String, Forwarded)| {
-            let mut start = format!("<result xmlns='{}'{attributes} id='", ns::ARCHIVE);
-            escape_attribute(&name, &mut start);
-            start.push_str("'>");
-            Found { id, start, forwarded }
+        let result = |(id, name, forwarded): (LogId, String, ForwardedMessage)| {
+            let mut start_tag = format!("<result xmlns='{}'{attributes} id='", ns::ARCHIVE);
+            escape_attribute(&name, &mut start_tag);
+            start_tag.push_str("'>");
+            ArchiveResult { id, start_tag, forwarded }
         };
-        Step::Answer(found.into_iter().map(result).collect(), fin(is_complete, set(edges, None)))
+        ArchiveStep::Respond(
+            archive_result.into_iter().map(result).collect(),
+            fin(is_complete, set(edges, None)),
+        )
     }
 }
 
@@ -275,7 +303,7 @@ fn fin(is_complete: bool, set: Element) -> Element {
 }
 
 /// 4.1.5: the fields of the form.
-pub(super) fn supported() -> Element {
+pub(super) fn query_form() -> Element {
     let query = ElementBuilder::new("query", ns::ARCHIVE).open("x", ns::DATA_FORMS).attr("type", "form");
     let field = |form: ElementBuilder, kind: &str, name: &str| {
         form.open("field", ns::DATA_FORMS).attr("type", kind).attr("var", name)

@@ -1,7 +1,7 @@
 //! XEP-0431 Full Text Search in MAM, version 0.2.0. There is no index: a request reads a bounded part of one archive.
 
-use crate::stanza::notable::readable_text;
-use stentor_engine::{LogRow, Query};
+use crate::stanza::notification_filter::readable_text;
+use stentor_engine::{LogRow, StoreQuery};
 use stentor_xmpp::{Stanza, folded};
 
 /// The names of the field: the specification's, ejabberd's and MongooseIM's.
@@ -14,18 +14,18 @@ const WORDS_MAX: usize = 32;
 
 /// The words of a search, and how much it has read.
 #[derive(Debug, Default)]
-pub struct Words {
+pub struct FullTextFilter {
     words: Vec<String>,
     entries: usize,
     bytes: usize,
 }
 
-impl Words {
+impl FullTextFilter {
     /// The words of this text.
     ///
     /// # Errors
     /// They are too many.
-    pub fn of(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<_> = folded(text).split_whitespace().take(WORDS_MAX + 1).map(Into::into).collect();
         match words.len() > WORDS_MAX {
             true => Err(format!("A search can have at most {WORDS_MAX} words.")),
@@ -39,29 +39,29 @@ impl Words {
     }
 
     /// True if the message has all words. Parts of its words count, because some scripts have no blanks.
-    pub fn are_in(&self, message: &Stanza) -> bool {
-        self.is_empty() || readable_text(message).is_some_and(|text| self.are_in_text(&text))
+    pub fn matches(&self, message: &Stanza) -> bool {
+        self.is_empty() || readable_text(message).is_some_and(|text| self.matches_text(&text))
     }
 
     /// False if the stored entry certainly lacks a word. This saves parsing an entry of plain ASCII.
-    pub fn may_be_in(&self, row: &LogRow) -> bool {
+    pub fn may_match(&self, row: &LogRow) -> bool {
         let is_plain = |text: &&str| text.is_ascii() && !text.contains('&') && !text.contains("<![");
         self.is_empty()
-            || str::from_utf8(&row.value).ok().filter(is_plain).is_none_or(|text| self.are_in_text(text))
+            || str::from_utf8(&row.value).ok().filter(is_plain).is_none_or(|text| self.matches_text(text))
     }
 
-    fn are_in_text(&self, text: &str) -> bool {
+    fn matches_text(&self, text: &str) -> bool {
         let text = folded(text);
         self.words.iter().all(|word| text.contains(word))
     }
 
     /// The question for a page of entries. Those of a search are paced from the second on.
-    pub fn pace(&self, page: Query) -> Query {
-        if self.is_empty() || self.entries == 0 { page } else { Query::Paced(Box::new(page)) }
+    pub fn throttle(&self, page: StoreQuery) -> StoreQuery {
+        if self.is_empty() || self.entries == 0 { page } else { StoreQuery::Throttled(Box::new(page)) }
     }
 
     /// Counts entries that were read. Returns false once the request has read enough.
-    pub fn spend(&mut self, rows: &[LogRow]) -> bool {
+    pub fn consume_budget(&mut self, rows: &[LogRow]) -> bool {
         self.entries += rows.len();
         self.bytes += rows.iter().map(|row| row.value.len()).sum::<usize>();
         self.entries < ENTRIES_MAX && self.bytes < BYTES_MAX
@@ -89,12 +89,12 @@ mod tests {
             ("ab", "<body>a<![CDATA[b]]></body>", true),
             (" ", "", true),
         ];
-        for (words, content, expected) in cases {
+        for (filter, content, expected) in cases {
             let message = Stanza::parse(&format!("<message>{content}</message>")).unwrap();
             let row = LogRow { id: Default::default(), value: content.into() };
-            let search = Words::of(words).unwrap();
-            assert_eq!(search.may_be_in(&row) && search.are_in(&message), expected, "{words} in {content}");
+            let search = FullTextFilter::parse(filter).unwrap();
+            assert_eq!(search.may_match(&row) && search.matches(&message), expected, "{filter} in {content}");
         }
-        assert!(Words::of(&"a ".repeat(WORDS_MAX + 1)).is_err());
+        assert!(FullTextFilter::parse(&"a ".repeat(WORDS_MAX + 1)).is_err());
     }
 }

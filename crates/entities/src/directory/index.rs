@@ -3,24 +3,24 @@
 //! Older stores have only the listings. The index is then built in portions, in the order of the names. Each portion
 //! is one write, which also stores the position. A listing beyond the position is indexed when its portion comes.
 
-use super::{LISTED, PUBLIC, following, listings};
+use super::{LISTINGS, PUBLIC_LISTINGS, parse_listings, query_after};
 use crate::stored;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, Effects, Query, Record};
+use stentor_engine::{Collection, Effects, StoreQuery, StoredRecord};
 
-/// The record with the [`State`].
+/// The record with the [`IndexState`].
 const STATE: (Collection, &str) = (Collection("directory"), "state");
 /// Listings that one write indexes.
-const PORTION: usize = 200;
-/// The token of the timer that continues the build after the store has failed. The entity then calls [`Index::resume`].
+const BATCH_SIZE: usize = 200;
+/// The token of the timer that continues the build after the store has failed. The entity then calls [`DirectoryIndex::resume`].
 pub(crate) const BUILD_TIMER: u64 = 0;
 /// Milliseconds until then.
-const BUILD_AGAIN_AFTER: u64 = 10_000;
+const BUILD_RETRY_DELAY: u64 = 10_000;
 
 /// How a room or a node is listed.
-pub(crate) trait Listed: Serialize + DeserializeOwned + PartialEq {
+pub(crate) trait DirectoryEntry: Serialize + DeserializeOwned + PartialEq {
     /// True if everybody may see it.
     fn is_public(&self) -> bool;
 
@@ -31,7 +31,7 @@ pub(crate) trait Listed: Serialize + DeserializeOwned + PartialEq {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct State {
+struct IndexState {
     v: u8,
     /// The number of indexed listings, and of the public ones among them.
     all: usize,
@@ -42,22 +42,25 @@ struct State {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Index {
-    state: State,
+pub(crate) struct DirectoryIndex {
+    state: IndexState,
     is_changed: bool,
     is_paused: bool,
 }
 
-impl Index {
-    /// The questions whose answers [`Index::recover`] needs.
-    pub(crate) fn queries() -> [Query; 2] {
-        [Query::RecordsNamed { collection: STATE.0, keys: vec![STATE.1.into()] }, following(LISTED, None, 1)]
+impl DirectoryIndex {
+    /// The questions whose answers [`DirectoryIndex::recover`] needs.
+    pub(crate) fn queries() -> [StoreQuery; 2] {
+        [
+            StoreQuery::RecordsByKey { collection: STATE.0, keys: vec![STATE.1.into()] },
+            query_after(LISTINGS, None, 1),
+        ]
     }
 
     /// Restores the state. An empty directory needs no build.
-    pub(crate) fn recover(state: &[Record], first: &[Record]) -> Self {
-        let state = state.first().and_then(|record| stored::read(&record.value));
-        let state = state.unwrap_or(State { v: 1, is_built: first.is_empty(), ..State::default() });
+    pub(crate) fn recover(state: &[StoredRecord], first: &[StoredRecord]) -> Self {
+        let state = state.first().and_then(|record| stored::decode(&record.value));
+        let state = state.unwrap_or(IndexState { v: 1, is_built: first.is_empty(), ..IndexState::default() });
         Self { state, ..Self::default() }
     }
 
@@ -77,27 +80,27 @@ impl Index {
     }
 
     /// The number of listings. `None` during the build.
-    pub(crate) fn all(&self) -> Option<usize> {
+    pub(crate) fn total_count(&self) -> Option<usize> {
         self.state.is_built.then_some(self.state.all)
     }
 
     /// The number of public listings. `None` during the build.
-    pub(crate) fn public(&self) -> Option<usize> {
+    pub(crate) fn public_count(&self) -> Option<usize> {
         self.state.is_built.then_some(self.state.public)
     }
 
     /// The question for the next portion of the build, if it is under way.
-    pub(crate) fn portion(&self) -> Option<Query> {
-        self.is_building().then(|| following(LISTED, self.state.built_to.as_deref(), PORTION))
+    pub(crate) fn next_batch_query(&self) -> Option<StoreQuery> {
+        self.is_building().then(|| query_after(LISTINGS, self.state.built_to.as_deref(), BATCH_SIZE))
     }
 
-    /// Indexes the answer to [`Index::portion`]. No listing may have changed since that question.
-    pub(crate) fn build<L: Listed>(&mut self, portion: &[Record], effects: &mut Effects) {
-        for (name, listing) in listings::<L>(portion) {
-            self.derive(&name, None, Some(&listing), effects);
+    /// Indexes the answer to [`DirectoryIndex::next_batch_query`]. No listing may have changed since that question.
+    pub(crate) fn index_batch<L: DirectoryEntry>(&mut self, batch: &[StoredRecord], effects: &mut Effects) {
+        for (name, listing) in parse_listings::<L>(batch) {
+            self.write_derived(&name, None, Some(&listing), effects);
         }
-        self.state.is_built = portion.len() < PORTION;
-        self.state.built_to = portion.last().filter(|_| !self.state.is_built).map(|last| last.key.clone());
+        self.state.is_built = batch.len() < BATCH_SIZE;
+        self.state.built_to = batch.last().filter(|_| !self.state.is_built).map(|last| last.key.clone());
         self.is_changed = true;
     }
 
@@ -110,7 +113,7 @@ impl Index {
     pub(crate) fn retry_later(&mut self, effects: &mut Effects) {
         if self.is_building() {
             self.pause();
-            effects.timer(BUILD_AGAIN_AFTER, BUILD_TIMER);
+            effects.set_timer(BUILD_RETRY_DELAY, BUILD_TIMER);
         }
     }
 
@@ -120,7 +123,7 @@ impl Index {
     }
 
     /// Stores a listing in place of `before`, or removes it.
-    pub(crate) fn change<L: Listed>(
+    pub(crate) fn update<L: DirectoryEntry>(
         &mut self,
         name: &str,
         before: Option<&L>,
@@ -129,23 +132,29 @@ impl Index {
     ) {
         match after {
             Some(_) if before == after => return,
-            Some(listing) => effects.put(LISTED, name, serde_json::json!(listing).to_string()),
-            None => effects.delete(LISTED, name),
+            Some(listing) => effects.put(LISTINGS, name, serde_json::json!(listing).to_string()),
+            None => effects.delete(LISTINGS, name),
         }
         if self.covers(name) {
-            self.derive(name, before, after, effects);
+            self.write_derived(name, before, after, effects);
         }
     }
 
     /// Writes only the derived records that differ.
-    fn derive<L: Listed>(&mut self, key: &str, before: Option<&L>, after: Option<&L>, effects: &mut Effects) {
+    fn write_derived<L: DirectoryEntry>(
+        &mut self,
+        key: &str,
+        before: Option<&L>,
+        after: Option<&L>,
+        effects: &mut Effects,
+    ) {
         let [old, new] = [before, after].map(|listing| {
             let Some(listing) = listing.filter(|listing| listing.is_public()) else { return BTreeMap::new() };
             let mut derived = listing.indexes(key);
-            derived.insert((PUBLIC, key.to_owned()), serde_json::json!(listing).to_string());
+            derived.insert((PUBLIC_LISTINGS, key.to_owned()), serde_json::json!(listing).to_string());
             derived
         });
-        let State { all, public, .. } = self.state;
+        let IndexState { all, public, .. } = self.state;
         self.state.all = (all + usize::from(after.is_some())).saturating_sub(before.is_some().into());
         self.state.public = (public + usize::from(!new.is_empty())).saturating_sub((!old.is_empty()).into());
         self.is_changed |= (all, public) != (self.state.all, self.state.public);

@@ -1,75 +1,77 @@
 //! Reads one page of a directory (XEP-0059 2.1 to 2.5, 2.7).
 
-use super::{Index, LISTED, Listed, PUBLIC, count};
-use crate::stanza::xep_0059_paging::Page;
+use super::{DirectoryEntry, DirectoryIndex, LISTINGS, PUBLIC_LISTINGS, query_limit};
+use crate::stanza::xep_0059_paging::RsmRequest;
 use crate::stored;
-use stentor_engine::{Collection, Query, Record};
+use stentor_engine::{Collection, StoreQuery, StoredRecord};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::RESULT_SETS;
 
 /// Records that are read at once, while the public ones have to be picked from all.
-const PORTION: usize = 500;
+const BATCH_SIZE: usize = 500;
 
 /// The list to which a page belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum PageSource {
     /// All entries, by name.
     All,
     /// The public entries, in a collection of the index.
     Indexed(Collection),
     /// The public entries, picked from all. This is only for the time in which the index is built.
-    Picked,
+    Filtered,
 }
 
-impl Source {
+impl PageSource {
     /// The public entries, by name.
-    pub(crate) fn public(index: &Index) -> Self {
-        if index.is_built() { Self::Indexed(PUBLIC) } else { Self::Picked }
+    pub(crate) fn public(index: &DirectoryIndex) -> Self {
+        if index.is_built() { Self::Indexed(PUBLIC_LISTINGS) } else { Self::Filtered }
     }
 }
 
 /// A page that is being read.
 #[derive(Debug)]
-pub(crate) struct Pager<L> {
-    source: Source,
+pub(crate) struct DirectoryPager<L> {
+    source: PageSource,
     /// The bounds move with each portion.
-    page: Page<Box<str>>,
+    page: RsmRequest<Box<str>>,
     /// True if the request has no lower bound, and no upper bound.
-    is_open: (bool, bool),
+    is_unbounded: (bool, bool),
     /// Keys and listings, in the direction of reading.
-    found: Vec<(Box<str>, L)>,
+    entries: Vec<(Box<str>, L)>,
     has_more: bool,
 }
 
-impl<L: Listed> Pager<L> {
-    pub(crate) fn new(source: Source, page: Page<Box<str>>) -> Self {
-        let is_open = (page.after.is_none(), page.before.is_none());
-        Self { source, page, is_open, found: Vec::new(), has_more: false }
+impl<L: DirectoryEntry> DirectoryPager<L> {
+    pub(crate) fn new(source: PageSource, rsm_request: RsmRequest<Box<str>>) -> Self {
+        let is_unbounded = (rsm_request.after.is_none(), rsm_request.before.is_none());
+        Self { source, page: rsm_request, is_unbounded, entries: Vec::new(), has_more: false }
     }
 
     /// One more than fits shows whether there are others.
     fn limit(&self) -> usize {
-        if self.source == Source::Picked { PORTION } else { self.page.max + 1 }
+        if self.source == PageSource::Filtered { BATCH_SIZE } else { self.page.max + 1 }
     }
 
     /// The next question to the store.
-    pub(crate) fn query(&self) -> Query {
+    pub(crate) fn query(&self) -> StoreQuery {
         let collection = match self.source {
-            Source::Indexed(collection) => collection,
-            Source::All | Source::Picked => LISTED,
+            PageSource::Indexed(collection) => collection,
+            PageSource::All | PageSource::Filtered => LISTINGS,
         };
         let (after, before) = (self.page.after.clone(), self.page.before.clone());
-        let (is_backward, limit) = (self.page.is_backward, count(self.limit()));
-        Query::RecordsBetween { collection, after, before, is_backward, limit }
+        let (is_backward, limit) = (self.page.is_backward, query_limit(self.limit()));
+        StoreQuery::RecordsBetween { collection, after, before, is_backward, limit }
     }
 
-    /// Takes the answer to [`Pager::query`]. Returns whether the page is complete.
-    pub(crate) fn take(&mut self, records: &[Record]) -> bool {
-        let read =
-            records.iter().filter_map(|record| Some((record.key.clone(), stored::read::<L>(&record.value)?)));
-        self.found.extend(read.filter(|(_, listing)| self.source == Source::All || listing.is_public()));
-        self.has_more = self.found.len() > self.page.max;
-        self.found.truncate(self.page.max);
+    /// Takes the answer to [`DirectoryPager::query`]. Returns whether the page is complete.
+    pub(crate) fn add_records(&mut self, records: &[StoredRecord]) -> bool {
+        let read = records
+            .iter()
+            .filter_map(|record| Some((record.key.clone(), stored::decode::<L>(&record.value)?)));
+        self.entries
+            .extend(read.filter(|(_, listing)| self.source == PageSource::All || listing.is_public()));
+        self.has_more = self.entries.len() > self.page.max;
+        self.entries.truncate(self.page.max);
         let bound = if self.page.is_backward { &mut self.page.before } else { &mut self.page.after };
         *bound = records.last().map(|last| last.key.clone());
         self.has_more || records.len() < self.limit()
@@ -81,17 +83,17 @@ impl<L: Listed> Pager<L> {
     }
 
     /// The keys and listings of the page in order, and its `<set/>`.
-    pub(crate) fn finish(mut self, index: &Index) -> (Vec<(Box<str>, L)>, Element) {
+    pub(crate) fn finish(mut self, index: &DirectoryIndex) -> (Vec<(Box<str>, L)>, Element) {
         if self.page.is_backward {
-            self.found.reverse();
+            self.entries.reverse();
         }
-        let count = if self.source == Source::All { index.all() } else { index.public() };
+        let count = if self.source == PageSource::All { index.total_count() } else { index.public_count() };
         // 2.2: the position of a page is optional. In the middle of the list, it would take a walk from its start.
-        let is_first = self.is_open.0 && !(self.page.is_backward && self.has_more);
-        let is_last = self.is_open.1 && (self.page.is_backward || !self.has_more);
-        let before_last = count.filter(|_| is_last).map(|count| count.saturating_sub(self.found.len()));
+        let is_first = self.is_unbounded.0 && !(self.page.is_backward && self.has_more);
+        let is_last = self.is_unbounded.1 && (self.page.is_backward || !self.has_more);
+        let before_last = count.filter(|_| is_last).map(|count| count.saturating_sub(self.entries.len()));
         let mut set = ElementBuilder::new("set", RESULT_SETS);
-        if let Some(((first, _), (last, _))) = self.found.first().zip(self.found.last()) {
+        if let Some(((first, _), (last, _))) = self.entries.first().zip(self.entries.last()) {
             set = set.open("first", RESULT_SETS);
             if let Some(position) = is_first.then_some(0).or(before_last) {
                 set = set.attr("index", position.to_string());
@@ -101,6 +103,6 @@ impl<L: Listed> Pager<L> {
         if let Some(count) = count {
             set = set.open("count", RESULT_SETS).text(&count.to_string()).close();
         }
-        (self.found, set.build())
+        (self.entries, set.build())
     }
 }

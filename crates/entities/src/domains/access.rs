@@ -3,14 +3,14 @@
 //! People of different tenants can write to each other, as with people of another server. They cannot read each other's
 //! directories, and count as strangers wherever an account of this server has more rights than others.
 
-use super::State;
+use super::DomainState;
 use crate::Hosts;
 use stentor_engine::Effects;
-use stentor_xmpp::{Condition, IqType, Kind, PresenceType, Stanza, StanzaError};
+use stentor_xmpp::{IqType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// The error for a stanza to a closed domain.
 pub(crate) fn closed_error() -> StanzaError {
-    StanzaError::new(Condition::RecipientUnavailable).with_text("This domain is closed.")
+    StanzaError::new(StanzaCondition::RecipientUnavailable).with_text("This domain is closed.")
 }
 
 impl Hosts {
@@ -21,34 +21,38 @@ impl Hosts {
 
     /// True if the data of this domain is being erased.
     pub(crate) fn is_being_removed(&self, domain: &str) -> bool {
-        self.domains.reserved_by(domain).is_some_and(|host| matches!(host.state, State::Removing(_)))
+        self.domains.reserved_by(domain).is_some_and(|host| matches!(host.state, DomainState::Removing(_)))
     }
 
     /// True if both domains are served, for different tenants. Components belong to no tenant.
-    pub(crate) fn are_apart(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn are_different_tenants(&self, one: &str, other: &str) -> bool {
         let hosts = self.domains.find(one).zip(self.domains.find(other));
-        hosts.is_some_and(|(one, other)| !one.host.is_with(other.host))
+        hosts.is_some_and(|(one, other)| !one.host.is_same_tenant(other.host))
     }
 
     /// True if both domains are served, for the same host.
-    pub(crate) fn are_of_one_host(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn share_host(&self, one: &str, other: &str) -> bool {
         let hosts = self.domains.find(one).zip(self.domains.find(other));
         hosts.is_some_and(|(one, other)| one.host.domain == other.host.domain)
     }
 
     /// Checks that the sender of a request may read the directory of a service.
-    pub(crate) fn check_directory(&self, service: &str, request: &Stanza) -> Result<(), Condition> {
-        let is_apart = request.from().is_some_and(|from| self.are_apart(from.domain(), service));
-        if is_apart { Err(Condition::Forbidden) } else { Ok(()) }
+    pub(crate) fn check_directory_access(
+        &self,
+        service: &str,
+        request: &Stanza,
+    ) -> Result<(), StanzaCondition> {
+        let is_apart = request.from().is_some_and(|from| self.are_different_tenants(from.domain(), service));
+        if is_apart { Err(StanzaCondition::Forbidden) } else { Ok(()) }
     }
 
     /// For a room, a node or a service at `domain`: if its host is closed, answers a request, or an attempt to enter,
     /// with an error. Returns true if it did.
-    pub(crate) fn turn_away(&self, domain: &str, stanza: &Stanza, effects: &mut Effects) -> bool {
+    pub(crate) fn reject_if_closed(&self, domain: &str, stanza: &Stanza, effects: &mut Effects) -> bool {
         let asks = match stanza.kind() {
-            Kind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
-            Kind::Presence => stanza.presence_type() == PresenceType::Available,
-            Kind::Message => false,
+            StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
+            StanzaKind::Presence => stanza.presence_type() == PresenceType::Available,
+            StanzaKind::Message => false,
         };
         let is_refused = asks && self.is_closed(domain);
         if is_refused && let Some(reply) = stanza.error_reply(closed_error()) {

@@ -4,34 +4,34 @@
 //! then follows the log. The entity decides nothing. It accepts a change only from somebody who has seen all earlier
 //! ones, so the rules can be checked against the member's table.
 
-use super::{DomainRecord, Rules, State};
-use crate::administration::ledger::{self, Content};
+use super::{DomainRecord, DomainState, HostRules};
+use crate::administration::ledger::{self, LedgerContent};
 use crate::stored;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
-use stentor_engine::{Collection, Command, Effects, Flaw, Key, LogId, Record};
+use stentor_engine::{Collection, DecodeError, Effects, EntityCommand, EntityKey, LogId, StoredRecord};
 use stentor_xmpp::BareJid;
 
 /// The address of the catalog. No stanza reaches a service with such a localpart.
 pub const ADDRESS: &str = "+domains@stentor.invalid";
 /// A [`DomainRecord`] for each domain.
 pub const DOMAINS: Collection = Collection("domains");
-/// The [`Rules`] of each host that has some.
+/// The [`HostRules`] of each host that has some.
 pub const RULES: Collection = Collection("rules");
-/// The record with the last [`Change::salt`].
+/// The record with the last [`CatalogChange::salt`].
 pub const SALT: (Collection, &str) = (Collection("members"), "salt");
 
 /// The key of the catalog.
-pub fn key() -> Key {
-    static KEY: LazyLock<Key> =
-        LazyLock::new(|| Key::Service(BareJid::parse(ADDRESS).expect("the constant is an address")));
+pub fn key() -> EntityKey {
+    static KEY: LazyLock<EntityKey> =
+        LazyLock::new(|| EntityKey::Service(BareJid::parse(ADDRESS).expect("the constant is an address")));
     KEY.clone()
 }
 
 /// An entry of the catalog's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct CatalogChange {
     v: u8,
     /// The new records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -42,38 +42,38 @@ pub struct Change {
     pub salt: Option<u64>,
     /// The new rules of a host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    rules: Option<Rules>,
+    rules: Option<HostRules>,
 }
 
-impl Change {
+impl CatalogChange {
     /// A change of these records, and of the salt.
     pub fn new(domains: Vec<DomainRecord>, salt: Option<u64>) -> Self {
         Self { v: 1, domains, salt, rules: None }
     }
 
     /// A change of the rules of a host.
-    pub fn of_rules(rules: Rules) -> Self {
+    pub fn from_rules(rules: HostRules) -> Self {
         Self { rules: Some(rules), ..Self::new(Vec::new(), None) }
     }
 
     /// The rules that it sets. Those of a removed domain end, so that its next owner inherits none.
-    pub fn rules(&self) -> Vec<Rules> {
-        let removed = self.domains.iter().filter(|record| record.state == State::Removed);
-        removed.map(|record| Rules::none(&record.domain)).chain(self.rules.clone()).collect()
+    pub fn rules(&self) -> Vec<HostRules> {
+        let removed = self.domains.iter().filter(|record| record.state == DomainState::Removed);
+        removed.map(|record| HostRules::empty(&record.domain)).chain(self.rules.clone()).collect()
     }
 
     /// Decodes an entry of the log.
     ///
     /// # Errors
     /// The entry is damaged, or has a newer version.
-    pub fn read(value: &[u8]) -> Result<Self, Flaw> {
-        stored::checked(value)
+    pub fn decode(value: &[u8]) -> Result<Self, DecodeError> {
+        stored::decode_checked(value)
     }
 
-    /// The command that stores this change, if `after` is the last one. The answer is `Reply::Done`, or
-    /// `Reply::Exists` if another change came first.
-    pub fn command(&self, after: LogId) -> Command {
-        ledger::command::<Catalog>(after, &json(self))
+    /// The command that stores this change, if `after` is the last one. The answer is `HandlerResponse::Empty`, or
+    /// `HandlerResponse::Exists` if another change came first.
+    pub fn command(&self, after: LogId) -> EntityCommand {
+        ledger::command::<DomainCatalog>(after, &json(self))
     }
 }
 
@@ -81,8 +81,8 @@ impl Change {
 ///
 /// # Errors
 /// The record is damaged, or has a newer version.
-pub fn salt_in(record: Option<&Record>) -> Result<u64, Flaw> {
-    record.map_or(Ok(0), |record| Change::read(&record.value)?.salt.ok_or(Flaw::Damaged))
+pub fn decode_salt(record: Option<&StoredRecord>) -> Result<u64, DecodeError> {
+    record.map_or(Ok(0), |record| CatalogChange::decode(&record.value)?.salt.ok_or(DecodeError::Corrupt))
 }
 
 fn json(value: &impl Serialize) -> String {
@@ -91,18 +91,18 @@ fn json(value: &impl Serialize) -> String {
 
 /// The content of the catalog's entity.
 #[derive(Debug)]
-pub(crate) struct Catalog;
+pub(crate) struct DomainCatalog;
 
-impl Content for Catalog {
+impl LedgerContent for DomainCatalog {
     const ELEMENT: &str = "change";
-    const CHANGES_KEPT: u64 = 256;
-    type Change = Change;
+    const RETAINED_CHANGES_MAX: u64 = 256;
+    type Change = CatalogChange;
 
-    fn read(text: &str) -> Option<(Change, Bytes)> {
-        Some((Change::read(text.as_bytes()).ok()?, Bytes::copy_from_slice(text.as_bytes())))
+    fn decode(text: &str) -> Option<(CatalogChange, Bytes)> {
+        Some((CatalogChange::decode(text.as_bytes()).ok()?, Bytes::copy_from_slice(text.as_bytes())))
     }
 
-    fn write(change: Change, effects: &mut Effects) {
+    fn write(change: CatalogChange, effects: &mut Effects) {
         for record in &change.domains {
             effects.put(DOMAINS, record.domain.as_str(), json(record));
         }
@@ -113,7 +113,7 @@ impl Content for Catalog {
             }
         }
         if change.salt.is_some() {
-            effects.put(SALT.0, SALT.1, json(&Change::new(Vec::new(), change.salt)));
+            effects.put(SALT.0, SALT.1, json(&CatalogChange::new(Vec::new(), change.salt)));
         }
     }
 }

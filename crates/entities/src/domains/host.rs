@@ -1,16 +1,16 @@
 //! A host: a domain with accounts, and the domains of its services.
 
-use super::{DomainRecord, Profile, State};
+use super::{DomainRecord, DomainState, HostProfile};
 use std::sync::Arc;
 
 /// The beginning of the domain of a host's upload service.
-pub(super) const UPLOADS: &str = "upload.";
+pub(super) const UPLOAD_PREFIX: &str = "upload.";
 /// The tenant of the hosts in the configuration.
-pub const OPERATOR: &str = "operator";
+pub const OPERATOR_TENANT: &str = "operator";
 
 /// A host. All domains are prepared (RFC 7622 3.2).
 #[derive(Clone, Debug)]
-pub struct Host {
+pub struct VirtualHost {
     /// The domain of its accounts.
     pub domain: Arc<str>,
     /// The domain of its room service, if its profile has one.
@@ -19,53 +19,70 @@ pub struct Host {
     pub nodes: Arc<str>,
     /// The name of its tenant. Without one, the host is a tenant by itself.
     pub tenant: Option<Box<str>>,
-    /// Its state. It is never [`State::Removed`].
-    pub state: State,
-    pub(super) settings: Settings,
+    /// Its state. It is never [`DomainState::Removed`].
+    pub state: DomainState,
+    pub(super) settings: ProfileSource,
 }
 
 /// Where the settings of a host are.
 #[derive(Clone, Debug)]
-pub(super) enum Settings {
+pub(super) enum ProfileSource {
     /// A listed host has its own.
-    Own(Arc<Profile>),
+    Own(Arc<HostProfile>),
     /// A stored host names a profile, so that a reload need not touch the host.
     Named(Box<str>),
 }
 
-impl Host {
+impl VirtualHost {
     /// A host of the configuration. Its services are at `rooms.` and `pubsub.`, followed by its domain.
-    pub fn new(domain: &str, profile: Profile) -> Self {
-        Self::with(domain, Some(OPERATOR), State::Open, Settings::Own(Arc::new(profile)))
+    pub fn new(domain: &str, profile: HostProfile) -> Self {
+        Self::with_profile_source(
+            domain,
+            Some(OPERATOR_TENANT),
+            DomainState::Open,
+            ProfileSource::Own(Arc::new(profile)),
+        )
     }
 
     /// A host of the catalog. Its services have the same domains.
-    pub fn stored(record: &DomainRecord) -> Self {
-        let settings = Settings::Named(record.profile.as_str().into());
-        Self::with(&record.domain, record.tenant.as_deref(), record.state, settings)
+    pub fn from_record(record: &DomainRecord) -> Self {
+        let profile_source = ProfileSource::Named(record.profile.as_str().into());
+        Self::with_profile_source(&record.domain, record.tenant.as_deref(), record.state, profile_source)
     }
 
-    fn with(domain: &str, tenant: Option<&str>, state: State, settings: Settings) -> Self {
+    fn with_profile_source(
+        domain: &str,
+        tenant: Option<&str>,
+        state: DomainState,
+        profile_source: ProfileSource,
+    ) -> Self {
         let (rooms, nodes) = (format!("rooms.{domain}").into(), format!("pubsub.{domain}").into());
-        Self { domain: domain.into(), rooms, nodes, tenant: tenant.map(Into::into), state, settings }
+        Self {
+            domain: domain.into(),
+            rooms,
+            nodes,
+            tenant: tenant.map(Into::into),
+            state,
+            settings: profile_source,
+        }
     }
 
     /// The name of a stored host's profile. `None` for a listed host.
     pub fn profile_name(&self) -> Option<&str> {
         match &self.settings {
-            Settings::Own(_) => None,
-            Settings::Named(name) => Some(name),
+            ProfileSource::Own(_) => None,
+            ProfileSource::Named(name) => Some(name),
         }
     }
 
     /// The domains of its accounts, rooms, nodes and uploads.
-    pub fn names(&self) -> [Arc<str>; 4] {
-        let uploads = format!("{UPLOADS}{}", self.domain).into();
+    pub fn domain_names(&self) -> [Arc<str>; 4] {
+        let uploads = format!("{UPLOAD_PREFIX}{}", self.domain).into();
         [Arc::clone(&self.domain), Arc::clone(&self.rooms), Arc::clone(&self.nodes), uploads]
     }
 
     /// True if both belong to one tenant.
-    pub(super) fn is_with(&self, other: &Self) -> bool {
+    pub(super) fn is_same_tenant(&self, other: &Self) -> bool {
         self.domain == other.domain || self.tenant.is_some() && self.tenant == other.tenant
     }
 }

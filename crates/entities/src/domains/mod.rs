@@ -1,7 +1,7 @@
-//! The domains that this server serves. All parts of the server find them in one table, [`Domains`].
+//! The domains that this server serves. All parts of the server find them in one table, [`DomainTable`].
 //!
 //! A *host* is a domain with accounts. It has further domains for its rooms, nodes and uploads. Its settings are a
-//! [`Profile`]. A host is *listed* in the configuration, or it is *stored* in the [`catalog`], and names a profile of
+//! [`HostProfile`]. A host is *listed* in the configuration, or it is *stored* in the [`catalog`], and names a profile of
 //! the configuration. `docs/decisions/0028-domains.md` gives the reasons.
 
 mod access;
@@ -14,8 +14,8 @@ mod rules;
 mod table;
 
 pub(crate) use access::closed_error;
-pub use host::{Host, OPERATOR};
-pub use profile::{Archive, Profile, RoomCreators, UploadLimits};
-pub use record::{DomainRecord, RemovalStep, State};
-pub use rules::Rules;
-pub use table::{Domains, Role, Served};
+pub use host::{OPERATOR_TENANT, VirtualHost};
+pub use profile::{ArchiveRetention, HostProfile, RoomCreators, UploadLimits};
+pub use record::{DomainRecord, DomainState, RemovalStep};
+pub use rules::HostRules;
+pub use table::{DomainRole, DomainTable, ServedDomain};

@@ -2,12 +2,12 @@
 
 /// The settings that a host can share with others.
 #[derive(Clone, Debug)]
-pub struct Profile {
+pub struct HostProfile {
     /// True if a message is on disk before it is acknowledged. If not, messages are only in memory, as in other
     /// servers, and only those for people who are offline are stored.
     pub keep: bool,
     /// The archive setting: if clients can read old messages, and how long those are kept.
-    pub archive: Archive,
+    pub archive: ArchiveRetention,
     /// Contact addresses for abuse, support and so on (XEP-0157): each field with its addresses.
     pub contacts: Vec<(String, Vec<String>)>,
     /// True if accounts may be made in-band (XEP-0077).
@@ -33,11 +33,11 @@ pub struct Profile {
 }
 
 /// A host that stores messages, and has rooms and nodes. Everything else is off.
-impl Default for Profile {
+impl Default for HostProfile {
     fn default() -> Self {
         Self {
             keep: true,
-            archive: Archive::Off,
+            archive: ArchiveRetention::Off,
             contacts: Vec::new(),
             registration: false,
             users_invite: false,
@@ -53,16 +53,16 @@ impl Default for Profile {
     }
 }
 
-impl Profile {
+impl HostProfile {
     /// True if messages are archived. This needs `keep`.
     pub fn has_archive(&self) -> bool {
-        self.keep && self.archive != Archive::Off
+        self.keep && self.archive != ArchiveRetention::Off
     }
 }
 
 /// The treatment of a message after all recipients have it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Archive {
+pub enum ArchiveRetention {
     /// It is removed.
     #[default]
     Off,

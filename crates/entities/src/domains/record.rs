@@ -2,12 +2,12 @@
 
 use crate::stored;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Flaw, Record};
+use stentor_engine::{DecodeError, StoredRecord};
 
 /// The state of a domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum State {
+pub enum DomainState {
     /// Some members may not know it yet. No client and no other server can use it. Entities treat it as open, since
     /// another member may already know that it is.
     Adding,
@@ -21,9 +21,9 @@ pub enum State {
     Removed,
 }
 
-impl State {
+impl DomainState {
     /// True if a member has to bring the domain to the next state.
-    pub fn is_passing(self) -> bool {
+    pub fn is_transitional(self) -> bool {
         matches!(self, Self::Adding | Self::Removing(_))
     }
 
@@ -59,7 +59,7 @@ pub struct DomainRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// Its state.
-    pub state: State,
+    pub state: DomainState,
     /// When the domain was last removed, in milliseconds since 1970 UTC. Files from before belong to nobody.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<u64>,
@@ -69,14 +69,14 @@ impl DomainRecord {
     /// A domain that is being added.
     pub fn new(domain: &str, profile: &str, tenant: Option<&str>) -> Self {
         let (domain, profile, tenant) = (domain.to_owned(), profile.to_owned(), tenant.map(str::to_owned));
-        Self { v: 1, domain, profile, tenant, state: State::Adding, removed_at: None }
+        Self { v: 1, domain, profile, tenant, state: DomainState::Adding, removed_at: None }
     }
 
     /// Decodes a record of the catalog.
     ///
     /// # Errors
     /// The record is damaged, or has a newer version.
-    pub fn read(record: &Record) -> Result<Self, Flaw> {
-        stored::checked(&record.value)
+    pub fn decode(record: &StoredRecord) -> Result<Self, DecodeError> {
+        stored::decode_checked(&record.value)
     }
 }

@@ -6,16 +6,16 @@ use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Flaw, Record};
-use stentor_xmpp::{IqType, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_engine::{DecodeError, StoredRecord};
+use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// The rules of one host, or of all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rules {
+pub struct HostRules {
     v: u8,
-    /// The domain of the host, or [`Rules::ALL`].
+    /// The domain of the host, or [`HostRules::ALL`].
     pub host: String,
-    /// See [`crate::chores::room_defaults`]. Only a host has them.
+    /// See [`crate::admin_tasks::room_defaults`]. Only a host has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub room_defaults: BTreeMap<String, String>,
     /// The message that each new account gets. Only a host has one. It needs format level 3.
@@ -24,10 +24,10 @@ pub struct Rules {
     /// The bare addresses whose stanzas are refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
-    /// The other servers that are blocked. Only [`Rules::ALL`] has them.
+    /// The other servers that are blocked. Only [`HostRules::ALL`] has them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub blocked: BTreeSet<String>,
-    /// The entries of each block list, as [`Rules::entry`] writes them. Only [`Rules::LISTS`] has them.
+    /// The entries of each block list, as [`HostRules::block_list_entry`] writes them. Only [`HostRules::LISTS`] has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: BTreeMap<String, BTreeSet<u64>>,
     /// When the lists last changed, in milliseconds since 1970 UTC.
@@ -39,11 +39,11 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-fn beginning(hash: &[u8]) -> u64 {
+fn hash_prefix(hash: &[u8]) -> u64 {
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
-impl Rules {
+impl HostRules {
     /// Stands for all hosts.
     pub const ALL: &str = "*";
 
@@ -52,13 +52,13 @@ impl Rules {
 
     /// The entry for the id of a block list's item. That is the SHA-256 of an address or a domain, or a domain itself.
     /// Eight bytes of the hash are kept: among 100,000 entries, one address in 10^14 meets another's.
-    pub fn entry(id: &str) -> u64 {
+    pub fn block_list_entry(id: &str) -> u64 {
         let hash = data_encoding::HEXLOWER_PERMISSIVE.decode(id.as_bytes()).ok().filter(|it| it.len() == 32);
-        beginning(&hash.unwrap_or_else(|| Sha256::digest(id.to_lowercase()).to_vec()))
+        hash_prefix(&hash.unwrap_or_else(|| Sha256::digest(id.to_lowercase()).to_vec()))
     }
 
     /// No rules for this host.
-    pub fn none(host: &str) -> Self {
+    pub fn empty(host: &str) -> Self {
         Self { v: 1, host: host.to_owned(), ..Self::default() }
     }
 
@@ -75,21 +75,21 @@ impl Rules {
     ///
     /// # Errors
     /// The record is damaged, or has a newer version.
-    pub fn read(record: &Record) -> Result<Self, Flaw> {
-        stored::checked(&record.value)
+    pub fn decode(record: &StoredRecord) -> Result<Self, DecodeError> {
+        stored::decode_checked(&record.value)
     }
 }
 
 impl Hosts {
     /// The rules with the block lists, if there are any.
-    pub fn block_lists(&self) -> Option<&Rules> {
-        self.domains.rules(Rules::LISTS)
+    pub fn block_lists(&self) -> Option<&HostRules> {
+        self.domains.rules(HostRules::LISTS)
     }
 
     /// The name of a block list that has this person, or the person's domain.
-    pub fn list_with(&self, who: &Jid) -> Option<&str> {
+    pub fn find_block_list(&self, who: &Jid) -> Option<&str> {
         let lists = &self.block_lists()?.lists;
-        let entries = [who.bare(), who.domain()].map(|text| beginning(&Sha256::digest(text)));
+        let entries = [who.bare(), who.domain()].map(|text| hash_prefix(&Sha256::digest(text)));
         lists
             .iter()
             .find(|(_, list)| entries.iter().any(|it| list.contains(it)))
@@ -99,16 +99,16 @@ impl Hosts {
     /// True if the sender is banned at the host of this domain.
     pub fn is_banned(&self, sender: &str, domain: &str) -> bool {
         let bans = |host: &str| self.domains.rules(host).is_some_and(|rules| rules.banned.contains(sender));
-        bans(Rules::ALL) || self.domains.find(domain).is_some_and(|served| bans(&served.host.domain))
+        bans(HostRules::ALL) || self.domains.find(domain).is_some_and(|served| bans(&served.host.domain))
     }
 
     /// True if a stanza would show a banned address of another server what somebody here does: presence, or a
     /// notification. Farewells pass, so that it does not see him online for ever.
-    pub(crate) fn informs_banned(&self, stanza: &Stanza) -> bool {
+    pub(crate) fn leaks_to_banned(&self, stanza: &Stanza) -> bool {
         let is_news = match stanza.kind() {
-            Kind::Message => stanza.has_child("event", ns::PUBSUB_EVENT),
-            Kind::Presence => stanza.presence_type() == PresenceType::Available,
-            Kind::Iq => false,
+            StanzaKind::Message => stanza.has_child("event", ns::PUBSUB_EVENT),
+            StanzaKind::Presence => stanza.presence_type() == PresenceType::Available,
+            StanzaKind::Iq => false,
         };
         is_news
             && stanza
@@ -118,20 +118,20 @@ impl Hosts {
     }
 
     /// True if a ban stops a stanza of an account on its way to another domain of this server.
-    pub(crate) fn crosses_ban(&self, stanza: &Stanza) -> bool {
+    pub(crate) fn is_blocked_by_ban(&self, stanza: &Stanza) -> bool {
         let leaves = stanza.from().zip(stanza.to()).is_some_and(|(from, to)| {
             from.domain() != to.domain() && self.domains.find(to.domain()).is_some()
         });
-        leaves && (self.is_of_banned(stanza) || self.informs_banned(stanza))
+        leaves && (self.is_from_banned(stanza) || self.leaks_to_banned(stanza))
     }
 
     /// True if a stanza from another server is refused because of a ban. Answers and farewells pass, so that nothing
     /// here waits for them.
-    pub(crate) fn is_of_banned(&self, stanza: &Stanza) -> bool {
+    pub(crate) fn is_from_banned(&self, stanza: &Stanza) -> bool {
         let begins_something = || match stanza.kind() {
-            Kind::Message => !stanza.is_error(),
-            Kind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
-            Kind::Presence => {
+            StanzaKind::Message => !stanza.is_error(),
+            StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
+            StanzaKind::Presence => {
                 matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Subscribe)
             }
         };

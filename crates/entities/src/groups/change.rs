@@ -1,27 +1,27 @@
 //! The request that changes a group, and its answer.
 
-use crate::protocol::Internal;
+use crate::protocol::InternalElement;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Command, Reply};
+use stentor_engine::{CommandReply, EntityCommand};
 
 /// A request to the groups of a host. It is applied whole or not at all.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Change {
+pub struct GroupChange {
     /// The group's id, a prepared localpart.
     pub id: String,
     /// True if a directory asks. It can change only its own groups, and nobody else can change those.
     pub is_directory: bool,
-    /// [`super::Head::created`] of the group that is meant. Without it, any group with the id is.
+    /// [`super::GroupRecord::created`] of the group that is meant. Without it, any group with the id is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
     /// The change itself.
-    pub edit: Edit,
+    pub edit: GroupEdit,
 }
 
 /// The ways to change a group.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Edit {
+pub enum GroupEdit {
     /// Creates the group, or gives it exactly these properties and members.
     Put {
         /// The name that people see.
@@ -29,12 +29,12 @@ pub enum Edit {
         /// True if it has a room.
         has_room: bool,
         /// All members.
-        members: Vec<Person>,
+        members: Vec<NewGroupMember>,
         /// True if the group must not exist yet.
         is_new: bool,
         /// Set if an import asks.
-        imported: Option<super::Imported>,
-        /// See [`super::Head::entry`].
+        imported: Option<super::GroupImport>,
+        /// See [`super::GroupRecord::entry`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         entry: Option<String>,
     },
@@ -46,7 +46,7 @@ pub enum Edit {
         has_room: Option<bool>,
     },
     /// Adds members. One who is a member already is told again, and keeps its name unless it gets one.
-    Add(Vec<Person>),
+    Add(Vec<NewGroupMember>),
     /// Removes the members with these localparts.
     Remove(Vec<String>),
     /// Deletes the group.
@@ -55,19 +55,19 @@ pub enum Edit {
 
 /// An account that becomes a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Person {
+pub struct NewGroupMember {
     /// Its localpart.
     pub local: String,
-    /// When it was created: see [`super::created_in`].
+    /// When it was created: see [`super::account_created_at`].
     pub created: u64,
     /// The name under which the others see it.
     pub name: Option<String>,
 }
 
-/// The answer to a [`Change`].
+/// The answer to a [`GroupChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Verdict {
+pub enum GroupChangeOutcome {
     /// The change is on disk. The group has so many members now.
     Stored(usize),
     /// There is no such group.
@@ -80,17 +80,17 @@ pub enum Verdict {
     TooLarge,
 }
 
-impl Change {
+impl GroupChange {
     /// The command for the entity of [`super::key`].
-    pub fn command(&self) -> Command {
-        Command::Request(self.to_iq())
+    pub fn command(&self) -> EntityCommand {
+        EntityCommand::Request(self.to_iq())
     }
 }
 
-impl Verdict {
+impl GroupChangeOutcome {
     /// The verdict in the entity's reply. `None` if the entity has failed.
-    pub fn of(reply: &Reply) -> Option<Self> {
-        let Reply::Answer(answer) = reply else { return None };
-        Self::within(answer)
+    pub fn from_reply(reply: &CommandReply) -> Option<Self> {
+        let CommandReply::Response(answer) = reply else { return None };
+        Self::from_stanza(answer)
     }
 }

@@ -1,272 +1,290 @@
 //! The entity with the groups of a host. It loads only the groups that it changes.
 //!
 //! Its log has one entry, whose id is the version of the last change. The entry also makes a start or a takeover load
-//! the entity, unless the record [`QUIET`] says that all changes are confirmed.
+//! the entity, unless the record [`IDLE_RECORD`] says that all changes are confirmed.
 
-use super::change::{Change, Verdict};
-use super::delivery::{REPEAT_AFTER, Sender};
-use super::group::Group;
-use super::records::{BUSY, Stored};
-use crate::protocol::Internal;
-use crate::protocol::groups::{Removed, RoomLoss, RoomUpdated, Updated};
-use crate::protocol::operators::Erase;
-use crate::state::Questions;
+use super::change::{GroupChange, GroupChangeOutcome};
+use super::delivery::{RETRY_TIMEOUT, UpdateContext};
+use super::group::LoadedGroup;
+use super::records::{PENDING_GROUPS, StoredGroup};
+use crate::protocol::InternalElement;
+use crate::protocol::groups::{GroupMemberRemoval, GroupRoomLoss, GroupRoomUpdateAck, GroupUpdateAck};
+use crate::protocol::operators::EraseEntity;
+use crate::state::PendingQueries;
 use crate::stored::ROWS_MAX;
 use crate::{Hosts, erasure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{Append, Ask, Command, Confirm, Effects, Entity, Epoch, Event, Forward, ForwardName};
-use stentor_engine::{Key, LOG, LogId, Now, Outcome, QUIET, Query, Reply, Rows, Write};
+use stentor_engine::{
+    CommandReply, EntityKey, ForwardOutcome, IDLE_RECORD, LOG, LogId, Now, QueryResult, StoreQuery,
+    StoreWrite,
+};
+use stentor_engine::{
+    Effects, Entity, EntityCommand, EntityEvent, Epoch, ForwardConfirmation, ForwardId, ForwardedStanza,
+    LogAppend, RequestId,
+};
 use stentor_xmpp::Stanza;
 
 /// Updates of all groups that are under way at a time.
-const UNDER_WAY_MAX: usize = 32;
+const IN_FLIGHT_MAX: usize = 32;
 /// Tasks that wait for their groups to be loaded. Further requests fail, and mail comes again.
-const WAITING_MAX: usize = 4_096;
+const QUEUED_MAX: usize = 4_096;
 
 /// Something that needs its group in memory.
 #[derive(Debug)]
-enum Task {
-    Change(Ask, Change),
+enum GroupTask {
+    Change(RequestId, GroupChange),
     /// The account that sent this mail was removed. It was created at this time.
-    Removed(ForwardName, u64),
+    Removed(ForwardId, u64),
     /// The room that sent this mail has lost the member with this localpart, or has ended.
-    RoomLoss(ForwardName, Option<String>),
+    RoomLoss(ForwardId, Option<String>),
     /// The group has unconfirmed changes from before the entity was loaded.
     Resume,
 }
 
 #[derive(Debug)]
-pub(crate) struct Groups {
-    key: Key,
+pub(crate) struct GroupService {
+    key: EntityKey,
     hosts: Arc<Hosts>,
     version: u64,
     is_readable: bool,
-    /// The ids in [`BUSY`].
+    /// The ids in [`PENDING_GROUPS`].
     busy: BTreeSet<String>,
-    open: BTreeMap<String, Group>,
+    cached: BTreeMap<String, LoadedGroup>,
     /// The groups that are being loaded, each with its tasks.
-    loading: BTreeMap<String, Vec<Task>>,
-    waiting: usize,
-    questions: Questions<String>,
-    is_timed: bool,
+    loading: BTreeMap<String, Vec<GroupTask>>,
+    queued_count: usize,
+    queries: PendingQueries<String>,
+    is_timer_set: bool,
 }
 
-impl Groups {
-    fn begin(&mut self, id: String, task: Task, effects: &mut Effects) {
-        if self.open.contains_key(&id) {
-            return self.carry_out(&id, task, effects);
-        } else if self.waiting >= WAITING_MAX {
-            return give_up(task, effects);
+impl GroupService {
+    fn start_task(&mut self, id: String, task: GroupTask, effects: &mut Effects) {
+        if self.cached.contains_key(&id) {
+            return self.run_task(&id, task, effects);
+        } else if self.queued_count >= QUEUED_MAX {
+            return abort_task(task, effects);
         }
-        self.waiting += 1;
+        self.queued_count += 1;
         let tasks = self.loading.entry(id).or_insert_with_key(|id| {
-            self.questions.ask(id.clone(), Stored::queries(id), effects);
+            self.queries.query(id.clone(), StoredGroup::queries(id), effects);
             Vec::new()
         });
         tasks.push(task);
     }
 
-    fn found(&mut self, question: u64, rows: &[Rows], effects: &mut Effects) {
-        let Some((id, tasks)) =
-            self.questions.answered(question).and_then(|id| self.loading.remove_entry(&id))
+    fn on_query_result(&mut self, token: u64, query_result: &[QueryResult], effects: &mut Effects) {
+        let Some((id, tasks)) = self.queries.complete(token).and_then(|id| self.loading.remove_entry(&id))
         else {
             return;
         };
-        self.waiting -= tasks.len();
-        let Some(stored) = Stored::read(rows) else {
-            return tasks.into_iter().for_each(|task| give_up(task, effects));
+        self.queued_count -= tasks.len();
+        let Some(stored) = StoredGroup::from_rows(query_result) else {
+            return tasks.into_iter().for_each(|task| abort_task(task, effects));
         };
-        self.open.insert(id.clone(), Group::new(id.clone(), stored));
-        tasks.into_iter().for_each(|task| self.carry_out(&id, task, effects));
+        self.cached.insert(id.clone(), LoadedGroup::new(id.clone(), stored));
+        tasks.into_iter().for_each(|task| self.run_task(&id, task, effects));
     }
 
-    fn carry_out(&mut self, id: &str, task: Task, effects: &mut Effects) {
+    fn run_task(&mut self, id: &str, task: GroupTask, effects: &mut Effects) {
         match task {
-            Task::Change(ask, change) => {
-                let (mut verdict, level) = (Verdict::NotFound, self.hosts.level);
-                self.change(id, effects, |group, next, effects| {
-                    if let Some(refusal) = group.refusal(&change) {
-                        verdict = refusal;
+            GroupTask::Change(ask, change) => {
+                let (mut outcome, level) = (GroupChangeOutcome::NotFound, self.hosts.level);
+                self.modify_group(id, effects, |group, next, effects| {
+                    if let Some(refusal) = group.rejection(&change) {
+                        outcome = refusal;
                         return false;
                     }
                     let mut draft = group.draft(next);
                     draft.apply(change, level);
                     let is_changed = draft.finish(effects);
-                    verdict = Verdict::Stored(group.stored.head.size);
+                    outcome = GroupChangeOutcome::Stored(group.stored.head.size);
                     is_changed
                 });
-                effects.reply(ask, Reply::Answer(verdict.to_iq()));
+                effects.reply(ask, CommandReply::Response(outcome.to_iq()));
             }
-            Task::Removed(name, created) => {
+            GroupTask::Removed(name, created) => {
                 let local = name.sender.jid().local().unwrap_or_default();
-                self.change(id, effects, |group, next, effects| {
+                self.modify_group(id, effects, |group, next, effects| {
                     group.stored.member(local).is_some_and(|member| member.created == created) && {
                         let mut draft = group.draft(next);
-                        draft.leave(local);
+                        draft.remove_member(local);
                         draft.finish(effects)
                     }
                 });
                 self.confirm(name, effects);
             }
-            Task::RoomLoss(name, local) => {
-                self.change(id, effects, |group, next, effects| {
+            GroupTask::RoomLoss(name, local) => {
+                self.modify_group(id, effects, |group, next, effects| {
                     let mut draft = group.draft(next);
                     draft.restore_room(local);
                     draft.finish(effects)
                 });
                 self.confirm(name, effects);
             }
-            Task::Resume => {}
+            GroupTask::Resume => {}
         }
     }
 
     /// Calls `edit` with a group that is in memory, and with the next version. It returns true if it has used that.
-    fn change(
+    fn modify_group(
         &mut self,
         id: &str,
         effects: &mut Effects,
-        edit: impl FnOnce(&mut Group, u64, &mut Effects) -> bool,
+        edit: impl FnOnce(&mut LoadedGroup, u64, &mut Effects) -> bool,
     ) {
-        if !self.open.get_mut(id).is_some_and(|group| edit(group, self.version + 1, effects)) {
+        if !self.cached.get_mut(id).is_some_and(|group| edit(group, self.version + 1, effects)) {
             return;
         }
-        effects.append(Append { id: LogId(self.version + 1), contact: None, value: "{\"v\":1}".into() });
+        effects.append(LogAppend { id: LogId(self.version + 1), contact: None, value: "{\"v\":1}".into() });
         effects.remove(LogId(self.version));
         self.version += 1;
         if self.busy.is_empty() {
-            effects.delete(LOG, QUIET);
+            effects.delete(LOG, IDLE_RECORD);
         }
         if self.busy.insert(id.to_owned()) {
-            effects.put(BUSY, id, "");
+            effects.put(PENDING_GROUPS, id, "");
         }
     }
 
     /// Mail from a removed account or a room does no harm twice, so no sender is remembered.
-    fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        if let Some(Removed { id, created }) = Removed::within(&forward.stanza) {
-            self.begin(id, Task::Removed(forward.name, created), effects);
-        } else if let Some(RoomLoss { id, local }) = RoomLoss::within(&forward.stanza) {
-            self.begin(id, Task::RoomLoss(forward.name, local), effects);
+    fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
+        if let Some(GroupMemberRemoval { id, created }) = GroupMemberRemoval::from_stanza(&stanza.stanza) {
+            self.start_task(id, GroupTask::Removed(stanza.name, created), effects);
+        } else if let Some(GroupRoomLoss { id, local }) = GroupRoomLoss::from_stanza(&stanza.stanza) {
+            self.start_task(id, GroupTask::RoomLoss(stanza.name, local), effects);
         } else {
-            self.confirm(forward.name, effects);
+            self.confirm(stanza.name, effects);
         }
     }
 
-    fn confirm(&self, name: ForwardName, effects: &mut Effects) {
-        let confirm = Confirm { id: name.id, target: self.key.clone(), outcome: Outcome::Accepted };
-        effects.send(name.sender, Event::Confirm(confirm));
+    fn confirm(&self, name: ForwardId, effects: &mut Effects) {
+        let confirmation =
+            ForwardConfirmation { id: name.id, target: self.key.clone(), outcome: ForwardOutcome::Accepted };
+        effects.send(name.sender, EntityEvent::Confirm(confirmation));
     }
 
-    fn answered(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        if let Some(answer) = Updated::within(stanza) {
-            self.change(&answer.id, effects, |group, next, effects| {
-                group.account_answered(&answer, next, effects)
+    fn handle_response(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        if let Some(answer) = GroupUpdateAck::from_stanza(stanza) {
+            self.modify_group(&answer.id, effects, |group, next, effects| {
+                group.on_account_response(&answer, next, effects)
             });
-        } else if let Some(answer) = RoomUpdated::within(stanza) {
-            self.change(&answer.id, effects, |group, next, effects| {
-                group.room_answered(&answer, next, effects)
+        } else if let Some(answer) = GroupRoomUpdateAck::from_stanza(stanza) {
+            self.modify_group(&answer.id, effects, |group, next, effects| {
+                group.on_room_response(&answer, next, effects)
             });
         }
     }
 
-    fn command(&mut self, ask: Ask, command: Command, effects: &mut Effects) {
+    fn handle_command(&mut self, request_id: RequestId, command: EntityCommand, effects: &mut Effects) {
         let host = self.key.jid().domain();
         let reply = match command {
-            Command::Request(request) if Erase::is_in(&request) => {
-                erasure::answer(&self.hosts, host, &request, effects).unwrap_or_else(|| self.erase(effects))
+            EntityCommand::Request(request) if EraseEntity::is_in(&request) => {
+                erasure::handle_request(&self.hosts, host, &request, effects)
+                    .unwrap_or_else(|| self.erase(effects))
             }
-            Command::Request(request) => match Change::within(&request) {
+            EntityCommand::Request(request) => match GroupChange::from_stanza(&request) {
                 Some(change) if !self.hosts.is_closed(host) => {
-                    return self.begin(change.id.clone(), Task::Change(ask, change), effects);
+                    return self.start_task(
+                        change.id.clone(),
+                        GroupTask::Change(request_id, change),
+                        effects,
+                    );
                 }
-                _ => Reply::Failed,
+                _ => CommandReply::Failed,
             },
-            Command::Settle => Reply::Done,
-            _ => Reply::NotFound,
+            EntityCommand::Flush => CommandReply::Done,
+            _ => CommandReply::NotFound,
         };
-        effects.reply(ask, reply);
+        effects.reply(request_id, reply);
     }
 
     /// The host is removed. Its accounts and rooms are erased already, so nobody remembers a version.
-    fn erase(&mut self, effects: &mut Effects) -> Reply {
-        effects.write(Write::Erase);
-        self.give_up_all(effects);
-        (self.version, self.busy, self.open) = Default::default();
-        Reply::Done
+    fn erase(&mut self, effects: &mut Effects) -> CommandReply {
+        effects.write(StoreWrite::Erase);
+        self.abort_all(effects);
+        (self.version, self.busy, self.cached) = Default::default();
+        CommandReply::Done
     }
 
-    fn give_up_all(&mut self, effects: &mut Effects) {
-        self.waiting = 0;
+    fn abort_all(&mut self, effects: &mut Effects) {
+        self.queued_count = 0;
         let tasks = std::mem::take(&mut self.loading).into_values().flatten();
-        tasks.for_each(|task| give_up(task, effects));
+        tasks.for_each(|task| abort_task(task, effects));
     }
 
     /// Repeats what had no answer, and frees the memory of groups without work.
     fn tick(&mut self, now: Now, effects: &mut Effects) {
-        self.open.retain(|id, _| self.busy.contains(id));
-        self.open.values_mut().for_each(|group| group.due.expire(now));
+        self.cached.retain(|id, _| self.busy.contains(id));
+        self.cached.values_mut().for_each(|group| group.pending.expire(now));
         let absent =
-            self.busy.iter().filter(|id| !self.open.contains_key(*id) && !self.loading.contains_key(*id));
+            self.busy.iter().filter(|id| !self.cached.contains_key(*id) && !self.loading.contains_key(*id));
         for id in absent.cloned().collect::<Vec<_>>() {
-            self.begin(id, Task::Resume, effects);
+            self.start_task(id, GroupTask::Resume, effects);
         }
     }
 
     /// Runs after each event. It sends the next updates, and settles the groups that need no more.
     fn advance(&mut self, now: Now, effects: &mut Effects) {
         let host = self.key.jid().domain();
-        let sender = Sender { now, version: self.version, host, rooms: self.hosts.rooms_of(host) };
-        let most = if self.hosts.is_closed(host) { 0 } else { UNDER_WAY_MAX };
-        let mut under_way: usize = self.open.values().map(|group| group.due.under_way()).sum();
-        for group in self.open.values_mut() {
-            if under_way < most {
-                let before = group.due.under_way();
-                group.send(sender, most - under_way, effects);
-                under_way += group.due.under_way() - before;
+        let update_context =
+            UpdateContext { now, version: self.version, host, rooms: self.hosts.muc_domain(host) };
+        let most = if self.hosts.is_closed(host) { 0 } else { IN_FLIGHT_MAX };
+        let mut in_flight: usize = self.cached.values().map(|group| group.pending.in_flight_count()).sum();
+        for group in self.cached.values_mut() {
+            if in_flight < most {
+                let before = group.pending.in_flight_count();
+                group.send_updates(update_context, most - in_flight, effects);
+                in_flight += group.pending.in_flight_count() - before;
             }
-            if group.due.is_empty() && self.busy.remove(&group.id) {
+            if group.pending.is_empty() && self.busy.remove(&group.id) {
                 group.settle(self.version, effects);
-                effects.delete(BUSY, &*group.id);
+                effects.delete(PENDING_GROUPS, &*group.id);
                 if self.busy.is_empty() {
-                    effects.put(LOG, QUIET, "{\"v\":1}");
+                    effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
                 }
             }
         }
-        if !(self.is_timed || self.busy.is_empty() && self.open.is_empty()) {
-            self.is_timed = true;
-            effects.timer(REPEAT_AFTER, 0);
+        if !(self.is_timer_set || self.busy.is_empty() && self.cached.is_empty()) {
+            self.is_timer_set = true;
+            effects.set_timer(RETRY_TIMEOUT, 0);
         }
     }
 }
 
-fn give_up(task: Task, effects: &mut Effects) {
-    if let Task::Change(ask, _) = task {
-        effects.reply(ask, Reply::Failed);
+fn abort_task(task: GroupTask, effects: &mut Effects) {
+    if let GroupTask::Change(ask, _) = task {
+        effects.reply(ask, CommandReply::Failed);
     }
 }
 
-impl Entity for Groups {
+impl Entity for GroupService {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let groups = Self {
             key,
             hosts: Arc::clone(hosts),
             version: 0,
             is_readable: false,
             busy: BTreeSet::new(),
-            open: BTreeMap::new(),
+            cached: BTreeMap::new(),
             loading: BTreeMap::new(),
-            waiting: 0,
-            questions: Questions::default(),
-            is_timed: false,
+            queued_count: 0,
+            queries: PendingQueries::default(),
+            is_timer_set: false,
         };
-        (groups, vec![Query::Tail, Query::Records { collection: BUSY, after: None, limit: ROWS_MAX }])
+        (
+            groups,
+            vec![
+                StoreQuery::Tail,
+                StoreQuery::Records { collection: PENDING_GROUPS, after: None, limit: ROWS_MAX },
+            ],
+        )
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        if let [Rows::Tail(tail), Rows::Records(busy)] = &rows[..] {
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        if let [QueryResult::Tail(tail), QueryResult::Records(busy)] = &query_result[..] {
             (self.version, self.is_readable) = (tail.0, true);
             self.busy = busy.iter().map(|record| record.key.to_string()).collect();
             self.tick(now, effects);
@@ -274,17 +292,17 @@ impl Entity for Groups {
         }
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if !self.is_readable {
-            return self.hosts.decline(event, effects);
+            return self.hosts.reject_unavailable(event, effects);
         }
         match event {
-            Event::Command(ask, command) => self.command(ask, command, effects),
-            Event::Forward(forward) => self.forwarded(forward, effects),
-            Event::Relay(stanza) => self.answered(&stanza, effects),
-            Event::Rows(question, rows) => self.found(question, &rows, effects),
-            Event::Timer(_) => {
-                self.is_timed = false;
+            EntityEvent::Command(ask, command) => self.handle_command(ask, command, effects),
+            EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
+            EntityEvent::Relay(stanza) => self.handle_response(&stanza, effects),
+            EntityEvent::Rows(token, rows) => self.on_query_result(token, &rows, effects),
+            EntityEvent::Timer(_) => {
+                self.is_timer_set = false;
                 self.tick(now, effects);
             }
             _ => {}
@@ -297,7 +315,7 @@ impl Entity for Groups {
     }
 
     fn abandon(mut self, effects: &mut Effects) {
-        self.give_up_all(effects);
+        self.abort_all(effects);
     }
 
     fn is_idle(&self) -> bool {
@@ -306,6 +324,6 @@ impl Entity for Groups {
 
     /// It is loaded by one question to the store, so it need not stay in memory.
     fn is_vacant(&self) -> bool {
-        self.is_idle() && self.open.is_empty()
+        self.is_idle() && self.cached.is_empty()
     }
 }

@@ -1,24 +1,24 @@
 //! One group in memory, and the rules for its changes.
 
-use super::change::{Change, Edit, Person, Verdict};
-use super::delivery::Due;
-use super::records::{HEADS, Head, Imported, MEMBERS, Member, Stored};
+use super::change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
+use super::delivery::PendingUpdates;
+use super::records::{GROUP_RECORDS, GroupImport, GroupRecord, MEMBERS, MemberRecord, StoredGroup};
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, FormatLevel};
 
 #[derive(Debug)]
-pub(super) struct Group {
+pub(super) struct LoadedGroup {
     pub id: String,
-    pub stored: Stored,
-    pub due: Due,
+    pub stored: StoredGroup,
+    pub pending: PendingUpdates,
 }
 
 /// A change under way.
-pub(super) struct Draft<'a> {
-    group: &'a mut Group,
-    before: Head,
+pub(super) struct GroupDraft<'a> {
+    group: &'a mut LoadedGroup,
+    before: GroupRecord,
     version: u64,
     /// The members whose records change.
     touched: BTreeSet<String>,
@@ -26,46 +26,46 @@ pub(super) struct Draft<'a> {
     is_list_changed: bool,
 }
 
-impl Group {
+impl LoadedGroup {
     /// A group as the store has it. Whatever is not known to be confirmed is due again.
-    pub(super) fn new(id: String, stored: Stored) -> Self {
-        Self { id, due: Due::of(&stored), stored }
+    pub(super) fn new(id: String, stored: StoredGroup) -> Self {
+        Self { id, pending: PendingUpdates::from_stored(&stored), stored }
     }
 
     /// Begins a change with this version.
-    pub(super) fn draft(&mut self, version: u64) -> Draft<'_> {
+    pub(super) fn draft(&mut self, version: u64) -> GroupDraft<'_> {
         let before = self.stored.head.clone();
-        Draft { group: self, before, version, touched: BTreeSet::new(), is_list_changed: false }
+        GroupDraft { group: self, before, version, touched: BTreeSet::new(), is_list_changed: false }
     }
 
     /// The reason for which a change is refused.
-    pub(super) fn refusal(&self, change: &Change) -> Option<Verdict> {
+    pub(super) fn rejection(&self, change: &GroupChange) -> Option<GroupChangeOutcome> {
         let head = &self.stored.head;
         let size = match &change.edit {
             _ if change.created.is_some_and(|meant| meant != head.created.unwrap_or(0)) => {
-                return Some(Verdict::NotFound);
+                return Some(GroupChangeOutcome::NotFound);
             }
-            Edit::Put { is_new: true, .. } if head.exists => return Some(Verdict::Exists),
+            GroupEdit::Put { is_new: true, .. } if head.exists => return Some(GroupChangeOutcome::Exists),
             _ if head.exists && head.is_directory != change.is_directory => {
-                return Some(Verdict::OtherSource);
+                return Some(GroupChangeOutcome::OtherSource);
             }
-            Edit::Put { members, .. } => locals(members).len(),
-            _ if !head.exists => return Some(Verdict::NotFound),
-            Edit::Add(people) => {
-                head.size + locals(people).iter().filter(|it| self.stored.member(it).is_none()).count()
+            GroupEdit::Put { members, .. } => localparts(members).len(),
+            _ if !head.exists => return Some(GroupChangeOutcome::NotFound),
+            GroupEdit::Add(users) => {
+                head.size + localparts(users).iter().filter(|it| self.stored.member(it).is_none()).count()
             }
-            Edit::Configure { .. } | Edit::Remove(_) | Edit::Delete => 0,
+            GroupEdit::Configure { .. } | GroupEdit::Remove(_) | GroupEdit::Delete => 0,
         };
-        (size > MEMBERS_MAX).then_some(Verdict::TooLarge)
+        (size > MEMBERS_MAX).then_some(GroupChangeOutcome::TooLarge)
     }
 
     pub(super) fn put_head(&self, effects: &mut Effects) {
-        effects.put(HEADS, &*self.id, stored::write(&self.stored.head));
+        effects.put(GROUP_RECORDS, &*self.id, stored::encode(&self.stored.head));
     }
 
     pub(super) fn put_member(&self, local: &str, effects: &mut Effects) {
         if let Some(member) = self.stored.members.get(local) {
-            effects.put(MEMBERS, format!("{} {local}", self.id), stored::write(member));
+            effects.put(MEMBERS, format!("{} {local}", self.id), stored::encode(member));
         }
     }
 
@@ -79,75 +79,75 @@ impl Group {
         if self.stored.head.exists || self.stored.head.entry.is_some() && self.stored.head.room_since != 0 {
             self.put_head(effects);
         } else {
-            self.stored.head = Head::default();
-            effects.delete(HEADS, &*self.id);
+            self.stored.head = GroupRecord::default();
+            effects.delete(GROUP_RECORDS, &*self.id);
         }
     }
 }
 
-fn locals(people: &[Person]) -> BTreeSet<&str> {
-    people.iter().map(|person| person.local.as_str()).collect()
+fn localparts(users: &[NewGroupMember]) -> BTreeSet<&str> {
+    users.iter().map(|user| user.local.as_str()).collect()
 }
 
-impl Draft<'_> {
-    /// Applies a change that is not [refused](Group::refusal).
-    pub(super) fn apply(&mut self, change: Change, level: FormatLevel) {
+impl GroupDraft<'_> {
+    /// Applies a change that is not [refused](LoadedGroup::rejection).
+    pub(super) fn apply(&mut self, change: GroupChange, level: FormatLevel) {
         let head = &mut self.group.stored.head;
-        if let Some(Imported::Renewable(known)) = &mut head.imported {
+        if let Some(GroupImport::Renewable(known)) = &mut head.imported {
             known.is_used = true;
         }
         match change.edit {
-            Edit::Put { name, has_room, members, imported, entry, .. } => {
-                let is_imported = imported.is_some();
-                if !head.goes_on_with(entry.as_deref()) {
+            GroupEdit::Put { name, has_room, members, imported: group_import, entry, .. } => {
+                let is_imported = group_import.is_some();
+                if !head.continues_with(entry.as_deref()) {
                     (head.created, head.room_since) = ((level >= FormatLevel::V3).then_some(self.version), 0);
                 }
                 if !head.exists || is_imported {
                     (head.v, head.exists, head.is_directory, head.imported) =
-                        (1, true, change.is_directory, imported);
+                        (1, true, change.is_directory, group_import);
                 }
                 (head.name, head.has_room, head.entry) = (name, has_room, entry);
-                self.keep_only(&locals(&members));
-                members.into_iter().for_each(|person| self.join(person, is_imported));
+                self.retain_members(&localparts(&members));
+                members.into_iter().for_each(|user| self.add_member(user, is_imported));
             }
-            Edit::Configure { name, has_room } => {
+            GroupEdit::Configure { name, has_room } => {
                 head.name = name.unwrap_or_else(|| head.name.clone());
                 head.has_room = has_room.unwrap_or(head.has_room);
                 if has_room == Some(true) {
-                    self.fill_room();
+                    self.resync_room();
                 }
             }
-            Edit::Add(people) => {
-                for mut person in people {
-                    let known =
-                        self.group.stored.member(&person.local).filter(|it| it.created == person.created);
-                    person.name = person.name.or_else(|| known?.name.clone());
-                    self.touched.insert(person.local.clone());
-                    self.join(person, false);
+            GroupEdit::Add(users) => {
+                for mut user in users {
+                    let known = self.group.stored.member(&user.local).filter(|it| it.created == user.created);
+                    user.name = user.name.or_else(|| known?.name.clone());
+                    self.touched.insert(user.local.clone());
+                    self.add_member(user, false);
                 }
             }
-            Edit::Remove(locals) => locals.iter().for_each(|local| self.leave(local)),
-            Edit::Delete => {
+            GroupEdit::Remove(locals) => locals.iter().for_each(|local| self.remove_member(local)),
+            GroupEdit::Delete => {
                 (head.exists, head.has_room) = (false, false);
-                self.keep_only(&BTreeSet::new());
+                self.retain_members(&BTreeSet::new());
             }
         }
     }
 
-    fn join(&mut self, person: Person, is_imported: bool) {
-        let Person { local, created, name } = person;
+    fn add_member(&mut self, user: NewGroupMember, is_imported: bool) {
+        let NewGroupMember { local, created, name } = user;
         let stored = &mut self.group.stored;
         if stored.member(&local).is_none_or(|member| (member.created, &member.name) != (created, &name)) {
-            stored
-                .members
-                .insert(local.clone(), Member { v: 1, created, name, is_imported, ..Member::default() });
+            stored.members.insert(
+                local.clone(),
+                MemberRecord { v: 1, created, name, is_imported, ..MemberRecord::default() },
+            );
             self.touched.insert(local);
             self.is_list_changed = true;
         }
     }
 
     /// Removes a member.
-    pub(super) fn leave(&mut self, local: &str) {
+    pub(super) fn remove_member(&mut self, local: &str) {
         if let Some(member) = self.group.stored.members.get_mut(local).filter(|member| !member.has_left) {
             member.has_left = true;
             self.touched.insert(local.to_owned());
@@ -155,14 +155,14 @@ impl Draft<'_> {
         }
     }
 
-    fn keep_only(&mut self, kept: &BTreeSet<&str>) {
+    fn retain_members(&mut self, kept: &BTreeSet<&str>) {
         let others =
             self.group.stored.members().map(|(local, _)| local).filter(|it| !kept.contains(it.as_str()));
-        others.cloned().collect::<Vec<_>>().iter().for_each(|local| self.leave(local));
+        others.cloned().collect::<Vec<_>>().iter().for_each(|local| self.remove_member(local));
     }
 
     /// Makes the room get all members.
-    pub(super) fn fill_room(&mut self) {
+    pub(super) fn resync_room(&mut self) {
         self.group.stored.head.room_changed = self.version;
     }
 
@@ -171,12 +171,12 @@ impl Draft<'_> {
         match local {
             _ if !self.group.stored.head.has_room => {}
             Some(local) => self.touched.extend(self.group.stored.member(&local).is_some().then_some(local)),
-            None => self.fill_room(),
+            None => self.resync_room(),
         }
     }
 
     /// The group's own record.
-    pub(super) fn head(&mut self) -> &mut Head {
+    pub(super) fn head(&mut self) -> &mut GroupRecord {
         &mut self.group.stored.head
     }
 
@@ -207,7 +207,7 @@ impl Draft<'_> {
             group.put_member(local, effects);
         }
         group.put_head(effects);
-        group.due.add(&group.stored, version);
+        group.pending.add_since(&group.stored, version);
         true
     }
 }

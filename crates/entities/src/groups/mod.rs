@@ -1,6 +1,6 @@
 //! Groups: accounts of one host that are on each other's rosters, and may have a room.
 //!
-//! One entity for each host stores its groups ([`records`]), and decides each [`Change`]. Then it tells the room and
+//! One entity for each host stores its groups ([`records`]), and decides each [`GroupChange`]. Then it tells the room and
 //! the accounts how the group is now (`protocol/groups.rs`). Every such message has a version, so it is safe to repeat, and an old
 //! one does no harm. Decision 0037 has the reasons.
 
@@ -10,14 +10,15 @@ mod entity;
 mod group;
 mod records;
 
-pub use change::{Change, Edit, Person, Verdict};
-pub(crate) use entity::Groups;
-pub(crate) use records::{BUSY, MEMBERS, ROOM_RECORD, RoomClaim};
+pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
+pub(crate) use entity::GroupService;
 pub use records::{
-    HEADS, Head, Imported, Member, Stored, account_query, created_in, is_room_free, room_queries,
+    GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, StoredGroup, account_created_at, account_query,
+    is_room_free, room_queries,
 };
+pub(crate) use records::{MEMBERS, PENDING_GROUPS, ROOM_RECORD, RoomClaim};
 
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xmpp::BareJid;
 
 /// Members up to which a group puts them on each other's rosters. That many make 249,500 items.
@@ -28,6 +29,8 @@ pub const MEMBERS_MAX: usize = 10_000;
 pub(crate) const LOCALPART: &str = "+groups";
 
 /// The entity with the groups of the host at which an address is.
-pub fn key(address: &BareJid) -> Key {
-    Key::Service(BareJid::new(Some(LOCALPART), address.domain()).unwrap_or_else(|_| address.to_domain()))
+pub fn key(address: &BareJid) -> EntityKey {
+    EntityKey::Service(
+        BareJid::new(Some(LOCALPART), address.domain()).unwrap_or_else(|_| address.to_domain()),
+    )
 }

@@ -11,30 +11,30 @@ use crate::user::collection::{ACCOUNT, STATE};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
-use stentor_engine::{Collection, Query, Rows};
+use stentor_engine::{Collection, QueryResult, StoreQuery};
 
 /// One record for each group, under its id.
-pub const HEADS: Collection = Collection("groups");
+pub const GROUP_RECORDS: Collection = Collection("groups");
 /// One record for each member, under the group's id, a space, and the account's localpart.
 pub(crate) const MEMBERS: Collection = Collection("members");
 /// An empty record for each group whose accounts or room have yet to confirm a change.
-pub(crate) const BUSY: Collection = Collection("busy");
+pub(crate) const PENDING_GROUPS: Collection = Collection("busy");
 /// The name of a room's [`RoomClaim`].
 pub(crate) const ROOM_RECORD: &str = "group";
 
 /// What a group keeps of its import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub enum Imported {
+pub enum GroupImport {
     /// The hash of the imported data.
     Hash(String),
     /// From format level 3 on: all that a second run needs. The revision is that hash. Any change here is a use.
-    Renewable(Box<stentor_transfer::Known>),
+    Renewable(Box<stentor_transfer::ImportedOwner>),
 }
 
 /// A group without its members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct GroupRecord {
     pub(super) v: u8,
     /// The name that people see.
     pub name: String,
@@ -48,7 +48,7 @@ pub struct Head {
     pub size: usize,
     /// The import that has made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub imported: Option<Imported>,
+    pub imported: Option<GroupImport>,
     /// The version that created it. It tells this group from others that had its id. `None` before format level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
@@ -65,14 +65,14 @@ pub struct Head {
     pub(super) settled: u64,
 }
 
-impl Head {
-    /// Decodes a record of [`HEADS`].
+impl GroupRecord {
+    /// Decodes a record of [`GROUP_RECORDS`].
     pub fn parse(value: &[u8]) -> Option<Self> {
-        stored::checked(value).ok()
+        stored::decode_checked(value).ok()
     }
 
     /// True if it exists, or if this entry of the directory brings it back. Otherwise its id goes to a new group.
-    pub fn goes_on_with(&self, entry: Option<&str>) -> bool {
+    pub fn continues_with(&self, entry: Option<&str>) -> bool {
         self.exists || entry.is_some() && self.entry.as_deref() == entry
     }
 
@@ -84,7 +84,7 @@ impl Head {
 
 /// A member of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberRecord {
     pub(super) v: u8,
     /// When the account was created. A later account with the same name is no member.
     pub created: u64,
@@ -106,46 +106,57 @@ pub struct Member {
 
 /// All records of a group.
 #[derive(Clone, Debug, Default)]
-pub struct Stored {
+pub struct StoredGroup {
     /// The default if there is no such group.
-    pub head: Head,
+    pub head: GroupRecord,
     /// By localpart.
-    pub(super) members: BTreeMap<String, Member>,
+    pub(super) members: BTreeMap<String, MemberRecord>,
 }
 
-impl Stored {
+impl StoredGroup {
     /// The questions to the store about the group with this id.
-    pub fn queries(id: &str) -> Vec<Query> {
+    pub fn queries(id: &str) -> Vec<StoreQuery> {
         let (after, before) = (Some(format!("{id} ").into()), Some(format!("{id}!").into()));
         vec![
-            Query::Record { collection: HEADS, key: id.into() },
-            Query::RecordsBetween { collection: MEMBERS, after, before, is_backward: false, limit: ROWS_MAX },
+            StoreQuery::Record { collection: GROUP_RECORDS, key: id.into() },
+            StoreQuery::RecordsBetween {
+                collection: MEMBERS,
+                after,
+                before,
+                is_backward: false,
+                limit: ROWS_MAX,
+            },
         ]
     }
 
     /// Reads the answers. `None` if the store has failed, or the group's own record cannot be read.
-    pub fn read(rows: &[Rows]) -> Option<Self> {
-        let [Rows::Record(head), Rows::Records(members)] = rows else { return None };
-        let head = head.as_ref().map_or_else(|| Some(Head::default()), |head| Head::parse(&head.value))?;
+    pub fn from_rows(query_result: &[QueryResult]) -> Option<Self> {
+        let [QueryResult::Record(group_record), QueryResult::Records(members)] = query_result else {
+            return None;
+        };
+        let group_record = group_record.as_ref().map_or_else(
+            || Some(GroupRecord::default()),
+            |group_record| GroupRecord::parse(&group_record.value),
+        )?;
         let members = members.iter().filter_map(|record| {
-            Some((record.key.split_once(' ')?.1.to_owned(), stored::checked(&record.value).ok()?))
+            Some((record.key.split_once(' ')?.1.to_owned(), stored::decode_checked(&record.value).ok()?))
         });
-        Some(Self { head, members: members.collect() })
+        Some(Self { head: group_record, members: members.collect() })
     }
 
     /// The members, by localpart.
-    pub fn members(&self) -> impl Iterator<Item = (&String, &Member)> {
+    pub fn members(&self) -> impl Iterator<Item = (&String, &MemberRecord)> {
         self.members.iter().filter(|(_, member)| !member.has_left)
     }
 
     /// The member with this localpart.
-    pub fn member(&self, local: &str) -> Option<&Member> {
+    pub fn member(&self, local: &str) -> Option<&MemberRecord> {
         self.members.get(local).filter(|member| !member.has_left)
     }
 
     /// The localparts of the accounts that the changes under way concern.
     pub fn pending(&self) -> impl Iterator<Item = &String> {
-        let is_pending = |member: &Member| self.head.changed.max(member.changed) > self.head.settled;
+        let is_pending = |member: &MemberRecord| self.head.changed.max(member.changed) > self.head.settled;
         self.members.iter().filter(move |(_, member)| is_pending(member)).map(|(local, _)| local)
     }
 }
@@ -165,34 +176,37 @@ pub(crate) struct RoomClaim {
 }
 
 impl RoomClaim {
-    /// False if the group with this [`Head::created`] is younger than the claim, which then is an earlier group's.
-    pub(crate) fn is_of(&self, created: Option<u64>) -> bool {
+    /// False if the group with this [`GroupRecord::created`] is younger than the claim, which then is an earlier group's.
+    pub(crate) fn belongs_to(&self, created: Option<u64>) -> bool {
         created.is_none_or(|created| created <= self.since)
     }
 }
 
 /// The questions to the store about a room, for [`is_room_free`].
-pub fn room_queries() -> Vec<Query> {
-    ["founded", ROOM_RECORD].map(|name| Query::Record { collection: ROOM, key: name.into() }).into()
+pub fn room_queries() -> Vec<StoreQuery> {
+    ["founded", ROOM_RECORD].map(|name| StoreQuery::Record { collection: ROOM, key: name.into() }).into()
 }
 
-/// True if the room does not exist, or belongs to the group with this [`Head::created`].
-pub fn is_room_free(rows: &[Rows], created: Option<u64>) -> bool {
-    let [Rows::Record(Some(_)), Rows::Record(claim)] = rows else { return true };
-    claim.as_ref().and_then(|it| stored::read::<RoomClaim>(&it.value)).is_some_and(|it| it.is_of(created))
+/// True if the room does not exist, or belongs to the group with this [`GroupRecord::created`].
+pub fn is_room_free(query_result: &[QueryResult], created: Option<u64>) -> bool {
+    let [QueryResult::Record(Some(_)), QueryResult::Record(claim)] = query_result else { return true };
+    claim
+        .as_ref()
+        .and_then(|it| stored::decode::<RoomClaim>(&it.value))
+        .is_some_and(|it| it.belongs_to(created))
 }
 
-/// The questions to the store about an account, for [`created_in`].
-pub fn account_query() -> Vec<Query> {
+/// The questions to the store about an account, for [`account_created_at`].
+pub fn account_query() -> Vec<StoreQuery> {
     vec![
-        Query::Record { collection: ACCOUNT, key: CREDENTIALS.into() },
-        Query::Record { collection: STATE, key: "created".into() },
+        StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() },
+        StoreQuery::Record { collection: STATE, key: "created".into() },
     ]
 }
 
 /// When the account was created, in milliseconds since 1970 UTC. `None` if there is no account.
-pub fn created_in(rows: &[Rows]) -> Option<u64> {
-    let [Rows::Record(Some(_)), Rows::Record(created)] = rows else { return None };
-    let at = || stored::read::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
+pub fn account_created_at(query_result: &[QueryResult]) -> Option<u64> {
+    let [QueryResult::Record(Some(_)), QueryResult::Record(created)] = query_result else { return None };
+    let at = || stored::decode::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
     Some(at().unwrap_or(0))
 }

@@ -3,26 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings of a service that belongs to a host.
-pub trait OfHost {
+pub trait HostService {
     /// The domain of the host.
     fn host(&self) -> &str;
 }
 
 /// Services of one kind, by their domain and by their host.
 #[derive(Clone, Debug)]
-pub struct ByHost<T> {
+pub struct ServicesByHost<T> {
     services: BTreeMap<Box<str>, T>,
     /// The domains of the services of each host.
     domains: BTreeMap<Box<str>, BTreeSet<Box<str>>>,
 }
 
-impl<T> Default for ByHost<T> {
+impl<T> Default for ServicesByHost<T> {
     fn default() -> Self {
         Self { services: BTreeMap::new(), domains: BTreeMap::new() }
     }
 }
 
-impl<T: OfHost> ByHost<T> {
+impl<T: HostService> ServicesByHost<T> {
     /// Adds the service with this domain, or replaces it.
     pub fn insert(&mut self, domain: Box<str>, service: T) {
         if let Some(domains) =
@@ -45,7 +45,7 @@ impl<T: OfHost> ByHost<T> {
     }
 
     /// The domains of all services.
-    pub fn all(&self) -> impl Iterator<Item = &str> {
+    pub fn domains(&self) -> impl Iterator<Item = &str> {
         self.services.keys().map(AsRef::as_ref)
     }
 
@@ -55,12 +55,12 @@ impl<T: OfHost> ByHost<T> {
     }
 
     /// The domains of a host's services.
-    pub fn of_host<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a str> + use<'a, T> {
+    pub fn for_host<'a>(&'a self, host: &str) -> impl Iterator<Item = &'a str> + use<'a, T> {
         self.domains.get(host).into_iter().flatten().map(AsRef::as_ref)
     }
 }
 
-impl<T: OfHost> FromIterator<(Box<str>, T)> for ByHost<T> {
+impl<T: HostService> FromIterator<(Box<str>, T)> for ServicesByHost<T> {
     fn from_iter<I: IntoIterator<Item = (Box<str>, T)>>(services: I) -> Self {
         let mut all = Self::default();
         services.into_iter().for_each(|(domain, service)| all.insert(domain, service));
@@ -72,7 +72,7 @@ impl<T: OfHost> FromIterator<(Box<str>, T)> for ByHost<T> {
 mod tests {
     use super::*;
 
-    impl OfHost for Box<str> {
+    impl HostService for Box<str> {
         fn host(&self) -> &str {
             self
         }
@@ -81,8 +81,8 @@ mod tests {
     #[test]
     fn service_belongs_to_its_last_host() {
         let services = [("x", "a"), ("y", "a"), ("z", "b"), ("y", "b")];
-        let all: ByHost<Box<str>> =
+        let all: ServicesByHost<Box<str>> =
             services.into_iter().map(|(domain, host)| (domain.into(), host.into())).collect();
-        assert_eq!(["a", "b", "c"].map(|host| all.of_host(host).collect::<String>()), ["x", "yz", ""]);
+        assert_eq!(["a", "b", "c"].map(|host| all.for_host(host).collect::<String>()), ["x", "yz", ""]);
     }
 }

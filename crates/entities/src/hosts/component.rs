@@ -1,24 +1,24 @@
 //! The settings of the components that may connect.
 
-use crate::OfHost;
+use crate::HostService;
 use std::collections::BTreeMap;
 use stentor_xmpp::IqType;
 
 /// A component that may connect (XEP-0114).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Component {
+pub struct ComponentConfig {
     /// The host that lists the component among its services. The component may have rights over the accounts of this
     /// host.
     pub host: Box<str>,
     /// True if the component can exchange stanzas with other servers.
     pub is_federated: bool,
     /// The component's rights over the accounts of its host.
-    pub rights: Rights,
+    pub privileges: ComponentPrivileges,
     /// The number of connections that the component may have at once.
     pub connections_max: usize,
 }
 
-impl OfHost for Component {
+impl HostService for ComponentConfig {
     fn host(&self) -> &str {
         &self.host
     }
@@ -27,7 +27,7 @@ impl OfHost for Component {
 /// XEP-0355: a namespace that is delegated to a component. The component answers its requests in place of the host and
 /// the accounts there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Delegation {
+pub struct NamespaceDelegation {
     /// The namespace of the requests' payload.
     pub namespace: Box<str>,
     /// The host.
@@ -40,11 +40,11 @@ pub struct Delegation {
 
 /// The delegated namespaces of all hosts.
 #[derive(Clone, Debug, Default)]
-pub struct Delegations(BTreeMap<Box<str>, Vec<Delegation>>);
+pub struct DelegationTable(BTreeMap<Box<str>, Vec<NamespaceDelegation>>);
 
-impl Delegations {
+impl DelegationTable {
     /// Those of one host.
-    pub(crate) fn of_host(&self, host: &str) -> &[Delegation] {
+    pub(crate) fn for_host(&self, host: &str) -> &[NamespaceDelegation] {
         self.0.get(host).map_or(&[], Vec::as_slice)
     }
 
@@ -54,8 +54,8 @@ impl Delegations {
     }
 }
 
-impl FromIterator<Delegation> for Delegations {
-    fn from_iter<I: IntoIterator<Item = Delegation>>(delegations: I) -> Self {
+impl FromIterator<NamespaceDelegation> for DelegationTable {
+    fn from_iter<I: IntoIterator<Item = NamespaceDelegation>>(delegations: I) -> Self {
         let mut all = Self::default();
         delegations.into_iter().for_each(|it| all.0.entry(it.host.clone()).or_default().push(it));
         all
@@ -64,22 +64,22 @@ impl FromIterator<Delegation> for Delegations {
 
 /// XEP-0356: the rights of a component over the accounts of its host. By default it has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rights {
+pub struct ComponentPrivileges {
     /// Section 4: requests about rosters.
-    pub roster: Access,
+    pub roster: IqAccess,
     /// Section 4.4: whether the component gets each change of a roster. This needs the right to read rosters.
     pub has_pushes: bool,
     /// Section 5: whether the component may send messages in users' names.
     pub message: bool,
     /// Section 6: requests in users' names, for certain namespaces.
-    pub iq: Access,
+    pub iq: IqAccess,
     /// Section 7: whose presence the component gets.
-    pub presence: Watched,
+    pub presence: PresenceAccess,
 }
 
 /// The kinds of requests that are allowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Access {
+pub enum IqAccess {
     /// None.
     #[default]
     None,
@@ -93,7 +93,7 @@ pub enum Access {
 
 /// XEP-0356 7: the people whose presence a component gets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Watched {
+pub enum PresenceAccess {
     /// The component gets no presence.
     #[default]
     Nobody,
@@ -103,25 +103,25 @@ pub enum Watched {
     Contacts,
 }
 
-impl Default for Rights {
+impl Default for ComponentPrivileges {
     fn default() -> Self {
-        let (roster, iq, presence) = (Access::None, Access::None, Watched::Nobody);
+        let (roster, iq, presence) = (IqAccess::None, IqAccess::None, PresenceAccess::Nobody);
         Self { roster, has_pushes: true, message: false, iq, presence }
     }
 }
 
-impl Rights {
+impl ComponentPrivileges {
     /// The rights that bridges need: all rights except the presence of users' contacts.
     pub const BRIDGE: Self = Self {
-        roster: Access::Both,
+        roster: IqAccess::Both,
         has_pushes: true,
         message: true,
-        iq: Access::Both,
-        presence: Watched::Users,
+        iq: IqAccess::Both,
+        presence: PresenceAccess::Users,
     };
 
     /// True if the component has any right.
-    pub fn is_any(self) -> bool {
+    pub fn has_any(self) -> bool {
         self != Self { has_pushes: self.has_pushes, ..Self::default() }
     }
 
@@ -131,7 +131,7 @@ impl Rights {
     }
 }
 
-impl Access {
+impl IqAccess {
     /// True if requests of this kind are allowed.
     pub fn allows(self, kind: IqType) -> bool {
         match kind {
@@ -152,7 +152,7 @@ impl Access {
     }
 }
 
-impl Watched {
+impl PresenceAccess {
     /// The name in XEP-0356 7.
     pub(crate) fn name(self) -> &'static str {
         match self {

@@ -1,32 +1,34 @@
 //! The data that all entities of a process share: the table of domains, the limits, and facts about the program.
 
-mod address_book;
 mod by_host;
+mod caps_cache;
 mod component;
-mod known_hashes;
 pub(crate) mod privileged;
+mod routing;
 
-pub use address_book::Responsible;
-pub use by_host::{ByHost, OfHost};
-pub use component::{Access, Component, Delegation, Delegations, Rights, Watched};
+pub use by_host::{HostService, ServicesByHost};
+pub use component::{
+    ComponentConfig, ComponentPrivileges, DelegationTable, IqAccess, NamespaceDelegation, PresenceAccess,
+};
+pub use routing::RouteTarget;
 
-pub(crate) use known_hashes::Interests;
+pub(crate) use caps_cache::NotifyInterests;
 
 use crate::protocol::push::PushApp;
-use crate::pubsub::node::People;
+use crate::pubsub::node::JidInterner;
 use crate::scripts::Script;
 use crate::webhooks::Webhook;
-use crate::{CallServers, Domains, Host, Profile, Role};
-use known_hashes::KnownHashes;
+use crate::{DomainRole, DomainTable, HostProfile, IceServers, VirtualHost};
+use caps_cache::CapsCache;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use stentor_engine::{FormatLevel, Planted};
-use stentor_upload::SlotKey;
+use stentor_engine::{FormatLevel, InjectedBugs};
+use stentor_upload::UploadSigningKey;
 use stentor_xml::Element;
 use stentor_xmpp::BareJid;
 
 /// The beginning of a proxy's domain, before that of its host.
-const PROXY: &str = "proxy.";
+const PROXY_PREFIX: &str = "proxy.";
 
 /// The limits of one account.
 #[derive(Clone, Debug)]
@@ -100,24 +102,24 @@ impl Default for NodeLimits {
 
 /// Settings for communication with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Federation {
+pub struct FederationConfig {
     /// How long a message waits for a server that cannot be reached. Then its sender gets an error.
     pub wait_milliseconds_max: u64,
     /// True if users get messages from people on other servers who are not on their rosters.
-    pub takes_strangers: bool,
+    pub accepts_non_contacts: bool,
 }
 
 /// The public HTTP port, which has uploaded files and the pages of invitations.
 #[derive(Clone, Debug)]
-pub struct Web {
-    /// The beginning of its addresses, in which [`Web::DOMAIN`] stands for a host's domain.
+pub struct PublicHttpConfig {
+    /// The beginning of its addresses, in which [`PublicHttpConfig::DOMAIN`] stands for a host's domain.
     pub url: Box<str>,
     /// The key that signs upload slots.
-    pub key: SlotKey,
+    pub key: UploadSigningKey,
 }
 
-impl Web {
-    /// The placeholder in [`Web::url`].
+impl PublicHttpConfig {
+    /// The placeholder in [`PublicHttpConfig::url`].
     pub const DOMAIN: &str = "{domain}";
 
     /// The beginning of the addresses for the users of a host: `https://example.org:5443`.
@@ -130,27 +132,27 @@ impl Web {
 #[derive(Clone, Debug)]
 pub struct Hosts {
     /// The domains that are served.
-    pub domains: Domains,
+    pub domains: DomainTable,
     /// The limits of each account.
     pub limits: UserLimits,
     /// The limits of publishers.
     pub nodes: NodeLimits,
     /// The accounts that may publish at any rate.
-    pub unlimited: Vec<BareJid>,
+    pub unlimited_publishers: Vec<BareJid>,
     /// The program's version (XEP-0092).
     pub version: Box<str>,
     /// When the process started, milliseconds since 1970 UTC (XEP-0012).
     pub started: u64,
     /// `None` without a public HTTP port.
-    pub web: Option<Web>,
+    pub web: Option<PublicHttpConfig>,
     /// The space for uploaded files, of all services together.
-    pub upload_space: Arc<stentor_upload::Space>,
+    pub upload_space: Arc<stentor_upload::UploadSpace>,
     /// The components that may connect, by their domains.
-    pub components: ByHost<Component>,
+    pub components: ServicesByHost<ComponentConfig>,
     /// The namespaces that are delegated to components (XEP-0355).
-    pub delegations: Delegations,
+    pub delegations: DelegationTable,
     /// The servers for calls (XEP-0215).
-    pub calls: CallServers,
+    pub calls: IceServers,
     /// The receivers of events.
     pub webhooks: Arc<[Webhook]>,
     /// The apps that this server sends push notifications to.
@@ -163,66 +165,66 @@ pub struct Hosts {
     /// takes over.
     pub is_clustered: bool,
     /// Receivers that get a stanza at once. More get it in portions.
-    pub at_once_max: usize,
+    pub broadcast_batch_max: usize,
     /// The format level in force. Entities store and send nothing of a higher one.
     pub level: FormatLevel,
     /// The meaning of the capability hashes that clients send (XEP-0115), as far as a client has explained them.
-    pub(crate) known_hashes: Arc<KnownHashes>,
+    pub(crate) caps_cache: Arc<CapsCache>,
     /// The people who have subscribed to nodes.
-    pub(crate) subscribers: Arc<People>,
+    pub(crate) subscribers: Arc<JidInterner>,
     /// The number of sessions that ad-hoc commands have begun.
-    commands: Arc<AtomicU64>,
+    command_sessions: Arc<AtomicU64>,
     /// Random bytes of this process. Entities make the secrets that they store from them.
     pub seed: [u8; 32],
     /// Settings for communication with other servers. `None` if there is none.
-    pub federation: Option<Federation>,
+    pub federation: Option<FederationConfig>,
     /// Bugs that are switched on, to test the simulator's checkers.
-    pub planted: Planted,
+    pub injected_bugs: InjectedBugs,
 }
 
 impl Hosts {
     /// Serves these hosts.
-    pub fn new(hosts: Vec<Host>, limits: UserLimits, version: &str, started: u64) -> Self {
+    pub fn new(hosts: Vec<VirtualHost>, limits: UserLimits, version: &str, started: u64) -> Self {
         Self {
-            domains: Domains::new(hosts),
+            domains: DomainTable::new(hosts),
             limits,
             nodes: NodeLimits::default(),
-            unlimited: Vec::new(),
+            unlimited_publishers: Vec::new(),
             version: version.into(),
             started,
             web: None,
             upload_space: Arc::default(),
-            components: ByHost::default(),
-            delegations: Delegations::default(),
-            calls: CallServers::default(),
+            components: ServicesByHost::default(),
+            delegations: DelegationTable::default(),
+            calls: IceServers::default(),
             webhooks: Arc::default(),
             push_apps: Arc::default(),
             has_proxy: false,
             scripts: Arc::default(),
             is_clustered: false,
-            at_once_max: 256,
+            broadcast_batch_max: 256,
             level: FormatLevel::NEWEST,
-            known_hashes: Arc::default(),
+            caps_cache: Arc::default(),
             subscribers: Arc::default(),
-            commands: Arc::default(),
+            command_sessions: Arc::default(),
             seed: [0; 32],
             federation: None,
-            planted: Planted::default(),
+            injected_bugs: InjectedBugs::default(),
         }
     }
 
     /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
     /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, the space for uploads,
     /// and the figures of scripts.
-    pub fn instead_of(self, before: &Self) -> Self {
+    pub fn inherit_from(self, before: &Self) -> Self {
         Self {
-            scripts: self.scripts_instead_of(before),
-            domains: self.domains.instead_of(&before.domains),
+            scripts: self.scripts_reloaded_from(before),
+            domains: self.domains.reloaded_from(&before.domains),
             level: before.level,
             started: before.started,
             seed: before.seed,
-            commands: Arc::clone(&before.commands),
-            known_hashes: Arc::clone(&before.known_hashes),
+            command_sessions: Arc::clone(&before.command_sessions),
+            caps_cache: Arc::clone(&before.caps_cache),
             subscribers: Arc::clone(&before.subscribers),
             upload_space: Arc::clone(&before.upload_space),
             ..self
@@ -230,25 +232,26 @@ impl Hosts {
     }
 
     /// The `sessionid` for the answer to a command: that of the request, or one that was never used (XEP-0050 3.3).
-    pub fn session_of(&self, command: Option<&Element>) -> String {
+    pub fn command_session_id(&self, command: Option<&Element>) -> String {
         let given = command.and_then(|command| command.attribute("sessionid")).filter(|id| !id.is_empty());
-        let fresh = || format!("{:x}-{:x}", self.started, self.commands.fetch_add(1, Ordering::Relaxed));
+        let fresh =
+            || format!("{:x}-{:x}", self.started, self.command_sessions.fetch_add(1, Ordering::Relaxed));
         given.map_or_else(fresh, Into::into)
     }
 
     /// True if a room service has this domain.
-    pub fn has_rooms(&self, domain: &str) -> bool {
-        self.domains.with_role(domain, Role::Rooms).is_some()
+    pub fn is_room_service(&self, domain: &str) -> bool {
+        self.domains.with_role(domain, DomainRole::Rooms).is_some()
     }
 
     /// True if a publish-subscribe service has this domain.
-    pub fn has_nodes(&self, domain: &str) -> bool {
-        self.domains.with_role(domain, Role::Nodes).is_some()
+    pub fn is_pubsub_service(&self, domain: &str) -> bool {
+        self.domains.with_role(domain, DomainRole::Nodes).is_some()
     }
 
     /// The domain of a host's publish-subscribe service, if it has one.
-    pub fn nodes_of(&self, host: &str) -> Option<&str> {
-        self.domains.service(host, Role::Nodes)
+    pub fn pubsub_domain(&self, host: &str) -> Option<&str> {
+        self.domains.service(host, DomainRole::Nodes)
     }
 
     /// True if this is the domain of a host, or of its rooms or nodes.
@@ -257,23 +260,23 @@ impl Hosts {
     }
 
     /// The domain of a host's room service, if it has one.
-    pub fn rooms_of(&self, host: &str) -> Option<&str> {
-        self.domains.service(host, Role::Rooms)
+    pub fn muc_domain(&self, host: &str) -> Option<&str> {
+        self.domains.service(host, DomainRole::Rooms)
     }
 
     /// The settings of the host whose room service has this domain.
-    pub fn host_of_rooms(&self, service: &str) -> Option<&Arc<Profile>> {
-        Some(self.domains.with_role(service, Role::Rooms)?.profile)
+    pub fn room_service_host(&self, service: &str) -> Option<&Arc<HostProfile>> {
+        Some(self.domains.with_role(service, DomainRole::Rooms)?.profile)
     }
 
     /// The services of a host, for service discovery: domain and name.
     pub(crate) fn services(&self, host: &str) -> impl Iterator<Item = (String, &str)> {
-        let rooms = self.rooms_of(host).map(|domain| (domain.to_owned(), "Rooms"));
-        let nodes = self.nodes_of(host).map(|domain| (domain.to_owned(), "Nodes"));
-        let uploads = self.web.as_ref().and_then(|_| self.domains.uploads_of(host));
+        let rooms = self.muc_domain(host).map(|domain| (domain.to_owned(), "Rooms"));
+        let nodes = self.pubsub_domain(host).map(|domain| (domain.to_owned(), "Nodes"));
+        let uploads = self.web.as_ref().and_then(|_| self.domains.upload_domain(host));
         let uploads = uploads.map(|domain| (domain, "HTTP File Upload"));
-        let components = self.components.of_host(host).map(|domain| (domain.to_owned(), domain));
-        let proxy = Some(format!("{PROXY}{host}"))
+        let components = self.components.for_host(host).map(|domain| (domain.to_owned(), domain));
+        let proxy = Some(format!("{PROXY_PREFIX}{host}"))
             .filter(|it| self.is_proxy(it))
             .map(|it| (it, "File Transfer Proxy"));
         rooms.into_iter().chain(nodes).chain(uploads).chain(proxy).chain(components)
@@ -281,12 +284,12 @@ impl Hosts {
 
     /// True if a proxy for file transfers has this domain. A host or a component of that name comes first.
     pub(crate) fn is_proxy(&self, domain: &str) -> bool {
-        let is_of_host = || domain.strip_prefix(PROXY).is_some_and(|host| self.get(host).is_some());
+        let is_of_host = || domain.strip_prefix(PROXY_PREFIX).is_some_and(|host| self.get(host).is_some());
         self.has_proxy && is_of_host() && !self.serves(domain) && !self.components.contains_key(domain)
     }
 
     /// The settings of the host with this domain, if it is served here.
-    pub fn get(&self, domain: &str) -> Option<&Arc<Profile>> {
+    pub fn get(&self, domain: &str) -> Option<&Arc<HostProfile>> {
         Some(self.domains.host(domain)?.profile)
     }
 }

@@ -1,21 +1,21 @@
 //! Components with delegated namespaces (XEP-0355) or privileges (XEP-0356): what they are told when they connect, and
 //! for which account their stanzas are.
 
-use super::{Delegation, Hosts, Rights};
-use crate::user::Feature;
-use stentor_engine::Key;
+use super::{ComponentPrivileges, Hosts, NamespaceDelegation};
+use crate::user::ProtocolFeature;
+use stentor_engine::EntityKey;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Jid, Kind, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, ns};
 
 /// The prefix of the ids of questions to components. The time, a number and the account's address follow.
-pub(crate) const DELEGATED: &str = "delegated-";
+pub(crate) const DELEGATED_ID_PREFIX: &str = "delegated-";
 /// The prefix of the ids of requests in a user's name. The time, a number and the component's domain follow.
-pub(crate) const ON_BEHALF: &str = "on-behalf-";
+pub(crate) const ON_BEHALF_ID_PREFIX: &str = "on-behalf-";
 /// The requests that components may send in users' names. Bridges need them for bookmarks, read marks and pictures.
 pub(crate) const REQUESTS_ON_BEHALF: [&str; 3] = [ns::PUBSUB, ns::PUBSUB_OWNER, ns::UPLOAD];
 
 /// XEP-0355 4.2: the stanza that shows a component its namespaces, without addresses. `None` if it has none.
-pub(crate) fn announced_delegations(hosts: &Hosts, component: &str) -> Option<Stanza> {
+pub(crate) fn delegation_advertisement(hosts: &Hosts, component: &str) -> Option<Stanza> {
     let delegations = hosts.delegations_of(&hosts.components.get(component)?.host);
     let mut delegations = delegations.filter(|it| *it.component == *component).peekable();
     delegations.peek()?;
@@ -27,77 +27,82 @@ pub(crate) fn announced_delegations(hosts: &Hosts, component: &str) -> Option<St
 
 /// The address of the account in the id of a delegated request, or of its answer.
 pub(crate) fn delegating_account(stanza: &Stanza) -> Option<&str> {
-    stanza.id().filter(|_| stanza.kind() == Kind::Iq)?.strip_prefix(DELEGATED)?.splitn(3, '-').nth(2)
+    stanza
+        .id()
+        .filter(|_| stanza.kind() == StanzaKind::Iq)?
+        .strip_prefix(DELEGATED_ID_PREFIX)?
+        .splitn(3, '-')
+        .nth(2)
 }
 
 impl Hosts {
     /// The account that waits for this answer of a component. The answer is addressed to a host, which sent the
     /// question.
-    pub(crate) fn delegating(&self, answer: &Stanza) -> Option<Key> {
-        let account = delegating_account(answer)?;
-        answer.from().filter(|from| self.components.contains_key(from.domain()))?;
+    pub(crate) fn delegation_requester(&self, response: &Stanza) -> Option<EntityKey> {
+        let account = delegating_account(response)?;
+        response.from().filter(|from| self.components.contains_key(from.domain()))?;
         // A client can choose such an id for a request of its own.
-        answer.to().filter(|to| to.local().is_none())?;
+        response.to().filter(|to| to.local().is_none())?;
         let account = BareJid::parse(account).ok()?;
-        self.get(account.domain()).map(|_| Key::User(account))
+        self.get(account.domain()).map(|_| EntityKey::User(account))
     }
 
     /// The delegated namespaces of a host.
-    pub(crate) fn delegations_of(&self, host: &str) -> impl Iterator<Item = &Delegation> {
-        self.delegations.of_host(host).iter()
+    pub(crate) fn delegations_of(&self, host: &str) -> impl Iterator<Item = &NamespaceDelegation> {
+        self.delegations.for_host(host).iter()
     }
 
     /// True if a component answers requests of this specification, so that the server's features of it do not count.
-    pub(crate) fn has_delegated(&self, host: &str, feature: &Feature) -> bool {
+    pub(crate) fn has_delegated(&self, host: &str, feature: &ProtocolFeature) -> bool {
         let namespaces = feature.requests.iter().map(|(_, of, _)| of).chain(feature.namespaces);
         self.delegations_of(host).any(|delegation| namespaces.clone().any(|of| **of == *delegation.namespace))
     }
 }
 
 /// XEP-0356 3.2, 4.2, 5.2: the stanza that shows a component its rights, without addresses.
-pub(crate) fn announced_privileges(rights: Rights) -> Stanza {
+pub(crate) fn privilege_advertisement(privileges: ComponentPrivileges) -> Stanza {
     let permission =
         |builder: ElementBuilder, access| builder.open("perm", ns::PRIVILEGE).attr("access", access);
     let builder = ElementBuilder::new("privilege", ns::PRIVILEGE);
-    let pushes = if rights.gets_pushes() { "true" } else { "false" };
+    let pushes = if privileges.gets_pushes() { "true" } else { "false" };
     let builder =
-        permission(builder, "roster").attr("type", rights.roster.name()).attr("push", pushes).close();
-    let message = if rights.message { "outgoing" } else { "none" };
+        permission(builder, "roster").attr("type", privileges.roster.name()).attr("push", pushes).close();
+    let message = if privileges.message { "outgoing" } else { "none" };
     let builder = permission(builder, "message").attr("type", message).close();
     let builder = REQUESTS_ON_BEHALF.iter().fold(permission(builder, "iq"), |builder, namespace| {
-        let access = rights.iq.name();
+        let access = privileges.iq.name();
         builder.open("namespace", ns::PRIVILEGE).attr("ns", namespace).attr("type", access).close()
     });
-    let builder = permission(builder.close(), "presence").attr("type", rights.presence.name()).close();
+    let builder = permission(builder.close(), "presence").attr("type", privileges.presence.name()).close();
     Stanza::message(MessageType::Normal).with(&builder.build())
 }
 
 impl Hosts {
     /// The rights of this address over the accounts of this domain. `None` if it is not a component of the domain.
-    pub(crate) fn rights(&self, from: &Jid, domain: &str) -> Option<Rights> {
+    pub(crate) fn privileges(&self, from: &Jid, domain: &str) -> Option<ComponentPrivileges> {
         let component = self.components.get(from.domain());
-        component.filter(|component| *component.host == *domain).map(|component| component.rights)
+        component.filter(|component| *component.host == *domain).map(|component| component.privileges)
     }
 
     /// The domain that sent a request. For a request in a user's name, it is the component's.
-    pub(crate) fn asking_domain<'a>(&self, request: &'a Stanza) -> Option<&'a str> {
+    pub(crate) fn requester_domain<'a>(&self, request: &'a Stanza) -> Option<&'a str> {
         let from = request.from()?;
         // Only the server sends from the bare address of an account. Clients send from full addresses.
         let is_of_account = from.is_bare() && from.local().is_some() && self.get(from.domain()).is_some();
-        let id = request.id().filter(|_| is_of_account).and_then(|id| id.strip_prefix(ON_BEHALF));
+        let id = request.id().filter(|_| is_of_account).and_then(|id| id.strip_prefix(ON_BEHALF_ID_PREFIX));
         Some(id.and_then(|id| id.splitn(3, '-').nth(2)).unwrap_or(from.domain()))
     }
 
     /// XEP-0356 4.1: the user or the server in whose name a component may send a message.
-    pub(crate) fn spoken_for(&self, stanza: &Stanza) -> Option<BareJid> {
+    pub(crate) fn impersonated_sender(&self, stanza: &Stanza) -> Option<BareJid> {
         let from = forwarded(stanza)?.attribute("from").and_then(|from| BareJid::parse(from).ok())?;
-        self.rights(stanza.from()?, from.domain()).filter(|rights| rights.message).map(|_| from)
+        self.privileges(stanza.from()?, from.domain()).filter(|rights| rights.message).map(|_| from)
     }
 }
 
 /// The message that a component's message contains.
 pub(crate) fn forwarded(stanza: &Stanza) -> Option<Element> {
-    if stanza.kind() != Kind::Message {
+    if stanza.kind() != StanzaKind::Message {
         return None;
     }
     let privilege = stanza.child("privilege", ns::PRIVILEGE)?;

@@ -1,87 +1,96 @@
-//! Refuses the people on [block lists](crate::Rules::lists). Accounts spare their contacts, and rooms everybody with an
+//! Refuses the people on [block lists](crate::HostRules::lists). Accounts spare their contacts, and rooms everybody with an
 //! affiliation. The job that fetches the lists is in the crate `jobs`.
 
-use crate::room::{self, Admission, Affiliation, InRoom};
-use crate::state::Verdict;
-use crate::user::{self, Account, Gate, Step, named_author};
-use stentor_engine::Outcome;
-use stentor_xmpp::{Condition, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns};
+use crate::room::{self, JoinTerms, RoomAffiliation, RoomView};
+use crate::state::FilterVerdict;
+use crate::user::{self, AccountView, FilterStage, FilterStep, named_author};
+use stentor_engine::ForwardOutcome;
+use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
-fn refusal(list: &str) -> StanzaError {
-    StanzaError::new(Condition::Forbidden).with_text(format!("Your address is on the block list {list}."))
+fn blocked_error(list: &str) -> StanzaError {
+    StanzaError::new(StanzaCondition::Forbidden)
+        .with_text(format!("Your address is on the block list {list}."))
 }
 
 /// The part of accounts. A host gets the notifications of the lists' sources.
 #[derive(Default)]
-pub(crate) struct OfAccount;
+pub(crate) struct AccountBlockLists;
 
-impl user::Listener for OfAccount {
+impl user::AccountListener for AccountBlockLists {
     #[inline]
-    fn judge(account: &mut Account<'_, Self>, gate: Gate, stanza: &Stanza) -> Step {
-        if gate == Gate::Guarded
+    fn filter_incoming(
+        account: &mut AccountView<'_, Self>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        if filter_stage == FilterStage::Guarded
             && account.jid().local().is_none()
             && stanza.has_child("event", ns::PUBSUB_EVENT)
         {
             account.out.call(stanza.clone());
-            return Step::TAKEN;
+            return FilterStep::CONSUMED;
         }
-        if gate != Gate::Last || account.hosts().block_lists().is_none() {
-            return Step::Continue;
+        if filter_stage != FilterStage::Last || account.hosts().block_lists().is_none() {
+            return FilterStep::Continue;
         }
         let begins_something = match stanza.kind() {
-            Kind::Message => !matches!(stanza.message_type(), MessageType::Error | MessageType::Groupchat),
-            Kind::Presence => stanza.presence_type() == PresenceType::Subscribe,
-            Kind::Iq => false,
+            StanzaKind::Message => {
+                !matches!(stanza.message_type(), MessageType::Error | MessageType::Groupchat)
+            }
+            StanzaKind::Presence => stanza.presence_type() == PresenceType::Subscribe,
+            StanzaKind::Iq => false,
         };
         let list_of = |who: &Jid| {
             let is_spared = who.bare() == account.jid().as_str()
                 || account.roster().get(&who.to_bare()).is_some_and(|it| it.is_visible());
-            account.hosts().list_with(who).filter(|_| !is_spared)
+            account.hosts().find_block_list(who).filter(|_| !is_spared)
         };
         let senders = || stanza.from().cloned().into_iter().chain(named_author(stanza));
         let list = begins_something.then(|| senders().find_map(|who| list_of(&who))).flatten();
-        list.map_or(Step::Continue, |list| Step::Done(Outcome::Refused(refusal(list))))
+        list.map_or(FilterStep::Continue, |list| {
+            FilterStep::Done(ForwardOutcome::Rejected(blocked_error(list)))
+        })
     }
 }
 
 /// The part of rooms.
 #[derive(Default)]
-pub(crate) struct OfRoom {
+pub(crate) struct RoomBlockLists {
     /// The revision of the lists by which the occupants were last checked.
-    checked: u64,
+    checked_revision: u64,
 }
 
-impl InRoom<'_, OfRoom> {
-    fn list_with(&self, who: &Jid) -> Option<&str> {
-        self.hosts().list_with(who).filter(|_| self.affiliation_of(who) < Affiliation::Member)
+impl RoomView<'_, RoomBlockLists> {
+    fn find_block_list(&self, who: &Jid) -> Option<&str> {
+        self.hosts().find_block_list(who).filter(|_| self.affiliation_of(who) < RoomAffiliation::Member)
     }
 
-    fn verdict(&self, stanza: &Stanza) -> Verdict {
+    fn verdict(&self, stanza: &Stanza) -> FilterVerdict {
         stanza
             .from()
-            .and_then(|from| self.list_with(from))
-            .map_or(Verdict::Pass, |it| Verdict::Refuse(refusal(it)))
+            .and_then(|from| self.find_block_list(from))
+            .map_or(FilterVerdict::Pass, |it| FilterVerdict::Reject(blocked_error(it)))
     }
 }
 
-impl room::Listener for OfRoom {
-    fn hear(room: &mut InRoom<'_, Self>, fact: room::Fact<'_>) {
-        if let room::Fact::EventEnds = fact
+impl room::RoomListener for RoomBlockLists {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: room::RoomFact<'_>) {
+        if let room::RoomFact::EventHandled = fact
             && let Some(revision) = room.hosts().block_lists().map(|rules| rules.revision)
-            && revision != room.checked
+            && revision != room.checked_revision
         {
-            room.checked = revision;
-            for nick in room.occupants().nicks(|person| room.list_with(&person.to_jid()).is_some()) {
+            room.checked_revision = revision;
+            for nick in room.occupants().nicks(|user| room.find_block_list(&user.to_jid()).is_some()) {
                 room.kick(&nick, "The address is on a block list.");
             }
         }
     }
 
-    fn admit(room: &mut InRoom<'_, Self>, request: &Stanza, _: &mut Admission) -> Verdict {
+    fn filter_join(room: &mut RoomView<'_, Self>, request: &Stanza, _: &mut JoinTerms) -> FilterVerdict {
         room.verdict(request)
     }
 
-    fn vet(room: &mut InRoom<'_, Self>, message: &mut Stanza) -> Verdict {
+    fn filter_message(room: &mut RoomView<'_, Self>, message: &mut Stanza) -> FilterVerdict {
         room.verdict(message)
     }
 }

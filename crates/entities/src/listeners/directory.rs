@@ -1,59 +1,59 @@
 //! Reports of a room to its service, which lists the room for others (XEP-0045 6.3, XEP-0433).
 
-use crate::protocol::{Internal, rooms};
-use crate::room::{Fact, InRoom, Listener, Stage};
-use crate::room_service::Listing;
-use stentor_engine::Key;
+use crate::protocol::{InternalElement, rooms};
+use crate::room::{RoomFact, RoomLifecycle, RoomListener, RoomView};
+use crate::room_service::RoomListing;
+use stentor_engine::EntityKey;
 
 /// Milliseconds after which a changed number of occupants is reported to the service.
-const COUNTED_AFTER: u64 = 10 * 60_000;
+const COUNT_REPORT_DELAY: u64 = 10 * 60_000;
 
 /// The number of occupants that the service knows.
 #[derive(Debug, Default)]
-pub(crate) struct Listed {
+pub(crate) struct RoomListingReporter {
     users: usize,
     is_timed: bool,
 }
 
-impl Listener for Listed {
+impl RoomListener for RoomListingReporter {
     const OUTLIVES_ROOM: bool = true;
 
-    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
         match fact {
             // The room assumes that the service knows the current number.
-            Fact::Loaded => room.users = room.occupants().len(),
-            Fact::Changed => room.list(),
+            RoomFact::Loaded => room.users = room.occupants().len(),
+            RoomFact::Changed => room.report_listing(),
             // Each report is a write, so several changes are reported together. If everybody has left, the report is
             // sent at once, since the room may then be unloaded.
-            Fact::EventEnds if room.config().is_public && room.has_other_count() => {
+            RoomFact::EventHandled if room.config().is_public && room.has_count_changed() => {
                 if room.occupants().is_empty() {
-                    room.list();
+                    room.report_listing();
                 } else if !std::mem::replace(&mut room.is_timed, true) {
-                    room.out.set_timer(COUNTED_AFTER, 0);
+                    room.out.set_timer(COUNT_REPORT_DELAY, 0);
                 }
             }
             _ => {}
         }
     }
 
-    fn go_on(room: &mut InRoom<'_, Self>, _: u64) {
+    fn on_timer(room: &mut RoomView<'_, Self>, _: u64) {
         room.is_timed = false;
-        if room.has_other_count() {
-            room.list();
+        if room.has_count_changed() {
+            room.report_listing();
         }
     }
 }
 
-impl InRoom<'_, Listed> {
-    fn has_other_count(&self) -> bool {
-        matches!(self.stage(), Stage::Open) && self.occupants().len() != self.users
+impl RoomView<'_, RoomListingReporter> {
+    fn has_count_changed(&self) -> bool {
+        matches!(self.lifecycle(), RoomLifecycle::Open) && self.occupants().len() != self.users
     }
 
     /// Reports to the service how the room is listed, or that the room has ended.
-    fn list(&mut self) {
+    fn report_listing(&mut self) {
         self.users = self.occupants().len();
         let config = self.config();
-        let listing = self.stage().exists().then(|| Listing {
+        let listing = self.lifecycle().exists().then(|| RoomListing {
             name: config.name.clone(),
             description: config.description.clone(),
             language: config.language.clone(),
@@ -63,7 +63,7 @@ impl InRoom<'_, Listed> {
             users: self.users,
         });
         let service = self.jid().to_domain();
-        let stanza = rooms::Listed { listing }.to_message(self.jid(), &service);
-        self.post([(Key::Service(service), stanza)]);
+        let stanza = rooms::RoomListingUpdate { listing }.to_message(self.jid(), &service);
+        self.post([(EntityKey::Service(service), stanza)]);
     }
 }

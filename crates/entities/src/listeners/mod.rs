@@ -1,5 +1,5 @@
 //! The features that accounts and rooms do not know. Each hears facts, and sees its entity only as
-//! [`Account`](crate::user::Account) or [`InRoom`](crate::room::InRoom). No listener names another one.
+//! [`AccountView`](crate::user::AccountView) or [`RoomView`](crate::room::RoomView). No listener names another one.
 //!
 //! The lists are macros, so that a call to a listener that does nothing costs nothing.
 
@@ -25,22 +25,22 @@ macro_rules! each_of_account {
     ($listener:ident => $body:expr) => {
         $crate::listeners::each!($listener => $body;
             // First, since a component answers in place of everybody else.
-            components::Delegations,
-            components::Privileges,
-            block_lists::OfAccount,
-            conversations::Conversations,
-            groups::Joined,
-            memberships::Memberships,
-            pep::Pep,
+            components::DelegationListener,
+            components::PrivilegeListener,
+            block_lists::AccountBlockLists,
+            conversations::ConversationListener,
+            groups::AccountGroups,
+            memberships::RoomMemberships,
+            pep::PepListener,
             // Before the trace, which shows whether a message has woken a phone.
-            push::Push,
-            reports::Reports,
+            push::PushListener,
+            reports::AbuseReportListener,
             // Behind all that answer requests, so that a script cannot take one of theirs.
-            scripts::OfAccount,
-            subscriptions::OfAccount,
-            trace::Watches,
-            webhooks::OfAccount,
-            xep_0065_proxy::Proxy,
+            scripts::AccountScripts,
+            subscriptions::AccountMucSub,
+            trace::TraceListener,
+            webhooks::AccountWebhooks,
+            xep_0065_proxy::BytestreamProxyListener,
         )
     };
 }
@@ -49,15 +49,15 @@ macro_rules! each_of_account {
 macro_rules! each_of_room {
     ($listener:ident => $body:expr) => {
         $crate::listeners::each!($listener => $body;
-            block_lists::OfRoom,
-            directory::Listed,
-            groups::Claimed,
-            reports::Nicknames,
-            scripts::OfRoom,
-            subscriptions::OfRoom,
-            webhooks::OfRoom,
-            xep_0452_mentions::Mentions,
-            xep_0486_avatar::Avatar,
+            block_lists::RoomBlockLists,
+            directory::RoomListingReporter,
+            groups::GroupRoomListener,
+            reports::ReportAuthorResolver,
+            scripts::RoomScripts,
+            subscriptions::RoomMucSub,
+            webhooks::RoomWebhooks,
+            xep_0452_mentions::MentionListener,
+            xep_0486_avatar::RoomAvatar,
         )
     };
 }

@@ -3,8 +3,8 @@
 //! address with the nickname that is reserved for him.
 
 use crate::protocol;
-use crate::room::{Affiliation, Fact, InRoom, Listener};
-use crate::stanza::xep_0297_forwarding::Forwarded;
+use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
+use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use std::collections::BTreeSet;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, Stanza, ns};
@@ -14,17 +14,17 @@ const REFERENCES: &str = "urn:xmpp:reference:0";
 
 /// Notifies the people whom messages mention.
 #[derive(Default)]
-pub(crate) struct Mentions;
+pub(crate) struct MentionListener;
 
-impl Listener for Mentions {
-    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
-        if let Fact::Said(message) = fact {
+impl RoomListener for MentionListener {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
+        if let RoomFact::MessageHandled(message) = fact {
             room.notify_mentioned(message);
         }
     }
 }
 
-impl InRoom<'_, Mentions> {
+impl RoomView<'_, MentionListener> {
     /// Notifies the people whom a message mentions. `said` is the message as occupants get it.
     pub(super) fn notify_mentioned(&mut self, said: &Stanza) {
         if !self.config().forwards_mentions || !said.has_child("reference", REFERENCES) {
@@ -38,35 +38,34 @@ impl InRoom<'_, Mentions> {
             self.mentioned(&Jid::parse(uri.strip_prefix("xmpp:")?).ok()?)
         });
         let mentioned: BTreeSet<BareJid> =
-            mentioned.filter(|person| self.occupants().clients().of(person).next().is_none()).collect();
-        let Some(forwarded) = Forwarded::of(said, Some(self.now.unix)).element() else { return };
+            mentioned.filter(|user| self.occupants().clients().of_user(user).next().is_none()).collect();
+        let Some(forwarded) = ForwardedMessage::new(said, Some(self.now.unix)).element() else { return };
         let mentions = ElementBuilder::new("mentions", NS).child(forwarded.root()).build();
         let speaker = said.from().and_then(Jid::resource).and_then(|nick| self.occupants().get(nick));
-        let client = speaker.and_then(|it| Some(it.shown()?.jid.clone()));
+        let client = speaker.and_then(|it| Some(it.primary_client()?.jid.clone()));
         let author = client.as_ref().filter(|_| self.config().is_non_anonymous);
         let mut left_out = 0;
-        for person in mentioned {
-            let Some(target) = self.hosts().entity_of(&person.to_jid()) else { continue };
+        for user in mentioned {
+            let Some(target) = self.hosts().entity_of(&user.to_jid()) else { continue };
             // If too much waits already, for example because a server is down, he finds the message in the archive.
             if self.mail().is_full(&self.hosts().limits, &target) {
                 left_out += 1;
                 continue;
             }
-            let mut told =
-                Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(person.to_jid());
+            let mut told = Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user.to_jid());
             told.push(&mentions);
             if let Some(author) = author {
-                protocol::rooms::name_author(&mut told, author, self.hosts());
+                protocol::rooms::add_author(&mut told, author, self.hosts());
             }
             self.post([(target, told)]);
         }
         if let Some(client) = client.filter(|_| left_out > 0) {
-            self.tell_of_left_out(&client, left_out);
+            self.report_skipped_mentions(&client, left_out);
         }
     }
 
     /// Tells the author of a message that so many people were not notified.
-    fn tell_of_left_out(&mut self, author: &FullJid, count: usize) {
+    fn report_skipped_mentions(&mut self, author: &FullJid, count: usize) {
         let (messages, bytes) = (self.hosts().limits.outbox_max, self.hosts().limits.outbox_bytes_max);
         let text = format!(
             "{count} of the people whom you mentioned were not notified. \
@@ -79,11 +78,11 @@ impl InRoom<'_, Mentions> {
 
     /// The person behind this address, if he belongs to the room.
     fn mentioned(&self, address: &Jid) -> Option<BareJid> {
-        let person = match address.resource().filter(|_| address.bare() == self.jid().as_str()) {
-            Some(nick) => self.affiliations().who_has_reserved(nick)?.clone(),
+        let user = match address.resource().filter(|_| address.bare() == self.jid().as_str()) {
+            Some(nick) => self.affiliations().nick_owner(nick)?.clone(),
             None => address.to_bare(),
         };
-        let belongs = self.affiliations().get(&person).is_some_and(|it| it.affiliation > Affiliation::None);
-        belongs.then_some(person)
+        let belongs = self.affiliations().get(&user).is_some_and(|it| it.affiliation > RoomAffiliation::None);
+        belongs.then_some(user)
     }
 }

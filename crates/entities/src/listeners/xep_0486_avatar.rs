@@ -4,21 +4,21 @@
 //! sends it if it has a picture, or had one until now, and the configuration can turn it off.
 
 use crate::room::collection::ROOM;
-use crate::room::{Affiliation, Answer, Fact, InRoom, Listener};
+use crate::room::{IqResponse, RoomAffiliation, RoomFact, RoomListener, RoomView};
 use crate::state::READS_MAX;
-use crate::transfer::{Stage, Taken};
-use crate::user::Recover;
+use crate::transfer::{ExportStage, ImportResult};
+use crate::user::ListenerRecoverFn;
 use crate::{limit, stored};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
-use stentor_engine::{Collection, Query, Rows};
-use stentor_transfer::Piece;
+use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The name of the record with the hashes, and also of the one with the vCard.
-const AVATAR: &str = "avatar";
+const AVATAR_RECORD: &str = "avatar";
 /// One record with the room's picture.
 const VCARD: Collection = Collection("vcard");
 /// Bytes of a vCard, with its picture. This is all that a stanza of a client can have by default.
@@ -26,48 +26,48 @@ const BYTES_MAX: usize = 256 * 1024;
 
 /// The picture of a room. It is read from the store for each request.
 #[derive(Debug, Default)]
-pub(crate) struct Avatar {
+pub(crate) struct RoomAvatar {
     /// The SHA-1 of each picture in the vCard, in hexadecimal (4.1).
     hashes: Vec<String>,
 }
 
-impl Listener for Avatar {
-    const RECORDS: &[(&str, Recover<Self>)] =
-        &[(AVATAR, |avatar, record| avatar.hashes = stored::read(record).unwrap_or_default())];
-    const EXPORTED: &[Stage] = &[Stage::Records(VCARD, |record| {
-        Some(vec![(0, Piece::Card(str::from_utf8(&record.value).ok()?.to_owned()))])
+impl RoomListener for RoomAvatar {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(AVATAR_RECORD, |avatar, record| avatar.hashes = stored::decode(record).unwrap_or_default())];
+    const EXPORTED: &[ExportStage] = &[ExportStage::Records(VCARD, |record| {
+        Some(vec![(0, TransferRecord::Card(str::from_utf8(&record.value).ok()?.to_owned()))])
     })];
 
-    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
         // As a presence update, the picture comes after the subject (XEP-0045 7.1).
-        if let Fact::Entered(client) = fact
+        if let RoomFact::Entered(client) = fact
             && room.config().announces_picture
             && !room.hashes.is_empty()
         {
-            room.send_to(&room.picture(), Some(client));
+            room.send_to(&room.avatar_presence(), Some(client));
         }
     }
 
-    fn answer(
-        room: &mut InRoom<'_, Self>,
+    fn handle_iq(
+        room: &mut RoomView<'_, Self>,
         stanza: &Stanza,
         from: &Jid,
         payload: &Element,
-    ) -> Option<Result<Answer, StanzaError>> {
+    ) -> Option<Result<IqResponse, StanzaError>> {
         payload.is("vCard", ns::VCARD).then(|| match stanza.iq_type() {
-            IqType::Set if room.affiliation_of(from) == Affiliation::Owner => room.set_vcard(payload),
-            IqType::Set => Err(Condition::Forbidden.into()),
-            _ if room.is_shown_to(from) => room.read_vcard(stanza.clone()),
-            _ => Ok(Answer::With(ElementBuilder::new("vCard", ns::VCARD).build())),
+            IqType::Set if room.affiliation_of(from) == RoomAffiliation::Owner => room.set_vcard(payload),
+            IqType::Set => Err(StanzaCondition::Forbidden.into()),
+            _ if room.is_visible_to(from) => room.read_vcard(stanza.clone()),
+            _ => Ok(IqResponse::Payload(ElementBuilder::new("vCard", ns::VCARD).build())),
         })
     }
 
-    fn describe(room: &InRoom<'_, Self>, viewer: &Jid) -> Option<(&'static str, Vec<String>)> {
-        room.is_shown_to(viewer).then(|| ("muc#roominfo_avatarhash", room.hashes.clone()))
+    fn disco_field(room: &RoomView<'_, Self>, viewer: &Jid) -> Option<(&'static str, Vec<String>)> {
+        room.is_visible_to(viewer).then(|| ("muc#roominfo_avatarhash", room.hashes.clone()))
     }
 
-    fn import(room: &mut InRoom<'_, Self>, piece: &Piece) -> Option<Taken> {
-        let Piece::Card(xml) = piece else { return None };
+    fn import(room: &mut RoomView<'_, Self>, record: &TransferRecord) -> Option<ImportResult> {
+        let TransferRecord::Card(xml) = record else { return None };
         Some(match Element::parse(xml, "").map(|card| room.set_vcard(&card)) {
             Err(_) => Err("its XML is invalid".to_owned()),
             Ok(Err(error)) => Err(error.text.unwrap_or_default()),
@@ -79,46 +79,49 @@ impl Listener for Avatar {
     }
 }
 
-impl InRoom<'_, Avatar> {
+impl RoomView<'_, RoomAvatar> {
     /// True if there is a picture that somebody may see. Apps show it in the list of public rooms, and in a member's list
     /// of chats before he has entered.
-    fn is_shown_to(&self, viewer: &Jid) -> bool {
+    fn is_visible_to(&self, viewer: &Jid) -> bool {
         !self.hashes.is_empty()
             && match self.affiliation_of(viewer) {
-                Affiliation::Outcast => false,
-                Affiliation::None => self.config().is_public || self.is_readable_by(viewer),
-                Affiliation::Member | Affiliation::Admin | Affiliation::Owner => true,
+                RoomAffiliation::Outcast => false,
+                RoomAffiliation::None => self.config().is_public || self.is_readable_by(viewer),
+                RoomAffiliation::Member | RoomAffiliation::Admin | RoomAffiliation::Owner => true,
             }
     }
 
     /// Answers with the vCard, once the store has read it.
-    fn read_vcard(&mut self, request: Stanza) -> Result<Answer, StanzaError> {
-        let answer = move |room: &mut InRoom<'_, Avatar>, rows: Vec<Rows>| {
-            let card = match &rows[..] {
-                [Rows::Record(Some(record))] => str::from_utf8(&record.value).ok(),
+    fn read_vcard(&mut self, request: Stanza) -> Result<IqResponse, StanzaError> {
+        let iq_response = move |room: &mut RoomView<'_, RoomAvatar>, query_result: Vec<QueryResult>| {
+            let card = match &query_result[..] {
+                [QueryResult::Record(Some(record))] => str::from_utf8(&record.value).ok(),
                 _ => None,
             };
             let reply = card
                 .and_then(|xml| Element::parse(xml, "").ok())
                 .map(|card| request.result_reply(Some(&card)));
             reply
-                .or_else(|| request.error_reply(Condition::InternalServerError.into()))
+                .or_else(|| request.error_reply(StanzaCondition::InternalServerError.into()))
                 .into_iter()
                 .for_each(|reply| room.route(reply));
         };
-        match self.read(vec![Query::Record { collection: VCARD, key: AVATAR.into() }], answer) {
-            true => Ok(Answer::Itself),
+        match self.query_store(
+            vec![StoreQuery::Record { collection: VCARD, key: AVATAR_RECORD.into() }],
+            iq_response,
+        ) {
+            true => Ok(IqResponse::Deferred),
             false => Err(limit::full("requests that wait for a picture", READS_MAX)),
         }
     }
 
     /// 3.2: the vCard replaces the earlier one completely. An empty one removes it.
-    fn set_vcard(&mut self, card: &Element) -> Result<Answer, StanzaError> {
+    fn set_vcard(&mut self, card: &Element) -> Result<IqResponse, StanzaError> {
         let mut xml = String::new();
         card.write_to("", &mut xml);
         if xml.len() > BYTES_MAX {
             let what = "bytes of a room's picture with its vCard";
-            return Err(limit::reached(Condition::NotAcceptable, what, BYTES_MAX));
+            return Err(limit::reached(StanzaCondition::NotAcceptable, what, BYTES_MAX));
         }
         let photos = card.children().filter(|child| child.is("PHOTO", ns::VCARD));
         let data = photos.filter_map(|photo| {
@@ -131,22 +134,22 @@ impl InRoom<'_, Avatar> {
         let hash = |data: Vec<u8>| data_encoding::HEXLOWER.encode(&Sha1::digest(data));
         self.hashes = data.map(hash).collect();
         if self.hashes.is_empty() {
-            self.out.delete(VCARD, AVATAR);
-            self.out.delete(ROOM, AVATAR);
+            self.out.delete(VCARD, AVATAR_RECORD);
+            self.out.delete(ROOM, AVATAR_RECORD);
         } else {
-            self.out.put(VCARD, AVATAR, xml);
+            self.out.put(VCARD, AVATAR_RECORD, xml);
             let hashes = serde_json::json!(self.hashes).to_string();
-            self.out.put(ROOM, AVATAR, hashes);
+            self.out.put(ROOM, AVATAR_RECORD, hashes);
         }
-        self.tell_of_change();
+        self.notify_config_change();
         if self.config().announces_picture && (had_picture || !self.hashes.is_empty()) {
-            self.send_to(&self.picture(), None);
+            self.send_to(&self.avatar_presence(), None);
         }
-        Ok(Answer::Done)
+        Ok(IqResponse::Empty)
     }
 
     /// Presence from the room's own address, with the hash of the picture, or without one.
-    fn picture(&self) -> Stanza {
+    fn avatar_presence(&self) -> Stanza {
         let hash = self.hashes.first().map_or("", String::as_str);
         let update = ElementBuilder::new("x", ns::VCARD_UPDATE).open("photo", ns::VCARD_UPDATE).text(hash);
         Stanza::presence(PresenceType::Available).with_from(self.jid()).with(&update.build())

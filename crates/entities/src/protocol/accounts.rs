@@ -1,11 +1,11 @@
 //! Requests of sessions and operators to an account, and the marks that accounts put on presence for each other.
 
-use super::{Children, Flag, Text};
+use super::{ChildElements, FlagAttribute, TextContent};
 use stentor_xml::Element;
 
 elements! { "urn:stentor:clients:1";
     /// An installation of a client has logged in (XEP-0388 2.3).
-    Login = "login" -> LoggedIn {
+    DeviceLogin = "login" -> DeviceLoginResponse {
         id: String,
         software: Option<String>,
         device: Option<String>,
@@ -13,26 +13,26 @@ elements! { "urn:stentor:clients:1";
         resource: Option<String>,
         /// The number of the token that it has shown, and whether it gives that up.
         used: Option<String>,
-        forgets: bool = Flag("forget", "true"),
+        forgets: bool = FlagAttribute("forget", "true"),
         /// The number of its new token, with the mechanism and the digest of the password that the token ends with.
         token: Option<String>,
         mechanism: Option<String>,
         credential: Option<String>,
     }
     /// When the new token ends, as a time of RFC 3339.
-    LoggedIn = "login" { ends: Option<String> }
+    DeviceLoginResponse = "login" { ends: Option<String> }
     /// An installation has bound a resource whose name it has chosen itself.
-    Bound = "bound" -> () { id: String, resource: String }
+    RecordBoundResource = "bound" -> () { id: String, resource: String }
     /// Starts the session of a client that asked for one in its authentication (XEP-0386).
-    Begin = "begin" -> Begun { resource: String, wants_carbons: bool = Flag("carbons", "1") }
+    BeginSession = "begin" -> BeginSessionResponse { resource: String, wants_carbons: bool = FlagAttribute("carbons", "1") }
     /// Where the account's archive begins and ends, if it has one.
-    Begun = "begun" { metadata: Option<Element> = Children }
+    BeginSessionResponse = "begun" { metadata: Option<Element> = ChildElements }
     /// Asks for the installations.
-    ListDevices = "clients" -> Devices {}
+    ListDevices = "clients" -> DeviceList {}
     /// All installations of an account.
-    Devices = "clients" { all: Vec<Device> = Children }
+    DeviceList = "clients" { all: Vec<DeviceInfo> = ChildElements }
     /// An installation. Times are in milliseconds since 1970 UTC.
-    Device = "client" {
+    DeviceInfo = "client" {
         id: String,
         software: Option<Box<str>>,
         device: Option<Box<str>>,
@@ -40,114 +40,114 @@ elements! { "urn:stentor:clients:1";
         since: u64,
         seen: u64,
         token_ends: Option<u64> = "token-ends",
-        chosen: Vec<Chosen> = Children,
+        chosen: Vec<ChosenResource> = ChildElements,
     }
     /// A resource whose name an installation has chosen.
-    Chosen = "bound" { resource: String }
+    ChosenResource = "bound" { resource: String }
     /// Removes an installation, with its tokens, sessions and push registrations.
     RemoveDevice = "remove" -> () { id: String }
     /// Disables the account.
-    Disable = "disable" -> () { reason: Option<String> }
+    DisableAccount = "disable" -> () { reason: Option<String> }
     /// Enables it again.
-    Enable = "enable" -> () {}
+    EnableAccount = "enable" -> () {}
     /// Asks whether it is disabled.
-    ShowState = "state" -> State {}
+    GetAccountState = "state" -> AccountState {}
     /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
-    State = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
+    AccountState = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
 }
 
 one_of! {
     /// A request about an account's access.
-    pub(crate) AboutAccess: Login, Bound, Begin, ListDevices, RemoveDevice, Disable, Enable, ShowState
+    pub(crate) AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, GetAccountState
 }
 
 elements! { "urn:stentor:reset:1";
     /// Creates the link to reset the password. It `ends` in milliseconds since 1970 UTC.
-    MakeReset = "make" -> () { token: String, ends: u64 }
+    CreateReset = "make" -> () { token: String, ends: u64 }
     /// Asks whether a link is valid.
     CheckReset = "check" -> () { token: String }
     /// Sets the keys of a password, and uses the link up.
-    UseReset = "use" -> () { token: String, keys: String = Text }
+    UseReset = "use" -> () { token: String, keys: String = TextContent }
 }
 
 one_of! {
     /// A request about the link to reset a password.
     #[expect(clippy::enum_variant_names, reason = "variants are named after their elements")]
-    pub(crate) AboutReset: MakeReset, CheckReset, UseReset
+    pub(crate) PasswordResetRequest: CreateReset, CheckReset, UseReset
 }
 
 elements! { "urn:stentor:logins:1";
     /// Creates an account without a password, for the provider's person with this id. It needs no account.
-    Create = "create" {
+    CreateExternalAccount = "create" {
         id: Option<String>,
         /// The source of the id, from format level 3.
         issuer: Option<String>,
         /// True if the person has just shown a signed token.
-        is_confirmed: bool = Flag("confirm", "true"),
-        is_by_operator: bool = Flag("operator", "true"),
+        is_confirmed: bool = FlagAttribute("confirm", "true"),
+        is_by_operator: bool = FlagAttribute("operator", "true"),
         /// When the person's password last changed. Format level 3.
         password_changed: Option<String> = "changed",
     }
     /// The provider knows the person. With `relinks`, the account takes this id in place of its own.
-    Admit = "admit" -> Admission {
+    AdmitLogin = "admit" -> AdmitLoginResponse {
         id: Option<String>,
         issuer: Option<String>,
-        is_confirmed: bool = Flag("confirm", "true"),
-        relinks: bool = Flag("relink", "true"),
+        is_confirmed: bool = FlagAttribute("confirm", "true"),
+        relinks: bool = FlagAttribute("relink", "true"),
         password_changed: Option<String> = "changed",
     }
     /// The account can be used.
-    Admitted = "admitted" {}
+    LoginAdmitted = "admitted" {}
     /// An operator has disabled it.
-    Disabled = "disabled" {}
+    AccountDisabled = "disabled" {}
     /// It belongs to an earlier person with this name.
-    OtherPerson = "other-person" {}
+    IdentityMismatch = "other-person" {}
     /// The provider has disabled the person.
-    Suspend = "suspend" -> () { reason: Option<String> }
+    SuspendAccount = "suspend" -> () { reason: Option<String> }
     /// Ends the sessions, unless the person has shown a token since this time, in milliseconds since 1970 UTC.
-    Lapse = "lapse" -> () { before: u64 }
+    ExpireSessions = "lapse" -> () { before: u64 }
 }
 
 one_of! {
-    /// The answer to [`Admit`].
-    pub Admission: Admitted, Disabled, OtherPerson
+    /// The answer to [`AdmitLogin`].
+    pub AdmitLoginResponse: LoginAdmitted, AccountDisabled, IdentityMismatch
 }
 
 one_of! {
     /// A provider's request about an existing account.
-    pub(crate) OfProvider: Admit, Suspend, Lapse
+    pub(crate) ProviderRequest: AdmitLogin, SuspendAccount, ExpireSessions
 }
 
 elements! { super::ADMIN;
     /// Stores the record of the account's role. Without a text, the role ends.
-    SetRole = "role" -> () { record: String = Text }
+    SetRole = "role" -> () { record: String = TextContent }
 }
 
 elements! { "urn:stentor:hidden:1";
     /// In presence to an account: a client of it that must not get the presence.
-    Hidden = "hidden" { resource: String = "from" }
+    HiddenResource = "hidden" { resource: String = "from" }
 }
 
 elements! { "urn:stentor:directed:1";
     /// In `unavailable`: a client has directed it to the account, so it repeats nothing.
-    Directed = "directed" {}
+    DirectedPresenceMarker = "directed" {}
 }
 
 as_json! { "urn:stentor:memberships:1";
-    ListRooms = "rooms" -> Addresses, ListGroups = "groups" -> Addresses, Addresses = "addresses",
+    ListAccountRooms = "rooms" -> AddressList, ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
 }
 
 /// Asks for the rooms to which the account belongs.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct ListRooms {}
+pub struct ListAccountRooms {}
 
 /// Asks for its groups.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct ListGroups {}
+pub struct ListAccountGroups {}
 
 /// Rooms or groups.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct Addresses {
+pub struct AddressList {
     /// The address of each.
     pub addresses: Vec<String>,
 }

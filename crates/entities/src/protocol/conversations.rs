@@ -3,17 +3,17 @@
 use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:chats:1";
-    ListChats = "list" -> ListedChats, ListedChats = "chats", Refresh = "refresh" -> (),
+    ListChats = "list" -> ListChatsResponse, ListChatsResponse = "chats", RefreshChats = "refresh" -> (),
 }
 
 one_of! {
     /// A request about the list.
-    pub(crate) AboutChats: ListChats, Refresh
+    pub(crate) ChatListRequest: ListChats, RefreshChats
 }
 
 /// Brings the list up to date.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Refresh {
+pub(crate) struct RefreshChats {
     /// Set if a listener wants the number of unread messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<String>,
@@ -32,16 +32,16 @@ pub struct ListChats {
 
 /// A page of the list.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ListedChats {
+pub struct ListChatsResponse {
     /// The newest first.
-    pub chats: Vec<Listed>,
+    pub chats: Vec<ChatSummary>,
     /// The position of further ones.
     pub next: Option<String>,
 }
 
 /// A chat. Ids are those of the archive, and times have the format of XEP-0082.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Listed {
+pub struct ChatSummary {
     /// The other address.
     pub with: String,
     /// The number of unread messages.
@@ -49,7 +49,7 @@ pub struct Listed {
     /// All is read up to this id.
     pub read: Option<String>,
     /// Where the person has put it.
-    pub folder: Folder,
+    pub folder: ChatFolder,
     /// Until when the person has muted it.
     pub muted_until: Option<String>,
     /// The id of the last message.
@@ -63,7 +63,7 @@ pub struct Listed {
 /// Where a person has put a chat. MongooseIM calls it a box.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Folder {
+pub enum ChatFolder {
     /// The usual place.
     #[default]
     Inbox,
@@ -73,7 +73,7 @@ pub enum Folder {
     Bin,
 }
 
-impl Folder {
+impl ChatFolder {
     /// Its name in requests and answers.
     pub fn name(self) -> &'static str {
         match self {

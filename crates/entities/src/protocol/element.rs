@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stentor_engine::{Effects, Event, Key, LogId};
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_engine::{Effects, EntityEvent, EntityKey, LogId};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, FullJid, IqType, Jid, MessageType, Stanza};
 
 /// A value that travels as a child of a stanza.
-pub trait Internal: Sized {
+pub trait InternalElement: Sized {
     /// The namespace of its element.
     const NAMESPACE: &str;
     /// The name of its element.
@@ -17,7 +17,7 @@ pub trait Internal: Sized {
     fn write(&self, element: ElementBuilder) -> ElementBuilder;
 
     /// Reads them. `None` if something is missing.
-    fn read(element: Node<'_>) -> Option<Self>;
+    fn read(element: ElementRef<'_>) -> Option<Self>;
 
     /// Its element.
     fn to_element(&self) -> Element {
@@ -36,18 +36,18 @@ pub trait Internal: Sized {
     }
 
     /// A request with it to an entity, in the name of that entity's domain.
-    fn to_order(&self, to: &BareJid) -> Stanza {
+    fn to_command(&self, to: &BareJid) -> Stanza {
         self.to_iq().with_from(to.to_domain()).with_to(to.to_jid())
     }
 
     /// Sends such a request. It may be lost.
-    fn send(&self, to: Key, effects: &mut Effects) {
-        let order = self.to_order(to.jid());
-        effects.send(to, Event::Relay(order));
+    fn send(&self, to: EntityKey, effects: &mut Effects) {
+        let order = self.to_command(to.jid());
+        effects.send(to, EntityEvent::Relay(order));
     }
 
     /// The value of an element, if that has this name.
-    fn of_element(element: Node<'_>) -> Option<Self> {
+    fn from_element(element: ElementRef<'_>) -> Option<Self> {
         element.is(Self::NAME, Self::NAMESPACE).then(|| Self::read(element))?
     }
 
@@ -57,7 +57,7 @@ pub trait Internal: Sized {
     }
 
     /// The value in a stanza.
-    fn within(stanza: &Stanza) -> Option<Self> {
+    fn from_stanza(stanza: &Stanza) -> Option<Self> {
         Self::read(stanza.child(Self::NAME, Self::NAMESPACE)?.root())
     }
 
@@ -68,50 +68,50 @@ pub trait Internal: Sized {
 }
 
 /// A value that an entity answers.
-pub trait Request: Internal {
+pub trait InternalRequest: InternalElement {
     /// The payload of the result.
-    type Answer: Payload;
+    type Response: IqPayload;
 }
 
 /// What the payload of an IQ can be: an element, one of several, or nothing.
-pub trait Payload: Sized {
+pub trait IqPayload: Sized {
     /// `None` if the payload is something else.
     fn decode(payload: Option<&Element>) -> Option<Self>;
 }
 
-impl Payload for () {
+impl IqPayload for () {
     fn decode(_: Option<&Element>) -> Option<Self> {
         Some(())
     }
 }
 
-impl<T: Internal> Payload for T {
+impl<T: InternalElement> IqPayload for T {
     fn decode(payload: Option<&Element>) -> Option<Self> {
-        T::of_element(payload?.root())
+        T::from_element(payload?.root())
     }
 }
 
-impl<T: Internal> Payload for Option<T> {
+impl<T: InternalElement> IqPayload for Option<T> {
     fn decode(payload: Option<&Element>) -> Option<Self> {
         Some(T::decode(payload))
     }
 }
 
 /// The place of a field in its element. A text is the name of an attribute.
-pub(super) trait Place<T> {
+pub(super) trait FieldCodec<T> {
     fn put(self, value: &T, element: ElementBuilder) -> ElementBuilder;
-    fn get(self, element: Node<'_>) -> Option<T>;
+    fn get(self, element: ElementRef<'_>) -> Option<T>;
 }
 
 /// A value that an attribute or a text can hold.
-pub(super) trait Value: Sized {
+pub(super) trait TextValue: Sized {
     fn text(&self) -> String;
     fn of(text: &str) -> Option<Self>;
 }
 
 macro_rules! values {
     ($($type:ty: $text:expr, $of:expr;)*) => {$(
-        impl Value for $type {
+        impl TextValue for $type {
             fn text(&self) -> String {
                 ($text)(self)
             }
@@ -136,18 +136,18 @@ values! {
 }
 
 /// The other places, each with its writer and its reader.
-macro_rules! places {
+macro_rules! field_codecs {
     ($($(#[$doc:meta])* $(struct $name:ident $(($($field:ty),*))?;)? [$($bounds:tt)*] $place:ty => $type:ty {
         |$put:pat_param, $value:ident, $to:ident| $write:expr; |$get:pat_param, $from:ident| $read:expr;
     })*) => {$(
         $(#[$doc])* $(pub(super) struct $name $(($(pub $field),*))?;)?
-        impl<$($bounds)*> Place<$type> for $place {
+        impl<$($bounds)*> FieldCodec<$type> for $place {
             fn put(self, $value: &$type, $to: ElementBuilder) -> ElementBuilder {
                 let $put = self;
                 $write
             }
 
-            fn get(self, $from: Node<'_>) -> Option<$type> {
+            fn get(self, $from: ElementRef<'_>) -> Option<$type> {
                 let $get = self;
                 $read
             }
@@ -155,65 +155,65 @@ macro_rules! places {
     )*};
 }
 
-places! {
-    [T: Value] &str => T {
+field_codecs! {
+    [T: TextValue] &str => T {
         |name, value, to| to.attr(name, value.text());
         |name, from| T::of(from.attribute(name)?);
     }
-    [T: Value] &str => Option<T> {
+    [T: TextValue] &str => Option<T> {
         |name, value, to| value.iter().fold(to, |to, value| to.attr(name, value.text()));
         |name, from| Some(from.attribute(name).and_then(T::of));
     }
     /// An attribute that is there with this value, or is missing.
-    struct Flag(&'static str, &'static str);
-    [] Flag => bool {
-        |Flag(name, text), is_set, to| if *is_set { to.attr(name, text) } else { to };
-        |Flag(name, _), from| Some(from.attribute(name).is_some());
+    struct FlagAttribute(&'static str, &'static str);
+    [] FlagAttribute => bool {
+        |FlagAttribute(name, text), is_set, to| if *is_set { to.attr(name, text) } else { to };
+        |FlagAttribute(name, _), from| Some(from.attribute(name).is_some());
     }
     /// The text of the element.
-    struct Text;
-    [] Text => String {
+    struct TextContent;
+    [] TextContent => String {
         |_, text, to| to.text(text);
         |_, from| Some(from.text());
     }
     /// The text of the element, as JSON.
-    struct Json;
-    [T: Serialize + DeserializeOwned] Json => T {
-        |_, value, to| to.text(&fit_for_xml(json(value)));
+    struct JsonContent;
+    [T: Serialize + DeserializeOwned] JsonContent => T {
+        |_, value, to| to.text(&escape_for_xml(json(value)));
         |_, from| serde_json::from_str(&from.text()).ok();
     }
     /// The same with sorted keys. `None` is no text.
-    struct SortedJson;
-    [T: Serialize + DeserializeOwned] SortedJson => Option<T> {
-        |_, value, to| value.iter().fold(to, |to, value| Json.put(&serde_json::json!(value), to));
-        |_, from| if from.text().is_empty() { Some(None) } else { Json.get(from).map(Some) };
+    struct SortedJsonContent;
+    [T: Serialize + DeserializeOwned] SortedJsonContent => Option<T> {
+        |_, value, to| value.iter().fold(to, |to, value| JsonContent.put(&serde_json::json!(value), to));
+        |_, from| if from.text().is_empty() { Some(None) } else { JsonContent.get(from).map(Some) };
     }
     /// A child for each value.
-    struct Children;
-    [T: Internal] Children => Vec<T> {
+    struct ChildElements;
+    [T: InternalElement] ChildElements => Vec<T> {
         |_, all, to| all.iter().fold(to, |to, one| one.write(to.open(T::NAME, T::NAMESPACE)).close());
-        |_, from| Some(from.children().filter_map(T::of_element).collect());
+        |_, from| Some(from.children().filter_map(T::from_element).collect());
     }
-    [] Children => Option<Element> {
+    [] ChildElements => Option<Element> {
         |_, child, to| child.iter().map(Element::root).fold(to, ElementBuilder::child);
-        |_, from| Some(from.children().next().map(Node::to_element));
+        |_, from| Some(from.children().next().map(ElementRef::to_element));
     }
     /// A child with this name and namespace for each value, which is its text.
-    struct Texts(&'static str, &'static str);
-    [T: Value] Texts => Vec<T> {
-        |Texts(name, ns), all, to| all.iter().fold(to, |to, one| to.open(name, ns).text(&one.text()).close());
+    struct TextChildren(&'static str, &'static str);
+    [T: TextValue] TextChildren => Vec<T> {
+        |TextChildren(name, ns), all, to| all.iter().fold(to, |to, one| to.open(name, ns).text(&one.text()).close());
         |_, from| Some(from.children().filter_map(|child| T::of(&child.text())).collect());
     }
     /// A child with this name and namespace for each address, which is its attribute `jid`.
-    struct Addresses(&'static str, &'static str);
-    [] Addresses => Vec<FullJid> {
-        |Addresses(name, ns), all, to| all.iter().fold(to, |to, it| to.open(name, ns).attr("jid", it.as_str()).close());
+    struct JidChildren(&'static str, &'static str);
+    [] JidChildren => Vec<FullJid> {
+        |JidChildren(name, ns), all, to| all.iter().fold(to, |to, it| to.open(name, ns).attr("jid", it.as_str()).close());
         |_, from| Some(from.children().filter_map(|child| FullJid::of(child.attribute("jid")?)).collect());
     }
 }
 
 /// JSON leaves these two characters as they are, but XML does not allow them.
-pub(crate) fn fit_for_xml(json: String) -> String {
+pub(crate) fn escape_for_xml(json: String) -> String {
     if json.is_ascii() { json } else { json.replace('\u{fffe}', "\\ufffe").replace('\u{ffff}', "\\uffff") }
 }
 
@@ -235,22 +235,22 @@ macro_rules! elements {
         #[allow(missing_docs, reason = "the type's sentence explains the plain fields")]
         pub struct $type { $($(#[$about])* pub $field: $of),* }
 
-        impl $crate::protocol::Internal for $type {
+        impl $crate::protocol::InternalElement for $type {
             const NAMESPACE: &str = $namespace;
             const NAME: &str = $name;
 
             fn write(&self, element: stentor_xml::ElementBuilder) -> stentor_xml::ElementBuilder {
-                $(let element = super::Place::put(elements!(@place $field $($place)?), &self.$field, element);)*
+                $(let element = super::FieldCodec::put(elements!(@place $field $($place)?), &self.$field, element);)*
                 element
             }
 
-            fn read(_element: stentor_xml::Node<'_>) -> Option<Self> {
-                Some(Self { $($field: super::Place::get(elements!(@place $field $($place)?), _element)?),* })
+            fn read(_element: stentor_xml::ElementRef<'_>) -> Option<Self> {
+                Some(Self { $($field: super::FieldCodec::get(elements!(@place $field $($place)?), _element)?),* })
             }
         }
 
-        $(impl $crate::protocol::Request for $type {
-            type Answer = $answer;
+        $(impl $crate::protocol::InternalRequest for $type {
+            type Response = $answer;
         })?
     )*};
 }
@@ -258,26 +258,26 @@ macro_rules! elements {
 /// Lets types travel as JSON, in elements with these names.
 macro_rules! as_json {
     ($namespace:expr; $($type:ty = $name:literal $(-> $answer:ty)?),* $(,)?) => {$(
-        impl $crate::protocol::Internal for $type {
+        impl $crate::protocol::InternalElement for $type {
             const NAMESPACE: &str = $namespace;
             const NAME: &str = $name;
 
             fn write(&self, element: stentor_xml::ElementBuilder) -> stentor_xml::ElementBuilder {
-                super::Place::put(super::Json, self, element)
+                super::FieldCodec::put(super::JsonContent, self, element)
             }
 
-            fn read(element: stentor_xml::Node<'_>) -> Option<Self> {
-                super::Place::get(super::Json, element)
+            fn read(element: stentor_xml::ElementRef<'_>) -> Option<Self> {
+                super::FieldCodec::get(super::JsonContent, element)
             }
         }
 
-        $(impl $crate::protocol::Request for $type {
-            type Answer = $answer;
+        $(impl $crate::protocol::InternalRequest for $type {
+            type Response = $answer;
         })?
     )*};
 }
 
-/// Declares a [`Payload`] that is one of several elements. Each variant has the name of its type.
+/// Declares a [`IqPayload`] that is one of several elements. Each variant has the name of its type.
 macro_rules! one_of {
     ($(#[$doc:meta])* $visibility:vis $enum:ident: $($type:ident),*) => {
         $(#[$doc])*
@@ -285,7 +285,7 @@ macro_rules! one_of {
         #[allow(missing_docs, dead_code, reason = "a variant is explained by its type, which may have no field")]
         $visibility enum $enum { $($type($type)),* }
 
-        impl $crate::protocol::Payload for $enum {
+        impl $crate::protocol::IqPayload for $enum {
             fn decode(payload: Option<&stentor_xml::Element>) -> Option<Self> {
                 None$(.or_else(|| <$type>::decode(payload).map(Self::$type)))*
             }

@@ -1,21 +1,21 @@
 //! The messages between the groups of a host, its accounts and its rooms. Each is JSON in an internal element.
 
-use crate::groups::{Change, Verdict};
+use crate::groups::{GroupChange, GroupChangeOutcome};
 use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:groups:1";
-    Change = "change" -> Verdict, Verdict = "verdict", Update = "update", Updated = "updated",
-    RoomUpdate = "room-update", RoomUpdated = "room-updated", Removed = "removed", RoomLoss = "room-loss",
+    GroupChange = "change" -> GroupChangeOutcome, GroupChangeOutcome = "verdict", GroupUpdate = "update", GroupUpdateAck = "updated",
+    GroupRoomUpdate = "room-update", GroupRoomUpdateAck = "room-updated", GroupMemberRemoval = "removed", GroupRoomLoss = "room-loss",
 }
 
 /// Tells an account everything that a group gives it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Update {
+pub(crate) struct GroupUpdate {
     pub id: String,
     /// The version of the host's groups. An account ignores one that is older than the last.
     pub version: u64,
     /// `None` if the account has left.
-    pub membership: Option<Membership>,
+    pub membership: Option<GroupMembership>,
     /// True if an import has added the account.
     pub is_imported: bool,
     /// The localparts and names of the members that belong on its roster.
@@ -24,7 +24,7 @@ pub(crate) struct Update {
 
 /// An account's place in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Membership {
+pub(crate) struct GroupMembership {
     /// When the account that is meant was created.
     pub created: u64,
     /// The group's name.
@@ -33,9 +33,9 @@ pub(crate) struct Membership {
     pub room: Option<String>,
 }
 
-/// An account has stored an [`Update`].
+/// An account has stored an [`GroupUpdate`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Updated {
+pub(crate) struct GroupUpdateAck {
     pub id: String,
     pub version: u64,
     pub local: String,
@@ -45,11 +45,11 @@ pub(crate) struct Updated {
 
 /// Tells a group's room its name, and some of its members.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RoomUpdate {
+pub(crate) struct GroupRoomUpdate {
     pub host: String,
-    /// As in [`Update`].
+    /// As in [`GroupUpdate`].
     pub version: u64,
-    /// See [`crate::groups::Head::created`].
+    /// See [`crate::groups::GroupRecord::created`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
     pub name: String,
@@ -61,9 +61,9 @@ pub(crate) struct RoomUpdate {
     pub people: Vec<(String, bool)>,
 }
 
-/// A room has stored a [`RoomUpdate`].
+/// A room has stored a [`GroupRoomUpdate`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RoomUpdated {
+pub(crate) struct GroupRoomUpdateAck {
     pub id: String,
     pub version: u64,
     /// The localparts in the update.
@@ -74,7 +74,7 @@ pub(crate) struct RoomUpdated {
 
 /// A group's room has lost something that the group may have given it. This comes by mail, from format level 3.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RoomLoss {
+pub(crate) struct GroupRoomLoss {
     pub id: String,
     /// The localpart of somebody who has no affiliation any more. `None` if the room has ended.
     pub local: Option<String>,
@@ -82,7 +82,7 @@ pub(crate) struct RoomLoss {
 
 /// A member's account was removed. This comes by mail.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Removed {
+pub(crate) struct GroupMemberRemoval {
     pub id: String,
     pub created: u64,
 }

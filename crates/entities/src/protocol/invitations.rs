@@ -1,33 +1,33 @@
 //! Requests about the invitations of a host (XEP-0401). Times are in milliseconds since 1970 UTC.
 
-use super::Children;
+use super::ChildElements;
 use stentor_xml::Element;
 
 elements! { "urn:stentor:invitations:1";
     /// An operator creates an invitation.
-    Make = "make" -> () { token: String, ends: u64, name: Option<String>, contact: Option<String>, groups: Option<String> }
+    CreateInvitation = "make" -> () { token: String, ends: u64, name: Option<String>, contact: Option<String>, groups: Option<String> }
     /// An account invites somebody. If the host stores the invitation, it sends the client this answer.
-    Invite = "invite" { token: String, ends: u64, answer: Option<Element> = Children }
+    UserInvite = "invite" { token: String, ends: u64, answer: Option<Element> = ChildElements }
     /// Asks for a valid invitation.
-    Show = "show" -> Shown { token: String }
+    GetInvitation = "show" -> InvitationDetails { token: String }
     /// A session is about to create an account with this name, with an invitation or without.
-    Claim = "claim" -> Option<Shown> { token: Option<String>, name: Option<String> }
+    ClaimInvitation = "claim" -> Option<InvitationDetails> { token: Option<String>, name: Option<String> }
     /// The account was not created, so the invitation is free again.
-    Release = "release" -> () { token: String }
+    ReleaseInvitation = "release" -> () { token: String }
     /// The account exists, so the invitation is used up.
-    Use = "use" -> () { token: String }
+    RedeemInvitation = "use" -> () { token: String }
     /// Removes the invitations in the name of this account.
-    Revoke = "revoke" -> () { contact: String }
+    RevokeInvitations = "revoke" -> () { contact: String }
     /// An invitation: the localpart that it reserves, the guest's first contact, and groups with spaces between them.
     /// A group is its id. From format level 3, a slash and the version that created it follow.
-    Shown = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
+    InvitationDetails = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
     /// From an account to its host: it was removed.
-    Removed = "removed" {}
+    AccountRemovalNotice = "removed" {}
     /// The same: its generation has ended. Format level 3.
-    Ended = "ended" {}
+    GenerationEndNotice = "ended" {}
 }
 
 one_of! {
     /// A request about invitations.
-    pub(crate) AboutInvitation: Make, Invite, Show, Claim, Release, Use, Revoke
+    pub(crate) InvitationRequest: CreateInvitation, UserInvite, GetInvitation, ClaimInvitation, ReleaseInvitation, RedeemInvitation, RevokeInvitations
 }

@@ -1,56 +1,56 @@
 //! Requests of operators that several kinds of entity take, and the other values that travel as JSON.
 
-use super::accounts::Create;
-use super::rooms::Found;
-use super::{ADMIN, DOMAINS, Flag, Internal, Place, SortedJson, Text};
-use crate::administration::ledger::{Content, Entry};
-use crate::chores::{Order, reports::Report};
-use crate::submission::Submission;
+use super::accounts::CreateExternalAccount;
+use super::rooms::CreateRoom;
+use super::{ADMIN, DOMAINS, FieldCodec, FlagAttribute, InternalElement, SortedJsonContent, TextContent};
+use crate::admin_tasks::{AdminCommand, reports::UserReport};
+use crate::administration::ledger::{LedgerContent, LedgerRequest};
+use crate::submission::StanzaSubmission;
 use crate::{registry, webhooks};
-use stentor_transfer::{Portion, Progress};
-use stentor_xml::{ElementBuilder, Node};
+use stentor_transfer::{ImportBatch, ImportProgress};
+use stentor_xml::{ElementBuilder, ElementRef};
 
-const CHORES: &str = "urn:stentor:chores:1";
+const ADMIN_TASKS: &str = "urn:stentor:chores:1";
 const TRANSFER: &str = "urn:stentor:transfer:1";
 
-as_json! { ADMIN; Submission = "submit", registry::Change = "change" }
-as_json! { CHORES; Order = "order" -> Outcome, Report = "report" }
-as_json! { TRANSFER; Portion = "import" -> Imported }
+as_json! { ADMIN; StanzaSubmission = "submit", registry::RegistryRequest = "change" }
+as_json! { ADMIN_TASKS; AdminCommand = "order" -> AdminTaskResponse, UserReport = "report" }
+as_json! { TRANSFER; ImportBatch = "import" -> ImportBatchResponse }
 
-elements! { CHORES;
+elements! { ADMIN_TASKS;
     /// The result of an order, as JSON. Each order names its type.
-    Outcome = "answer" { json: String = Text }
+    AdminTaskResponse = "answer" { json: String = TextContent }
 }
 
 elements! { ADMIN;
     /// A request that the account handles as its own.
-    OnBehalf = "on-behalf" { xml: String = Text }
+    OnBehalfRequest = "on-behalf" { xml: String = TextContent }
 }
 
 elements! { TRANSFER;
     /// How far the import of an entity has come. With `is_plain`, it has taken the portion without any remark.
-    Imported = "progress" { is_plain: bool = Flag("plain", "1"), progress: Option<Progress> = SortedJson }
+    ImportBatchResponse = "progress" { is_plain: bool = FlagAttribute("plain", "1"), progress: Option<ImportProgress> = SortedJsonContent }
 }
 
 elements! { "urn:stentor:webhooks:1";
     /// From any entity to a webhook's queue.
-    Announced = "event" { event: Option<webhooks::Event> = SortedJson }
+    WebhookEventEnvelope = "event" { event: Option<webhooks::WebhookEvent> = SortedJsonContent }
     /// From the courier or an operator to the queue.
-    ToQueue = "request" { request: Option<webhooks::backlog::Request> = SortedJson }
+    WebhookQueueEnvelope = "request" { request: Option<webhooks::backlog::WebhookQueueRequest> = SortedJsonContent }
 }
 
 elements! { DOMAINS;
     /// Erases an entity of a domain that is being removed. With a collection, it deletes only these records. They are a
     /// list in JSON, since their names have characters that XML cannot carry.
-    Erase = "erase" { collection: Option<String> = "in", records: String = Text }
+    EraseEntity = "erase" { collection: Option<String> = "in", records: String = TextContent }
 }
 
 one_of! {
     /// A request that an account, a room or a node answers by a plain reply, also if it does not exist.
-    pub(crate) Special: Erase, Portion, Submission, Create, Found, OnBehalf
+    pub(crate) DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, OnBehalfRequest
 }
 
-impl<C: Content> Internal for Entry<C> {
+impl<C: LedgerContent> InternalElement for LedgerRequest<C> {
     const NAMESPACE: &str = DOMAINS;
     const NAME: &str = C::ELEMENT;
 
@@ -58,7 +58,7 @@ impl<C: Content> Internal for Entry<C> {
         "after".put(&self.after, element).text(&self.text)
     }
 
-    fn read(element: Node<'_>) -> Option<Self> {
-        Some(Self::new(Place::get("after", element)?, element.text()))
+    fn read(element: ElementRef<'_>) -> Option<Self> {
+        Some(Self::new(FieldCodec::get("after", element)?, element.text()))
     }
 }

@@ -20,9 +20,9 @@ pub struct PushApp {
 
 /// The fields of the form with which an app has registered.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Device(pub BTreeMap<String, String>);
+pub struct PushDevice(pub BTreeMap<String, String>);
 
-impl Device {
+impl PushDevice {
     /// The value of a field, unless it is empty.
     pub fn get(&self, field: &str) -> Option<&str> {
         self.0.get(field).map(String::as_str).filter(|value| !value.is_empty())
@@ -37,7 +37,7 @@ impl Device {
 /// The content of a notification. Its keys are those that the app gets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Notification {
+pub struct PushNotification {
     /// `message`, `call`, `contact`, `test`, or `connect` if there is nothing to show.
     #[serde(rename = "type")]
     pub kind: String,
@@ -59,7 +59,7 @@ pub struct Notification {
 
 /// A client's registration with an app.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Registered {
+pub struct AppRegistration {
     /// The client's resource.
     pub resource: String,
     /// The app's name.
@@ -67,22 +67,22 @@ pub struct Registered {
     /// When it was made, in milliseconds since 1970 UTC.
     pub since: u64,
     /// The client's form.
-    pub device: Device,
+    pub device: PushDevice,
 }
 
 /// From an account to the server.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Notify {
+pub struct PushRequest {
     /// The recipient.
-    pub to: Registered,
+    pub to: AppRegistration,
     /// The content.
-    pub notification: Notification,
+    pub notification: PushNotification,
 }
 
 /// The meaning of a service's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Verdict {
+pub enum PushVerdict {
     /// The service has the notification.
     Accepted,
     /// The device does not exist any more.
@@ -95,37 +95,37 @@ pub enum Verdict {
 
 /// From the server to the account.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Notified {
+pub struct PushResponse {
     /// The request, without the text.
-    pub request: Notify,
+    pub request: PushRequest,
     /// The result.
-    pub verdict: Verdict,
+    pub verdict: PushVerdict,
     /// The service's answer, in words for an operator.
     pub answer: String,
 }
 
 /// An operator asks for an account's registrations with apps.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ListRegistered {}
+pub struct ListAppRegistrations {}
 
 /// The answer.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AllRegistered(pub Vec<Registered>);
+pub struct AppRegistrationList(pub Vec<AppRegistration>);
 
 as_json! { NS;
-    Notify = "notify", Notified = "notified", ListRegistered = "list" -> AllRegistered, AllRegistered = "registered",
+    PushRequest = "notify", PushResponse = "notified", ListAppRegistrations = "list" -> AppRegistrationList, AppRegistrationList = "registered",
 }
 
 elements! { NS;
     /// From an account to the host that keeps the devices, by mail: the device with this hash is the account's.
-    Claim = "claim" { device: String, since: u64 }
+    ClaimPushDevice = "claim" { device: String, since: u64 }
     /// The same if it is not any more.
-    Release = "release" { device: String }
+    ReleasePushDevice = "release" { device: String }
     /// From that host to the account that had the device: another one has registered it at this time.
-    Taken = "taken" { device: String, since: u64 }
+    PushDeviceTakeover = "taken" { device: String, since: u64 }
 }
 
 one_of! {
     /// Mail about a device.
-    pub(crate) AboutDevice: Claim, Release, Taken
+    pub(crate) PushDeviceMessage: ClaimPushDevice, ReleasePushDevice, PushDeviceTakeover
 }

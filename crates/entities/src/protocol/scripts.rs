@@ -1,7 +1,7 @@
 //! Between scripts in an entity and the rest of the server.
 
-use super::Text;
-use crate::scripts::Question;
+use super::TextContent;
+use crate::scripts::WebRequest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -9,36 +9,37 @@ const NS: &str = "urn:stentor:scripts:1";
 
 /// From an entity to the server: a script asks a web service.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Asks {
+pub struct ScriptServiceRequest {
     /// The id for the answer.
     pub id: String,
     /// The script's name.
     pub script: String,
     /// Its question.
-    pub question: Question,
+    #[serde(rename = "question")]
+    pub request: WebRequest,
 }
 
 /// From the server to the entity.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answered {
+pub struct ScriptServiceResponse {
     /// The id of the question.
     pub id: String,
     /// The body of the service's answer, or why there is none.
     pub answer: Result<Value, String>,
 }
 
-as_json! { NS; Asks = "ask", Answered = "answer" }
+as_json! { NS; ScriptServiceRequest = "ask", ScriptServiceResponse = "answer" }
 
 elements! { NS;
     /// From a session to the host: may somebody create this account? A refusal is an error.
-    MayRegister = "register" -> () { account: String, address: String, is_invited: bool }
+    RegistrationCheck = "register" -> () { account: String, address: String, is_invited: bool }
     /// From a session to the account, or to the host for a guest: may this client bind or resume?
-    MayLogIn = "login" -> () { account: String, address: String, mechanism: String }
+    LoginCheck = "login" -> () { account: String, address: String, mechanism: String }
     /// The claims of a signed token, as JSON: from a provider to the account, and from there to a room.
-    Claims = "claims" -> () { json: String = Text }
+    LoginClaims = "claims" -> () { json: String = TextContent }
 }
 
 one_of! {
     /// A request to the scripts of an account or a host.
-    pub(crate) ToScripts: MayRegister, MayLogIn, Claims
+    pub(crate) ScriptHookRequest: RegistrationCheck, LoginCheck, LoginClaims
 }

@@ -1,6 +1,6 @@
 //! Between a room and the account of a subscriber ([decision 0042](../../../../docs/decisions/0042-subscribers.md)).
 
-use crate::archive::Ids;
+use crate::archive::ArchiveIdCipher;
 use serde::{Deserialize, Serialize};
 use stentor_engine::LogId;
 use stentor_xmpp::BareJid;
@@ -9,18 +9,18 @@ pub(crate) const NS: &str = "urn:stentor:subscriptions:1";
 
 /// An account's subscription to a room. The room sends it by mail, and the account stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Subscription {
+pub(crate) struct RoomSubscription {
     pub room: String,
     pub nick: String,
     /// True once it has ended. It then stays until the messages of its time are delivered.
     pub is_over: bool,
-    pub log: RoomLog,
+    pub log: RoomLogRange,
 }
 
 /// The part of a room's log that a subscriber may read. Entries are named by their numbers.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct RoomLog {
-    pub ids: Ids,
+pub(crate) struct RoomLogRange {
+    pub ids: ArchiveIdCipher,
     /// The wanted nodes, with a bit for each.
     pub nodes: u16,
     /// The part lies behind `start`, and ends with `last`. Only the room's word moves `last`.
@@ -30,24 +30,24 @@ pub(crate) struct RoomLog {
     pub position: u64,
 }
 
-as_json! { NS; Subscription = "subscribed" }
+as_json! { NS; RoomSubscription = "subscribed" }
 
 elements! { NS;
     /// From the room, by mail: the subscription has ended behind this message. `None` if the room has ended.
-    Unsubscribed = "unsubscribed" { last: Option<LogId> }
+    RoomSubscriptionEnd = "unsubscribed" { last: Option<LogId> }
     /// In a new message of the room: its place in the log, and its author.
-    Logged = "logged" { after: LogId, id: LogId, by: BareJid }
+    RoomLogPosition = "logged" { after: LogId, id: LogId, by: BareJid }
     /// In an event that the room does not store.
-    Unlogged = "unlogged" {}
+    TransientEventMarker = "unlogged" {}
     /// From the room, until the account confirms: the last message of the log.
-    LogEnds = "ends" { id: LogId }
+    RoomLogTailNotice = "ends" { id: LogId }
     /// From the account: it has stored that.
-    Confirmed = "confirmed" { id: LogId }
+    RoomLogTailAck = "confirmed" { id: LogId }
     /// From the account: it has no such subscription, or wants none.
-    Declined = "declined" {}
+    DeclineSubscription = "declined" {}
 }
 
 one_of! {
     /// An element for an account.
-    pub(crate) ToSubscriber: Logged, LogEnds, Unlogged, Subscription, Unsubscribed
+    pub(crate) SubscriberMessage: RoomLogPosition, RoomLogTailNotice, TransientEventMarker, RoomSubscription, RoomSubscriptionEnd
 }

@@ -6,7 +6,7 @@
 //! names of the connections decides. So the choice changes only for the share of a connection that comes or goes.
 
 use super::RemoteDomain;
-use super::link::{Link, State};
+use super::link::{RemoteLink, RemoteLinkState};
 use crate::hosts::privileged::delegating_account;
 use core::hash::Hasher;
 use siphasher::sip::SipHasher24;
@@ -26,8 +26,8 @@ fn sender_of(stanza: &Stanza) -> &str {
     delegating.or(from.map(Jid::bare)).unwrap_or_default()
 }
 
-fn is_open(link: &Link) -> bool {
-    matches!(link.state, State::Open(_))
+fn is_open(link: &RemoteLink) -> bool {
+    matches!(link.state, RemoteLinkState::Open(_))
 }
 
 impl RemoteDomain {
@@ -37,7 +37,7 @@ impl RemoteDomain {
     }
 
     /// The key of the link for the connection with this name.
-    pub(super) fn key_of_connection(&self, host: &str, name: &str) -> Box<str> {
+    pub(super) fn connection_key(&self, host: &str, name: &str) -> Box<str> {
         if self.connections_max() > 1 { format!("{host}/{name}").into() } else { host.into() }
     }
 
@@ -45,8 +45,8 @@ impl RemoteDomain {
     pub(super) fn choose_connection(&self, host: &str, stanza: &Stanza) -> Box<str> {
         let open = || self.links.iter().filter(|(_, link)| is_open(link));
         let sender = sender_of(stanza);
-        let has_sender = |(_, link): &(_, &Link)| {
-            link.has_told(sender) || link.unconfirmed().any(|item| sender_of(&item.stanza) == sender)
+        let has_sender = |(_, link): &(_, &RemoteLink)| {
+            link.has_sent_presence(sender) || link.unconfirmed().any(|item| sender_of(&item.stanza) == sender)
         };
         let weight = |key: &str| {
             // All domains of one component choose alike, so the host is no part of this.
@@ -63,12 +63,13 @@ impl RemoteDomain {
     }
 
     /// Passes on the stanzas of lost connections, and those that have waited for the first one.
-    pub(super) fn spread_stanzas(&mut self) {
+    pub(super) fn redistribute_stanzas(&mut self) {
         if self.connections_max() == 1 {
             return;
         }
         let is_connected = self.links.values().any(is_open);
-        let is_left = |key: &str, link: &Link| !is_open(link) && (is_connected || served_domain(key) != key);
+        let is_left =
+            |key: &str, link: &RemoteLink| !is_open(link) && (is_connected || served_domain(key) != key);
         let left: Vec<_> = self.links.extract_if(.., |key, link| is_left(key, link)).collect();
         let mut chosen: HashMap<Box<str>, Box<str>> = HashMap::new();
         for (key, link) in left {

@@ -3,33 +3,33 @@
 //! confirmation, so the next entity also learns which messages have just arrived.
 
 use super::RemoteDomain;
-use super::limits::{DRAIN_TIME, UNDER_WAY_MAX};
-use super::link::State;
+use super::limits::{DRAIN_TIMEOUT, IN_FLIGHT_MAX};
+use super::link::RemoteLinkState;
 use std::collections::VecDeque;
-use stentor_engine::{Confirm, Effects, Event, ForwardName, Now, Outcome};
+use stentor_engine::{Effects, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, Now};
 
 /// The state for a move. Times are on the monotonic clock.
 #[derive(Debug, Default)]
-pub(super) struct Drain {
+pub(super) struct DrainState {
     /// The messages that the peer has acknowledged lately, each with its time.
-    arrived: VecDeque<(u64, ForwardName)>,
+    acknowledged: VecDeque<(u64, ForwardId)>,
     /// The end of the wait, once the move has begun.
-    until: Option<u64>,
+    deadline: Option<u64>,
 }
 
-impl Drain {
-    pub(super) fn note_arrived(&mut self, now: Now, name: ForwardName) {
-        if self.until.is_none() {
-            self.forget_old(now);
+impl DrainState {
+    pub(super) fn record_acknowledged(&mut self, now: Now, name: ForwardId) {
+        if self.deadline.is_none() {
+            self.prune(now);
         }
-        if self.arrived.len() >= UNDER_WAY_MAX {
-            self.arrived.pop_front();
+        if self.acknowledged.len() >= IN_FLIGHT_MAX {
+            self.acknowledged.pop_front();
         }
-        self.arrived.push_back((now.monotonic, name));
+        self.acknowledged.push_back((now.monotonic, name));
     }
 
-    fn forget_old(&mut self, now: Now) {
-        while self.arrived.pop_front_if(|(at, _)| *at + DRAIN_TIME < now.monotonic).is_some() {}
+    fn prune(&mut self, now: Now) {
+        while self.acknowledged.pop_front_if(|(at, _)| *at + DRAIN_TIMEOUT < now.monotonic).is_some() {}
     }
 }
 
@@ -37,23 +37,23 @@ impl RemoteDomain {
     /// True if a message was sent, and the peer has not acknowledged it.
     pub(super) fn has_unacknowledged(&self) -> bool {
         self.links.values().any(|link| {
-            matches!(&link.state, State::Open(open) if open.under_way.iter().any(|(_, it)| it.name.is_some()))
+            matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, it)| it.name.is_some()))
         })
     }
 
     /// Returns false while the move has to wait.
     pub(super) fn drain(&mut self, now: Now, effects: &mut Effects) -> bool {
-        if self.drain.until.is_none() {
-            self.drain.forget_old(now);
+        if self.drain.deadline.is_none() {
+            self.drain.prune(now);
         }
-        let until = *self.drain.until.get_or_insert(now.monotonic + DRAIN_TIME);
-        if now.monotonic < until && self.has_unacknowledged() {
-            self.look_later(now, until - now.monotonic, effects);
+        let deadline = *self.drain.deadline.get_or_insert(now.monotonic + DRAIN_TIMEOUT);
+        if now.monotonic < deadline && self.has_unacknowledged() {
+            self.schedule_poll(now, deadline - now.monotonic, effects);
             return false;
         }
-        for (_, ForwardName { sender, id }) in self.drain.arrived.drain(..) {
-            let arrived = Confirm { id, target: sender, outcome: Outcome::Accepted };
-            effects.send(self.key.clone(), Event::Confirm(arrived));
+        for (_, ForwardId { sender, id }) in self.drain.acknowledged.drain(..) {
+            let acknowledged = ForwardConfirmation { id, target: sender, outcome: ForwardOutcome::Accepted };
+            effects.send(self.key.clone(), EntityEvent::Confirm(acknowledged));
         }
         true
     }

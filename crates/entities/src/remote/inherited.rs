@@ -2,87 +2,88 @@
 //! slot meanwhile, and arrive first. So an inherited stanza is dropped if a newer one has replaced it. Otherwise old
 //! presence would be the last, or would end the next stay in a room.
 
-use crate::protocol::{Internal, remote::Inherited};
-use crate::stanza::xep_0045_status::{OWN, codes};
+use crate::protocol::{InternalElement, remote::InheritedMarker};
+use crate::stanza::xep_0045_status::{SELF_PRESENCE, codes};
 use std::collections::{HashMap, HashSet};
-use stentor_engine::{ForwardName, Now};
-use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_engine::{ForwardId, Now};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// Milliseconds after the loading of an entity in which inherited stanzas can arrive.
-const ARRIVE_WITHIN: u64 = 30_000;
+const ARRIVAL_TIMEOUT: u64 = 30_000;
 /// Newer presence that is remembered. Further presence replaces nothing.
 const NEWER_MAX: usize = 10_000;
 
 /// The presence that an entity has got since it was loaded, and the messages that it must not send again.
 #[derive(Debug)]
-pub(super) struct Newer {
+pub(super) struct InheritedStanzaFilter {
     /// When it is forgotten, on the monotonic clock.
     until: u64,
     /// The sender and the recipient of each. True if one of them did more than change the status.
-    ways: HashMap<(Jid, Jid), bool>,
+    address_pairs: HashMap<(Jid, Jid), bool>,
     /// Clients, each with a room that it has asked to enter.
-    entering: HashSet<(Jid, BareJid)>,
+    joining: HashSet<(Jid, BareJid)>,
     /// Messages that the peer has acknowledged to the previous entity.
-    pub(super) arrived: HashSet<ForwardName>,
+    pub(super) arrived: HashSet<ForwardId>,
 }
 
-impl Newer {
+impl InheritedStanzaFilter {
     /// For an entity that was just loaded.
     pub(super) fn new(now: Now) -> Self {
-        let (ways, entering, arrived) = Default::default();
-        Self { until: now.monotonic + ARRIVE_WITHIN, ways, entering, arrived }
+        let (address_pairs, joining, arrived) = Default::default();
+        Self { until: now.monotonic + ARRIVAL_TIMEOUT, address_pairs, joining, arrived }
     }
 
     /// True if no inherited stanza is expected any more.
-    pub(super) fn is_over(&self, now: Now) -> bool {
+    pub(super) fn is_expired(&self, now: Now) -> bool {
         self.until <= now.monotonic
     }
 
     /// Learns a stanza that is not inherited.
-    pub(super) fn note(&mut self, stanza: &Stanza) {
+    pub(super) fn observe(&mut self, stanza: &Stanza) {
         let Some((from, to)) = stanza.from().zip(stanza.to()) else { return };
-        if is_state(stanza) && self.ways.len() < NEWER_MAX {
+        if is_availability(stanza) && self.address_pairs.len() < NEWER_MAX {
             let is_entering = stanza.has_child("x", ns::MUC);
-            *self.ways.entry((from.clone(), to.clone())).or_default() |=
+            *self.address_pairs.entry((from.clone(), to.clone())).or_default() |=
                 is_entering || stanza.presence_type() == PresenceType::Unavailable;
             if is_entering {
-                self.entering.insert((from.clone(), to.to_bare()));
+                self.joining.insert((from.clone(), to.to_bare()));
             }
         }
     }
 
     /// True if this inherited stanza must not be sent.
-    pub(super) fn replaces(&self, stanza: &Stanza) -> bool {
+    pub(super) fn supersedes(&self, stanza: &Stanza) -> bool {
         let Some((from, to)) = stanza.from().zip(stanza.to()) else { return false };
         if stanza.is_error() {
-            return self.entering.contains(&(from.clone(), to.to_bare()));
+            return self.joining.contains(&(from.clone(), to.to_bare()));
         }
         // A new status replaces neither a request to enter, nor the room's answer to it.
         let is_entry = stanza.has_child("x", ns::MUC)
-            || stanza.presence_type() == PresenceType::Available && codes(stanza).contains(&OWN);
-        let has_newer =
-            |to: Jid| self.ways.get(&(from.clone(), to)).is_some_and(|is_more| *is_more || !is_entry);
+            || stanza.presence_type() == PresenceType::Available && codes(stanza).contains(&SELF_PRESENCE);
+        let has_newer = |to: Jid| {
+            self.address_pairs.get(&(from.clone(), to)).is_some_and(|is_more| *is_more || !is_entry)
+        };
         // An account passes presence on to all its clients, so that replaces what one of them was sent.
-        is_state(stanza) && (has_newer(to.clone()) || has_newer(to.to_bare().to_jid()))
+        is_availability(stanza) && (has_newer(to.clone()) || has_newer(to.to_bare().to_jid()))
     }
 }
 
 /// Marks a stanza for the next entity.
-pub(super) fn marked(mut stanza: Stanza) -> Stanza {
-    stanza.push(&Inherited {}.to_element());
+pub(super) fn mark_inherited(mut stanza: Stanza) -> Stanza {
+    stanza.push(&InheritedMarker {}.to_element());
     stanza
 }
 
 /// Removes the mark. Returns whether the stanza had it.
-pub(super) fn take_mark(stanza: &mut Stanza) -> bool {
-    let is_marked = Inherited::is_in(stanza);
+pub(super) fn take_marker(stanza: &mut Stanza) -> bool {
+    let is_marked = InheritedMarker::is_in(stanza);
     if is_marked {
-        Inherited::remove_from(stanza);
+        InheritedMarker::remove_from(stanza);
     }
     is_marked
 }
 
-fn is_state(stanza: &Stanza) -> bool {
-    stanza.kind() == Kind::Presence
+fn is_availability(stanza: &Stanza) -> bool {
+    stanza.kind() == StanzaKind::Presence
         && matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Unavailable)
 }

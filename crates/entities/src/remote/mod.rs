@@ -15,12 +15,12 @@
 //! This entity stores nothing. If it is lost, the senders offer their messages again. In a planned move, presence and
 //! errors go to the next entity of the domain ([`inherited`]), and no message is sent twice ([`drain`]).
 
+mod admin;
 mod arrival;
-mod asked;
 mod component;
+mod conflicts;
 mod connections;
 mod drain;
-mod guests;
 mod incoming;
 mod inherited;
 mod limits;
@@ -30,69 +30,75 @@ mod outcome;
 mod purge;
 mod readers;
 mod receipts;
-mod rival;
+mod room_users;
 mod sending;
 mod superseded;
 mod watchers;
 mod xep_0288_offers;
 
-pub use arrival::Arrival;
-pub use incoming::{Dispatch, Incoming};
+pub use arrival::InboundRoute;
+pub use incoming::{InboundDispatch, InboundQueue};
 
-use crate::protocol::stay::{Advance, Receipt};
-use crate::protocol::{Internal, remote::Arrived};
-use crate::{Hosts, Watched};
-use drain::Drain;
-use inherited::Newer;
-use limits::LOOK_EVERY;
-use link::{Link, Open, State};
-use outage::Outage;
-use outcome::Taken;
-use readers::Readers;
-use receipts::Rounds;
-use rival::Rivals;
+use crate::protocol::occupant_session::{PresenceReceipt, RoomLogAdvance};
+use crate::protocol::{InternalElement, remote::ReflectionNotice};
+use crate::{Hosts, PresenceAccess};
+use conflicts::ConflictingConnections;
+use drain::DrainState;
+use inherited::InheritedStanzaFilter;
+use limits::POLL_INTERVAL_RANGE;
+use link::{PeerConnection, RemoteLink, RemoteLinkState};
+use outage::OutageKind;
+use outcome::RemoteForwardHistory;
+use readers::RemoteRoomCursors;
+use receipts::PresenceRounds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, ForwardName, Key, Now, Outcome};
-use stentor_engine::{PeerLink, PeerOrder, Planted, Query, Reply, Retirement, Rows, SessionKey, ToSession};
+use stentor_engine::{
+    CommandReply, InjectedBugs, PeerCommand, PeerConnectionId, QueryResult, RetireReason, SessionKey,
+    StoreQuery, ToSession,
+};
+use stentor_engine::{
+    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome,
+    ForwardedStanza, Now,
+};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The only timer. It checks what is due.
-const LOOK: u64 = 0;
+const POLL_TIMER: u64 = 0;
 
 /// The entity that sends to another server.
 #[derive(Debug)]
 pub struct RemoteDomain {
-    key: Key,
+    key: EntityKey,
     domain: BareJid,
     hosts: Arc<Hosts>,
     /// The links, by the served domain that sends. A component can have several ([`connections`]).
-    links: BTreeMap<Box<str>, Link>,
+    links: BTreeMap<Box<str>, RemoteLink>,
     /// For each served domain: the stream that the other server opened, and on which it accepts stanzas from that
     /// domain.
     offers: BTreeMap<Box<str>, SessionKey>,
     /// The last number given to a connection.
-    last: PeerLink,
-    taken: Taken,
+    last_connection: PeerConnectionId,
+    forwards: RemoteForwardHistory,
     /// Users whose clients are in rooms of this domain.
-    guests: BTreeSet<BareJid>,
-    readers: Readers,
-    rounds: Rounds,
+    room_users: BTreeSet<BareJid>,
+    readers: RemoteRoomCursors,
+    rounds: PresenceRounds,
     /// Set while stanzas of the previous entity may arrive.
-    newer: Option<Newer>,
-    drain: Drain,
+    inherited_filter: Option<InheritedStanzaFilter>,
+    drain: DrainState,
     /// True once it has dropped what waited, because it moves or the process stops.
     is_retired: bool,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
-    rivals: Rivals,
+    conflicts: ConflictingConnections,
     /// When the next timer runs out, on the monotonic clock.
-    looks: Option<u64>,
+    next_poll: Option<u64>,
 }
 
 impl Entity for RemoteDomain {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let domain = key.jid().clone();
         let domain = Self {
             key,
@@ -100,83 +106,92 @@ impl Entity for RemoteDomain {
             hosts: Arc::clone(hosts),
             links: BTreeMap::new(),
             offers: BTreeMap::new(),
-            last: PeerLink(0),
-            taken: Taken::default(),
-            guests: BTreeSet::new(),
-            readers: Readers::default(),
-            rounds: Rounds::default(),
-            newer: None,
-            drain: Drain::default(),
+            last_connection: PeerConnectionId(0),
+            forwards: RemoteForwardHistory::default(),
+            room_users: BTreeSet::new(),
+            readers: RemoteRoomCursors::default(),
+            rounds: PresenceRounds::default(),
+            inherited_filter: None,
+            drain: DrainState::default(),
             is_retired: false,
-            rivals: Rivals::default(),
-            looks: None,
+            conflicts: ConflictingConnections::default(),
+            next_poll: None,
         };
         (domain, Vec::new())
     }
 
-    fn loaded(&mut self, now: Now, _: Vec<Rows>, _: &mut Effects) {
+    fn on_loaded(&mut self, now: Now, _: Vec<QueryResult>, _: &mut Effects) {
         // Greater than all numbers of an earlier entity, since nobody makes 256 connections in a millisecond.
-        self.last = PeerLink(now.monotonic.saturating_mul(256));
-        self.newer = self.hosts.is_clustered.then(|| Newer::new(now));
+        self.last_connection = PeerConnectionId(now.monotonic.saturating_mul(256));
+        self.inherited_filter = self.hosts.is_clustered.then(|| InheritedStanzaFilter::new(now));
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
-        let is_time = matches!(event, Event::Timer(_));
-        self.newer.take_if(|newer| newer.is_over(now));
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
+        let is_timer = matches!(event, EntityEvent::Timer(_));
+        self.inherited_filter.take_if(|inherited_filter| inherited_filter.is_expired(now));
         match event {
             // It would report the dropped stanzas as handled. Their senders ask the next entity.
-            Event::Forward(_) if self.is_retired => {}
-            Event::Relay(stanza)
-                if self.is_retired && (Advance::is_in(&stanza) || Receipt::of(&stanza).is_some()) => {}
-            Event::Forward(forward) => self.forwarded(now, forward, effects),
+            EntityEvent::Forward(_) if self.is_retired => {}
+            EntityEvent::Relay(stanza)
+                if self.is_retired
+                    && (RoomLogAdvance::is_in(&stanza) || PresenceReceipt::parse(&stanza).is_some()) => {}
+            EntityEvent::Forward(forward) => self.on_forward(now, forward, effects),
             // A stanza from the domain itself answers one of our pings. All others arrive by the peer's own streams.
-            Event::Relay(stanza)
+            EntityEvent::Relay(stanza)
                 if stanza.from().is_some_and(|from| from.domain() == self.domain.as_str()) =>
             {
-                self.answered(now, &stanza, effects);
+                self.on_ping_response(now, &stanza, effects);
             }
-            Event::Relay(stanza) if Arrived::is_in(&stanza) => {
-                self.note_arrived(&stanza, effects);
+            EntityEvent::Relay(stanza) if ReflectionNotice::is_in(&stanza) => {
+                self.on_reflection(&stanza, effects);
             }
-            Event::Relay(stanza) if self.inherits(&stanza) || self.advances(now, &stanza, effects) => {}
-            Event::Relay(stanza) if self.gives_receipt(&stanza, effects) || self.comes_later(&stanza) => {}
-            Event::Relay(mut stanza) => match (inherited::take_mark(&mut stanza), &mut self.newer) {
-                (true, Some(newer)) if newer.replaces(&stanza) => {}
-                (false, Some(newer)) => {
-                    newer.note(&stanza);
-                    self.relayed(now, stanza, effects);
+            EntityEvent::Relay(stanza)
+                if self.inherit_watcher(&stanza) || self.handle_advance(now, &stanza, effects) => {}
+            EntityEvent::Relay(stanza)
+                if self.handle_receipt(&stanza, effects) || self.comes_later(&stanza) => {}
+            EntityEvent::Relay(mut stanza) => {
+                match (inherited::take_marker(&mut stanza), &mut self.inherited_filter) {
+                    (true, Some(inherited_filter)) if inherited_filter.supersedes(&stanza) => {}
+                    (false, Some(inherited_filter)) => {
+                        inherited_filter.observe(&stanza);
+                        self.on_relay(now, stanza, effects);
+                    }
+                    _ => self.on_relay(now, stanza, effects),
                 }
-                _ => self.relayed(now, stanza, effects),
-            },
-            Event::Peer(news) => self.news(now, news, effects),
-            Event::Timer(_) => self.looks = None,
-            Event::Command(ask, Command::Request(request)) => {
-                let reply =
-                    self.purge(&request, effects).unwrap_or_else(|| self.asked(now, &request, effects));
+            }
+            EntityEvent::Peer(news) => self.on_peer_event(now, news, effects),
+            EntityEvent::Timer(_) => self.next_poll = None,
+            EntityEvent::Command(ask, EntityCommand::Request(request)) => {
+                let reply = self
+                    .purge(&request, effects)
+                    .unwrap_or_else(|| self.handle_admin_request(now, &request, effects));
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, command) => {
-                if matches!(command, Command::Called) {
+            EntityEvent::Command(ask, command) => {
+                if matches!(command, EntityCommand::PeerConnected) {
                     // In most cases the peer offers its stream in the next moment, and no other one is needed.
-                    let at = now.monotonic + LOOK_EVERY.0;
-                    let until = now.unix.saturating_add(self.lives());
+                    let at = now.monotonic + POLL_INTERVAL_RANGE.0;
+                    let until = now.unix.saturating_add(self.message_ttl());
                     for link in self.links.values_mut() {
                         link.resume_at(at);
-                        link.watchers.hope(until);
+                        link.watchers.resume_retrying(until);
                     }
                 }
-                effects.reply(ask, Reply::Done);
+                effects.reply(ask, CommandReply::Done);
             }
-            Event::Session(session, said) => self.session(now, session, &said, effects),
-            Event::MemberGone { member, .. } => self.member_gone(member, effects),
-            Event::Confirm(arrived) => {
-                if let Some(newer) = &mut self.newer {
-                    newer.arrived.insert(ForwardName { sender: arrived.target, id: arrived.id });
+            EntityEvent::Session(session, message) => self.on_session_event(now, session, &message, effects),
+            EntityEvent::MemberLost { member, .. } => self.on_member_lost(member, effects),
+            EntityEvent::Confirm(notice) => {
+                if let Some(inherited_filter) = &mut self.inherited_filter {
+                    inherited_filter.arrived.insert(ForwardId { sender: notice.target, id: notice.id });
                 }
             }
-            Event::Rows(..) | Event::Derived(..) | Event::TakenOver(_) | Event::Gathered => {}
+            EntityEvent::Rows(..)
+            | EntityEvent::KeysDerived(..)
+            | EntityEvent::TakenOver(_)
+            | EntityEvent::ReattachComplete => {}
         }
-        self.look(now, is_time, effects);
+        self.poll(now, is_timer, effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -187,21 +202,24 @@ impl Entity for RemoteDomain {
         self.close_all(effects);
     }
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
+    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent> {
         self.close_all(effects);
-        self.links.into_values().flat_map(Link::into_unrepeated).map(Event::Relay).collect()
+        self.links.into_values().flat_map(RemoteLink::into_handover_stanzas).map(EntityEvent::Relay).collect()
     }
 
-    fn retire(&mut self, now: Now, why: Retirement, effects: &mut Effects) {
-        if why == Retirement::Move && !self.drain(now, effects) {
+    fn retire(&mut self, now: Now, why: RetireReason, effects: &mut Effects) {
+        if why == RetireReason::Move && !self.drain(now, effects) {
             return;
         }
         self.close_all(effects);
         self.is_retired = true;
         let links = std::mem::take(&mut self.links);
-        if why == Retirement::Move {
-            let unrepeated = links.into_values().flat_map(Link::into_unrepeated).map(inherited::marked);
-            unrepeated.for_each(|stanza| effects.send(self.key.clone(), Event::Relay(stanza)));
+        if why == RetireReason::Move {
+            let unrepeated = links
+                .into_values()
+                .flat_map(RemoteLink::into_handover_stanzas)
+                .map(inherited::mark_inherited);
+            unrepeated.for_each(|stanza| effects.send(self.key.clone(), EntityEvent::Relay(stanza)));
         }
         self.offers.clear();
     }
@@ -211,92 +229,95 @@ impl Entity for RemoteDomain {
     }
 
     fn is_idle(&self) -> bool {
-        self.links.values().all(Link::is_idle) && self.offers.is_empty()
+        self.links.values().all(RemoteLink::is_idle) && self.offers.is_empty()
     }
 
     fn is_vacant(&self) -> bool {
         self.links.is_empty() && self.offers.is_empty()
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl RemoteDomain {
     /// Handles a message that its sender keeps until it has arrived.
-    fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
-        let Forward { name, previous, stanza } = forward;
-        let Some(from) = self.served(&stanza) else {
-            return self.confirm_refused(name, outcome::no_sender(), effects);
+    fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
+        let ForwardedStanza { name, previous, stanza } = forward;
+        let Some(from) = self.link_key(&stanza) else {
+            return self.confirm_rejected(name, outcome::unserved_sender_error(), effects);
         };
         let link = self.links.entry(from).or_default();
-        let is_pausing = matches!(link.state, State::Pausing { .. });
-        if link.has(&name) {
+        let is_pausing = matches!(link.state, RemoteLinkState::Backoff { .. });
+        if link.contains(&name) {
             if is_pausing {
-                self.confirm(name, Outcome::Waiting, effects);
+                self.confirm(name, ForwardOutcome::Deferred, effects);
             }
             return;
         }
-        if let Some(outcome) = self.taken.known(&name) {
+        if let Some(outcome) = self.forwards.known_outcome(&name) {
             return self.confirm(name, outcome, effects);
         }
-        if let State::Pausing { why, is_hopeless: true, .. } = &link.state {
+        if let RemoteLinkState::Backoff { why, is_permanent: true, .. } = &link.state {
             let why = why.clone();
-            if self.taken.has_gap(&name, previous) {
+            if self.forwards.has_gap(&name, previous) {
                 // An earlier message of this sender found no room here. If this one were refused, that one would
                 // count as accepted.
-                return self.confirm(name, Outcome::Gap, effects);
+                return self.confirm(name, ForwardOutcome::Gap, effects);
             }
-            return self.confirm_refused(name, why, effects);
+            return self.confirm_rejected(name, why, effects);
         }
         if link.is_full() {
-            let is_open = matches!(link.state, State::Open(_));
-            return self.leave(name, is_open, effects);
+            let is_open = matches!(link.state, RemoteLinkState::Open(_));
+            return self.defer(name, is_open, effects);
         }
-        if self.taken.has_gap(&name, previous) {
-            return self.confirm(name, Outcome::Gap, effects);
+        if self.forwards.has_gap(&name, previous) {
+            return self.confirm(name, ForwardOutcome::Gap, effects);
         }
-        self.taken.note(&name);
+        self.forwards.record(&name);
         let at = outcome::sent_at(&stanza).unwrap_or(now.unix);
-        let item = link.item(stanza, Some(name.clone()), at);
+        let item = link.new_item(stanza, Some(name.clone()), at);
         link.push(item);
         if is_pausing {
-            self.confirm(name, Outcome::Waiting, effects);
+            self.confirm(name, ForwardOutcome::Deferred, effects);
         }
     }
 
     /// Handles a stanza that its sender does not keep.
-    fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
-        if self.hosts.informs_banned(&stanza) {
+    fn on_relay(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        if self.hosts.leaks_to_banned(&stanza) {
             return;
         }
-        let Some(from) = self.served(&stanza) else {
+        let Some(from) = self.link_key(&stanza) else {
             // The sender's domain is not served any more. A component gets an error, another server does not.
             let is_component = |from: &Jid| self.hosts.components.contains_key(from.domain());
             if stanza.from().is_some_and(is_component) {
-                let why = outcome::no_sender().with_text("The component may not speak with other servers.");
+                let why = outcome::unserved_sender_error()
+                    .with_text("The component may not speak with other servers.");
                 self.bounce(&stanza, why, effects);
             }
             return;
         };
-        self.note_guest(&stanza);
+        self.track_room_user(&stanza);
         let component = self.hosts.components.get(self.domain.as_str());
         // Several users can have the same contact. Other presence is sent again, since a user may log in with it.
         let is_component = component.is_some();
-        let has_contacts = component.is_some_and(|it| it.rights.presence == Watched::Contacts);
+        let has_contacts = component.is_some_and(|it| it.privileges.presence == PresenceAccess::Contacts);
         self.links.entry(from.clone()).or_default();
-        self.note_watcher(&from, &stanza, effects);
+        self.track_watcher(&from, &stanza, effects);
         let link = self.links.entry(from).or_default();
-        let item = link.item(stanza, None, now.unix);
+        let item = link.new_item(stanza, None, now.unix);
         let (refused, why) = match &link.state {
-            State::Pausing { why, is_hopeless: true, .. } => (Some(item), why.clone()),
-            State::Pausing { why, .. } => {
+            RemoteLinkState::Backoff { why, is_permanent: true, .. } => (Some(item), why.clone()),
+            RemoteLinkState::Backoff { why, .. } => {
                 let why = why.clone();
-                (Outage::of(link, now, is_component).admit(link, item), why)
+                (OutageKind::from_link(link, now, is_component).admit(link, item), why)
             }
-            _ if has_contacts && link.is_told(&item.stanza) => return,
-            _ if link.is_full_of_relayed() => (Some(item).filter(|item| !item.is_passing()), outcome::full()),
+            _ if has_contacts && link.is_presence_sent(&item.stanza) => return,
+            _ if link.is_full_of_relayed() => {
+                (Some(item).filter(|item| !item.is_transient()), outcome::queue_full_error())
+            }
             _ => return link.push(item),
         };
         if let Some(item) = refused {
@@ -306,7 +327,7 @@ impl RemoteDomain {
 
     /// The key of the link that carries a stanza. It is the sender's domain. A component's connections are for the senders
     /// of all domains.
-    fn served(&self, stanza: &Stanza) -> Option<Box<str>> {
+    fn link_key(&self, stanza: &Stanza) -> Option<Box<str>> {
         if let Some(component) = self.hosts.components.get(self.domain.as_str()) {
             return Some(self.choose_connection(&component.host, stanza));
         }
@@ -316,34 +337,34 @@ impl RemoteDomain {
     }
 
     /// How long a message waits for the domain, in milliseconds.
-    fn lives(&self) -> u64 {
+    fn message_ttl(&self) -> u64 {
         let federation = self.hosts.federation.as_ref();
-        federation.map_or(limits::COMPONENT_WAIT, |federation| federation.wait_milliseconds_max)
+        federation.map_or(limits::COMPONENT_MESSAGE_TTL, |federation| federation.wait_milliseconds_max)
     }
 
     fn close_all(&self, effects: &mut Effects) {
-        self.pass_offers_on(effects);
-        self.pass_rival_on(effects);
+        self.hand_over_offers(effects);
+        self.hand_over_conflicting(effects);
         for link in self.links.values() {
             match &link.state {
-                state if self.is_returned(state) => {}
-                State::Connecting(link) => effects.peer(PeerOrder::Close(*link)),
+                state if self.is_bidi(state) => {}
+                RemoteLinkState::Connecting(link) => effects.send_peer_command(PeerCommand::Close(*link)),
                 // The component's stream goes on. Its session attaches to the next entity of the domain.
-                State::Open(Open { session: Some(session), .. }) => {
-                    effects.session(*session, ToSession::Reattach);
+                RemoteLinkState::Open(PeerConnection { session: Some(session), .. }) => {
+                    effects.send_to_session(*session, ToSession::Reattach);
                 }
-                State::Open(open) => open.close(effects),
-                State::Idle | State::Pausing { .. } => {}
+                RemoteLinkState::Open(connection) => connection.close(effects),
+                RemoteLinkState::Idle | RemoteLinkState::Backoff { .. } => {}
             }
         }
     }
 
     /// Sets the timer for the next check. An older timer that runs out later does no harm.
-    fn look_later(&mut self, now: Now, after: u64, effects: &mut Effects) {
-        let after = after.clamp(LOOK_EVERY.0, LOOK_EVERY.1);
-        if self.looks.is_none_or(|looks| looks > now.monotonic + after) {
-            self.looks = Some(now.monotonic + after);
-            effects.timer(after, LOOK);
+    fn schedule_poll(&mut self, now: Now, after: u64, effects: &mut Effects) {
+        let after = after.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1);
+        if self.next_poll.is_none_or(|next_poll| next_poll > now.monotonic + after) {
+            self.next_poll = Some(now.monotonic + after);
+            effects.set_timer(after, POLL_TIMER);
         }
     }
 }

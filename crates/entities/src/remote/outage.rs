@@ -6,50 +6,51 @@
 //! during a short outage of another server, the stanzas of rooms stay in line too. After that they are refused, and rooms
 //! remove that server's occupants. A component starts anew with each connection, so its occupants are removed at once.
 
-use super::link::{Item, Link};
+use super::link::{QueuedStanza, RemoteLink};
 use stentor_engine::Now;
-use stentor_xmpp::{Kind, PresenceType};
+use stentor_xmpp::{PresenceType, StanzaKind};
 
 /// The kind of a pause.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outage {
+pub(super) enum OutageKind {
     Short,
     Long,
 }
 
-impl Outage {
+impl OutageKind {
     /// The kind of the link's current pause.
-    pub(super) fn of(link: &Link, now: Now, is_component: bool) -> Self {
-        if !is_component && link.is_briefly_away(now) { Self::Short } else { Self::Long }
+    pub(super) fn from_link(link: &RemoteLink, now: Now, is_component: bool) -> Self {
+        if !is_component && link.is_short_outage(now) { Self::Short } else { Self::Long }
     }
 
     /// Keeps a stanza that was in line when the pause began. Returns it if it has to be refused.
-    pub(super) fn keep(self, link: &mut Link, item: Item) -> Option<Item> {
-        if item.name.is_none() && !item.is_error() && !self.is_kept_for_room(&item) {
-            return link.keep_presence(item);
+    pub(super) fn retain(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
+        if queued_stanza.name.is_none() && !queued_stanza.is_error() && !self.retains_for_room(&queued_stanza)
+        {
+            return link.buffer_presence(queued_stanza);
         }
-        link.push(item);
+        link.push(queued_stanza);
         None
     }
 
     /// Keeps a new stanza, if there is room. Returns it if it has to be refused.
-    pub(super) fn admit(self, link: &mut Link, item: Item) -> Option<Item> {
+    pub(super) fn admit(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
         match link.is_full_of_relayed() {
-            false => self.keep(link, item),
-            true if self == Self::Short && item.is_passing() => None,
-            true => link.keep_presence(item),
+            false => self.retain(link, queued_stanza),
+            true if self == Self::Short && queued_stanza.is_transient() => None,
+            true => link.buffer_presence(queued_stanza),
         }
     }
 
     /// True for a stanza between a room and an occupant, during a short outage. Presence to a full address counts as
     /// one.
-    fn is_kept_for_room(self, item: &Item) -> bool {
-        let stanza = &item.stanza;
+    fn retains_for_room(self, queued_stanza: &QueuedStanza) -> bool {
+        let stanza = &queued_stanza.stanza;
         let is_of_room = match stanza.kind() {
-            Kind::Presence => {
+            StanzaKind::Presence => {
                 stanza.to().is_some_and(|to| !to.is_bare()) && stanza.presence_type() != PresenceType::Probe
             }
-            Kind::Message | Kind::Iq => item.is_groupchat(),
+            StanzaKind::Message | StanzaKind::Iq => queued_stanza.is_groupchat(),
         };
         self == Self::Short && is_of_room
     }

@@ -1,25 +1,32 @@
 //! Takes the messages of a banned account out of the line for another server.
 
 use super::RemoteDomain;
-use super::link::Item;
-use crate::chores::purge::Purged;
-use crate::chores::{Order, answer};
-use crate::protocol::Internal;
-use stentor_engine::{Effects, Reply};
-use stentor_xmpp::{Condition, Stanza};
+use super::link::QueuedStanza;
+use crate::admin_tasks::purge::PurgeResult;
+use crate::admin_tasks::{AdminCommand, response_payload};
+use crate::protocol::InternalElement;
+use stentor_engine::{CommandReply, Effects};
+use stentor_xmpp::{Stanza, StanzaCondition};
 
 impl RemoteDomain {
     /// Carries out an order to purge. `None` for other requests.
-    pub(super) fn purge(&mut self, request: &Stanza, effects: &mut Effects) -> Option<Reply> {
-        let Order::Purge(order) = Order::within(request)? else { return None };
-        let is_meant = |item: &Item| {
-            let is_of_client =
-                item.stanza.from().is_some_and(|from| from.bare() == order.sender && !from.is_bare());
-            !order.is_dry && is_of_client && item.name.as_ref().is_some_and(|name| name.id > order.start())
+    pub(super) fn purge(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
+        let AdminCommand::Purge(admin_command) = AdminCommand::from_stanza(request)? else { return None };
+        let is_meant = |queued_stanza: &QueuedStanza| {
+            let is_of_client = queued_stanza
+                .stanza
+                .from()
+                .is_some_and(|from| from.bare() == admin_command.sender && !from.is_bare());
+            !admin_command.is_dry
+                && is_of_client
+                && queued_stanza.name.as_ref().is_some_and(|name| name.id > admin_command.start())
         };
-        let taken: Vec<Item> = self.links.values_mut().flat_map(|link| link.take_waiting(is_meant)).collect();
-        let purged = Purged { waiting: taken.len() as u64, ..Purged::default() };
-        taken.into_iter().for_each(|item| self.refuse(item, Condition::Forbidden.into(), effects));
-        Some(Reply::Answer(request.result_reply(Some(&answer(&purged)))))
+        let taken: Vec<QueuedStanza> =
+            self.links.values_mut().flat_map(|link| link.take_waiting(is_meant)).collect();
+        let purge_result = PurgeResult { waiting: taken.len() as u64, ..PurgeResult::default() };
+        taken
+            .into_iter()
+            .for_each(|queued_stanza| self.reject(queued_stanza, StanzaCondition::Forbidden.into(), effects));
+        Some(CommandReply::Response(request.result_reply(Some(&response_payload(&purge_result)))))
     }
 }

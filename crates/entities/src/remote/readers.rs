@@ -6,12 +6,12 @@
 //! them when there is room again.
 
 use super::RemoteDomain;
-use super::link::{Item, Link, State};
-use super::outage::Outage;
-use crate::protocol::Internal;
-use crate::protocol::stay::{Advance, Awaited, Progress, plain};
+use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
+use super::outage::OutageKind;
+use crate::protocol::InternalElement;
+use crate::protocol::occupant_session::{PendingAdvance, ReaderProgress, RoomLogAdvance, without_signals};
 use std::collections::{BTreeMap, HashMap};
-use stentor_engine::{Effects, Event, Key, LogId, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, LogId, Now};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
 
 /// Rooms whose position is remembered. For others, the position that the room has stored counts.
@@ -19,10 +19,10 @@ const ROOMS_MAX: usize = 100_000;
 
 /// The position in each room.
 #[derive(Debug, Default)]
-pub(super) struct Readers(HashMap<BareJid, Reader>);
+pub(super) struct RemoteRoomCursors(HashMap<BareJid, RemoteRoomCursor>);
 
 #[derive(Debug, Default)]
-struct Reader {
+struct RemoteRoomCursor {
     founded: u64,
     /// The last message that was accepted for the peer.
     position: LogId,
@@ -32,47 +32,49 @@ struct Reader {
 
 impl RemoteDomain {
     /// Handles a step in the log of a room. Returns false for other stanzas.
-    pub(super) fn advances(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some((advance, room)) = Advance::within(stanza).zip(stanza.from().map(Jid::to_bare)) else {
+    pub(super) fn handle_advance(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some((advance, room)) = RoomLogAdvance::from_stanza(stanza).zip(stanza.from().map(Jid::to_bare))
+        else {
             return false;
         };
         if self.readers.0.len() >= ROOMS_MAX && !self.readers.0.contains_key(&room) {
             self.readers.0.clear();
         }
-        let from = self.served(stanza);
+        let from = self.link_key(stanza);
         let link = from.as_ref().and_then(|from| self.links.get(from));
         // The other half of the queue is for stanzas that cannot be sent again from a log.
-        let must_wait = link.is_some_and(|it| it.is_half_full() && !refuses(it, now, self.is_component()));
-        let reader = self.readers.0.entry(room.clone()).or_default();
-        if reader.founded != advance.founded {
-            *reader = Reader { founded: advance.founded, ..Reader::default() };
+        let must_wait =
+            link.is_some_and(|it| it.is_half_full() && !rejects_room_messages(it, now, self.is_component()));
+        let cursor = self.readers.0.entry(room.clone()).or_default();
+        if cursor.founded != advance.founded {
+            *cursor = RemoteRoomCursor { founded: advance.founded, ..RemoteRoomCursor::default() };
         }
-        reader.position = reader.position.max(advance.settled);
+        cursor.position = cursor.position.max(advance.settled);
         if must_wait {
             // No report is sent, because the room would answer it with more messages. It asks again by itself.
-            reader.is_behind |= advance.id > reader.position || advance.has_more;
+            cursor.is_behind |= advance.id > cursor.position || advance.has_more;
             return true;
         }
-        let (is_next, is_new) = (advance.after <= reader.position, advance.id > reader.position);
-        let is_first_gap = !is_next && !reader.is_behind;
+        let (is_next, is_new) = (advance.after <= cursor.position, advance.id > cursor.position);
+        let is_first_gap = !is_next && !cursor.is_behind;
         if is_next {
-            reader.position = reader.position.max(advance.id);
+            cursor.position = cursor.position.max(advance.id);
         }
         let Some((last, others)) = advance.clients.split_last() else {
-            reader.is_behind = !is_next || advance.has_more;
+            cursor.is_behind = !is_next || advance.has_more;
             self.report_if_handled(&room, effects);
             return true;
         };
-        reader.is_behind |= !is_next;
+        cursor.is_behind |= !is_next;
         if is_next && is_new {
-            let mut copy = plain(stanza);
+            let mut copy = without_signals(stanza);
             for client in others {
                 copy.set_to(Some(client.to_jid()));
                 self.queue_copy(now, from.as_deref(), copy.clone(), effects);
             }
             // The peer handles stanzas in order, so the last copy stands for all. The mark is not sent.
             copy.set_to(Some(last.to_jid()));
-            copy.push(&Progress { handled: advance.id, is_behind: false }.to_element());
+            copy.push(&ReaderProgress { handled: advance.id, is_behind: false }.to_element());
             self.queue_copy(now, from.as_deref(), copy, effects);
         } else if is_first_gap {
             self.report_if_handled(&room, effects);
@@ -83,58 +85,64 @@ impl RemoteDomain {
     /// True for a message of a room's history that comes by a later step. It must not overtake those before it.
     pub(super) fn comes_later(&self, stanza: &Stanza) -> bool {
         let position = |room: &Jid| self.readers.0.get(&room.to_bare()).map(|reader| reader.position);
-        Awaited::within(stanza).is_some_and(|awaited| stanza.from().and_then(position) < Some(awaited.id))
+        PendingAdvance::from_stanza(stanza)
+            .is_some_and(|advance| stanza.from().and_then(position) < Some(advance.id))
     }
 
     /// Queues one copy of an accepted message. The queue may exceed its limit by the copies of one message, so that no
     /// occupant is left out.
     fn queue_copy(&mut self, now: Now, from: Option<&str>, copy: Stanza, effects: &mut Effects) {
         let is_component = self.is_component();
-        match from.and_then(|from| self.links.get_mut(from)).filter(|it| !refuses(it, now, is_component)) {
+        match from
+            .and_then(|from| self.links.get_mut(from))
+            .filter(|it| !rejects_room_messages(it, now, is_component))
+        {
             Some(link) => {
-                let item = link.item(copy, None, now.unix);
+                let item = link.new_item(copy, None, now.unix);
                 link.push(item);
             }
-            None => self.relayed(now, copy, effects),
+            None => self.on_relay(now, copy, effects),
         }
     }
 
     /// The peer has handled these stanzas. Reports that to the rooms whose messages are among them.
     pub(super) fn report_handled(&self, stanzas: &[Stanza], effects: &mut Effects) {
-        let mark = |stanza: &Stanza| Some((Progress::within(stanza)?.handled, stanza.from()?.to_bare()));
+        let mark =
+            |stanza: &Stanza| Some((ReaderProgress::from_stanza(stanza)?.handled, stanza.from()?.to_bare()));
         let last: BTreeMap<BareJid, LogId> =
             stanzas.iter().filter_map(mark).map(|(id, room)| (room, id)).collect();
         for (room, handled) in last {
             let is_behind =
                 self.readers.0.get(&room).is_some_and(|it| it.is_behind && it.position == handled);
-            self.report(room, Progress { handled, is_behind }, effects);
+            self.report(room, ReaderProgress { handled, is_behind }, effects);
         }
     }
 
     /// Reports the position in a room, unless messages of the room still wait for the peer.
     fn report_if_handled(&self, room: &BareJid, effects: &mut Effects) {
-        let is_of_room = |item: &Item| {
-            item.stanza.from().is_some_and(|from| from.bare() == room.as_str())
-                && item.stanza.has_child("stanza-id", stentor_xmpp::ns::STANZA_IDS)
+        let is_of_room = |queued_stanza: &QueuedStanza| {
+            queued_stanza.stanza.from().is_some_and(|from| from.bare() == room.as_str())
+                && queued_stanza.stanza.has_child("stanza-id", stentor_xmpp::ns::STANZA_IDS)
         };
-        let has_some = |link: &Link| {
+        let has_some = |link: &RemoteLink| {
             link.waiting.iter().any(is_of_room)
-                || matches!(&link.state, State::Open(open) if open.under_way.iter().any(|(_, it)| is_of_room(it)))
+                || matches!(&link.state, RemoteLinkState::Open(open) if open.in_flight.iter().any(|(_, it)| is_of_room(it)))
         };
         if let Some(reader) = self.readers.0.get(room).filter(|_| !self.links.values().any(has_some)) {
-            let progress = Progress { handled: reader.position, is_behind: reader.is_behind };
+            let progress = ReaderProgress { handled: reader.position, is_behind: reader.is_behind };
             self.report(room.clone(), progress, effects);
         }
     }
 
-    fn report(&self, room: BareJid, progress: Progress, effects: &mut Effects) {
+    fn report(&self, room: BareJid, progress: ReaderProgress, effects: &mut Effects) {
         // Nobody answers an error. If the report is lost, the room asks again.
         let report = Stanza::message(MessageType::Error).with_from(&self.domain).with_to(&room);
-        effects.send(Key::Room(room), Event::Relay(report.with(&progress.to_element())));
+        effects.send(EntityKey::Room(room), EntityEvent::Relay(report.with(&progress.to_element())));
     }
 }
 
 /// True if the messages of rooms are refused, which removes their recipients from the rooms.
-fn refuses(link: &Link, now: Now, is_component: bool) -> bool {
-    matches!(link.state, State::Pausing { .. }) && Outage::of(link, now, is_component) == Outage::Long
+fn rejects_room_messages(link: &RemoteLink, now: Now, is_component: bool) -> bool {
+    matches!(link.state, RemoteLinkState::Backoff { .. })
+        && OutageKind::from_link(link, now, is_component) == OutageKind::Long
 }

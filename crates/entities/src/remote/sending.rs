@@ -2,264 +2,287 @@
 //! waited too long.
 
 use super::connections::served_domain;
-use super::limits::{ANSWER_TIME, DELAYED_AFTER, IDLE_TIME, LOOK_EVERY, PING_AGAIN};
-use super::link::{Item, Link, Open, Ping, State};
-use super::outage::Outage;
+use super::limits::{
+    ACK_TIMEOUT, DELAY_STAMP_THRESHOLD, IDLE_TIMEOUT, PING_RETRY_INTERVAL, POLL_INTERVAL_RANGE,
+};
+use super::link::{AckPing, PeerConnection, QueuedStanza, RemoteLink, RemoteLinkState};
+use super::outage::OutageKind;
 use super::{RemoteDomain, component};
-use stentor_engine::{Effects, Lost, Now, Outcome, PeerLink, PeerNews, PeerOrder};
+use stentor_engine::{
+    Effects, ForwardOutcome, Now, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent,
+};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, IqType, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
-const PING: &str = "s2s-ping-";
+const PING_ID_PREFIX: &str = "s2s-ping-";
 
 /// True if an answer has the id and the recipient of a ping that asks a peer to confirm stanzas.
-pub(crate) fn is_of_own_ping(answer: &Stanza) -> bool {
-    answer.id().is_some_and(|id| id.starts_with(PING))
-        && answer.to().is_some_and(|to| to.local().is_none() && to.is_bare())
+pub(crate) fn is_ping_response(response: &Stanza) -> bool {
+    response.id().is_some_and(|id| id.starts_with(PING_ID_PREFIX))
+        && response.to().is_some_and(|to| to.local().is_none() && to.is_bare())
 }
 
 impl RemoteDomain {
-    pub(super) fn news(&mut self, now: Now, news: PeerNews, effects: &mut Effects) {
-        match news {
-            PeerNews::Ready { link, is_managed, stanza_bytes_max } => {
-                let found =
-                    self.links.values_mut().find(|it| matches!(it.state, State::Connecting(l) if l == link));
-                let Some(found) = found else { return effects.peer(PeerOrder::Close(link)) };
-                found.open(Open { is_managed, stanza_bytes_max, ..Open::new(now, link, None) });
+    pub(super) fn on_peer_event(&mut self, now: Now, event: PeerEvent, effects: &mut Effects) {
+        match event {
+            PeerEvent::Ready { link, is_managed, stanza_bytes_max } => {
+                let found = self
+                    .links
+                    .values_mut()
+                    .find(|it| matches!(it.state, RemoteLinkState::Connecting(l) if l == link));
+                let Some(found) = found else { return effects.send_peer_command(PeerCommand::Close(link)) };
+                found.on_connected(PeerConnection {
+                    is_managed,
+                    stanza_bytes_max,
+                    ..PeerConnection::new(now, link, None)
+                });
                 if found.has_failed() {
                     // The users asked while the domain could not be reached.
-                    self.tell_guests(effects);
+                    self.notify_room_users(effects);
                 }
             }
-            PeerNews::Handled(link, count) => self.handled(now, link, count, effects),
-            PeerNews::Lost(link, why) => self.lost(now, link, why, effects),
+            PeerEvent::Handled(link, count) => self.on_ack(now, link, count, effects),
+            PeerEvent::Disconnected(link, why) => self.on_disconnect(now, link, why, effects),
         }
     }
 
     /// The peer has handled this many stanzas of a connection.
-    fn handled(&mut self, now: Now, link: PeerLink, count: u64, effects: &mut Effects) {
+    fn on_ack(&mut self, now: Now, link: PeerConnectionId, count: u64, effects: &mut Effects) {
         let (mut arrived, mut stanzas) = (Vec::new(), Vec::new());
         for it in self.links.values_mut() {
-            let State::Open(open) = &mut it.state else { continue };
+            let RemoteLinkState::Open(open) = &mut it.state else { continue };
             if open.link != link {
                 continue;
             }
-            open.progress = now.monotonic;
-            while let Some((_, item)) = open.under_way.pop_front_if(|(number, _)| *number <= count) {
+            open.last_progress = now.monotonic;
+            while let Some((_, item)) = open.in_flight.pop_front_if(|(number, _)| *number <= count) {
                 arrived.extend(item.name);
                 stanzas.push(item.stanza);
             }
             if count > 0 {
-                it.succeeded();
+                it.record_success();
             }
         }
         self.report_handled(&stanzas, effects);
         for name in arrived {
             if self.hosts.is_clustered {
-                self.drain.note_arrived(now, name.clone());
+                self.drain.record_acknowledged(now, name.clone());
             }
-            self.confirm(name, Outcome::Accepted, effects);
+            self.confirm(name, ForwardOutcome::Accepted, effects);
         }
     }
 
     /// The peer has answered a ping, so it has handled all stanzas before it.
-    pub(super) fn answered(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let numbers = stanza.id().and_then(|id| id.strip_prefix(PING)).and_then(|id| id.split_once('-'));
+    pub(super) fn on_ping_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        let numbers =
+            stanza.id().and_then(|id| id.strip_prefix(PING_ID_PREFIX)).and_then(|id| id.split_once('-'));
         let Some((Ok(link), Ok(count))) = numbers.map(|(link, count)| (link.parse(), count.parse())) else {
             return;
         };
-        if stanza.kind() != Kind::Iq || !matches!(stanza.iq_type(), IqType::Result | IqType::Error) {
+        if stanza.kind() != StanzaKind::Iq || !matches!(stanza.iq_type(), IqType::Result | IqType::Error) {
             return;
         }
         for it in self.links.values_mut() {
-            if let State::Open(open) = &mut it.state
-                && open.link == PeerLink(link)
-                && open.pinged.is_some_and(|last| count <= last.behind)
+            if let RemoteLinkState::Open(open) = &mut it.state
+                && open.link == PeerConnectionId(link)
+                && open.pending_ping.is_some_and(|last| count <= last.stanzas_before)
             {
-                open.pinged.take_if(|last| last.behind == count);
-                self.refuse_rivals(PeerLink(link), effects);
-                return self.handled(now, PeerLink(link), count, effects);
+                open.pending_ping.take_if(|last| last.stanzas_before == count);
+                self.reject_conflicting(PeerConnectionId(link), effects);
+                return self.on_ack(now, PeerConnectionId(link), count, effects);
             }
         }
     }
 
-    fn lost(&mut self, now: Now, link: PeerLink, why: Lost, effects: &mut Effects) {
-        let was_open =
-            self.links.values().any(|it| matches!(&it.state, State::Open(open) if open.link == link));
+    fn on_disconnect(
+        &mut self,
+        now: Now,
+        link: PeerConnectionId,
+        why: PeerDisconnect,
+        effects: &mut Effects,
+    ) {
+        let was_open = self
+            .links
+            .values()
+            .any(|it| matches!(&it.state, RemoteLinkState::Open(open) if open.link == link));
         self.end_link(now, link, why, effects);
         if was_open {
-            self.tell_guests(effects);
+            self.notify_room_users(effects);
         }
     }
 
-    fn end_link(&mut self, now: Now, link: PeerLink, why: Lost, effects: &mut Effects) {
-        let spread =
+    fn end_link(&mut self, now: Now, link: PeerConnectionId, why: PeerDisconnect, effects: &mut Effects) {
+        let jitter =
             self.domain.as_str().bytes().fold(link.0, |sum, byte| sum.wrapping_mul(31) + u64::from(byte));
-        let until = now.unix.saturating_add(self.lives());
+        let until = now.unix.saturating_add(self.message_ttl());
         let found = self.links.iter_mut().find(|(_, it)| match &it.state {
-            State::Connecting(number) => *number == link,
-            State::Open(open) => open.link == link,
-            State::Idle | State::Pausing { .. } => false,
+            RemoteLinkState::Connecting(number) => *number == link,
+            RemoteLinkState::Open(open) => open.link == link,
+            RemoteLinkState::Idle | RemoteLinkState::Backoff { .. } => false,
         });
         let Some((from, it)) = found else { return };
         let from = from.clone();
         match &why {
-            Lost::Cut(_) | Lost::Failed(_) => it.watchers.lose(until),
-            Lost::Hopeless(_) => it.watchers.despair(),
-            Lost::Closed | Lost::Offended(_) => {}
+            PeerDisconnect::Interrupted(_) | PeerDisconnect::Failed(_) => it.watchers.on_lost(until),
+            PeerDisconnect::PermanentFailure(_) => it.watchers.stop_retrying(),
+            PeerDisconnect::Closed | PeerDisconnect::StanzaRejected(_) => {}
         }
-        let is_unanswered = matches!(&it.state, State::Open(open) if !open.under_way.is_empty());
+        let is_unanswered = matches!(&it.state, RemoteLinkState::Open(open) if !open.in_flight.is_empty());
         // The peer, or the connection, may have failed at one of these stanzas. A single time can be chance, for
         // example if the peer closes an idle stream.
         let (is_again, culprit) = match &why {
-            Lost::Failed(_) | Lost::Hopeless(_) => (true, None),
-            Lost::Offended(_) => (it.note_failure(), it.blame(&why)),
-            Lost::Closed if !is_unanswered => (false, None),
-            Lost::Closed | Lost::Cut(_) => {
-                let is_again = it.note_failure();
+            PeerDisconnect::Failed(_) | PeerDisconnect::PermanentFailure(_) => (true, None),
+            PeerDisconnect::StanzaRejected(_) => (it.record_failure(), it.blame(&why)),
+            PeerDisconnect::Closed if !is_unanswered => (false, None),
+            PeerDisconnect::Closed | PeerDisconnect::Interrupted(_) => {
+                let is_again = it.record_failure();
                 let is_blamed = is_again || it.has_suspect();
                 (is_again, is_blamed.then(|| it.blame(&why)).flatten())
             }
         };
-        it.was_cut = it.give_up();
-        it.state = State::Idle;
-        let (why, is_hopeless) = match why {
-            Lost::Closed => {
+        it.was_interrupted = it.requeue_in_flight();
+        it.state = RemoteLinkState::Idle;
+        let (why, is_permanent) = match why {
+            PeerDisconnect::Closed => {
                 let text = "The other server closes the stream.";
-                (StanzaError::from(Condition::RemoteServerTimeout).with_text(text), false)
+                (StanzaError::from(StanzaCondition::RemoteServerTimeout).with_text(text), false)
             }
-            Lost::Failed(why) | Lost::Cut(why) | Lost::Offended(why) => (why, false),
-            Lost::Hopeless(why) => (why, true),
+            PeerDisconnect::Failed(why)
+            | PeerDisconnect::Interrupted(why)
+            | PeerDisconnect::StanzaRejected(why) => (why, false),
+            PeerDisconnect::PermanentFailure(why) => (why, true),
         };
         if let Some(culprit) = culprit {
-            self.refuse(culprit, why.clone(), effects);
+            self.reject(culprit, why.clone(), effects);
         }
         if is_again {
-            self.pause(now, &from, (why, is_hopeless), spread, effects);
+            self.back_off(now, &from, (why, is_permanent), jitter, effects);
         }
     }
 
     /// Makes no connection for a while.
-    fn pause(
+    fn back_off(
         &mut self,
         now: Now,
         from: &str,
-        (why, is_hopeless): (StanzaError, bool),
-        spread: u64,
+        (why, is_permanent): (StanzaError, bool),
+        jitter: u64,
         effects: &mut Effects,
     ) {
         if served_domain(from) != from {
             // A component's other connections get these stanzas.
-            return self.spread_stanzas();
+            return self.redistribute_stanzas();
         }
         let (is_offered, is_component) = (self.offers.contains_key(from), self.is_component());
         let Some(it) = self.links.get_mut(from) else { return };
-        if is_offered && !is_hopeless && !it.was_cut {
+        if is_offered && !is_permanent && !it.was_interrupted {
             // The messages use the connection that the other server opened.
             return;
         }
-        it.pause(now.monotonic, why.clone(), is_hopeless, spread);
+        it.back_off(now.monotonic, why.clone(), is_permanent, jitter);
         let taken = it.take_waiting(|_| true).into_iter();
-        let refused: Vec<Item> = match is_hopeless {
+        let refused: Vec<QueuedStanza> = match is_permanent {
             true => taken.chain(it.take_presence(|_| true)).collect(),
             false => {
-                let outage = Outage::of(it, now, is_component);
-                taken.filter_map(|item| outage.keep(it, item)).collect()
+                let outage = OutageKind::from_link(it, now, is_component);
+                taken.filter_map(|queued_stanza| outage.retain(it, queued_stanza)).collect()
             }
         };
-        refused.into_iter().for_each(|item| self.refuse(item, why.clone(), effects));
+        refused.into_iter().for_each(|queued_stanza| self.reject(queued_stanza, why.clone(), effects));
     }
 
-    pub(super) fn refuse(&mut self, item: Item, why: StanzaError, effects: &mut Effects) {
-        match item.name {
-            Some(name) => self.confirm_refused(name, why, effects),
-            None => self.bounce(&item.stanza, why, effects),
+    pub(super) fn reject(&mut self, queued_stanza: QueuedStanza, why: StanzaError, effects: &mut Effects) {
+        match queued_stanza.name {
+            Some(name) => self.confirm_rejected(name, why, effects),
+            None => self.bounce(&queued_stanza.stanza, why, effects),
         }
     }
 
-    /// Does the work that is due for each pair of domains. Looks for expired messages only if `is_time`, because
+    /// Does the work that is due for each pair of domains. Looks for expired messages only if `is_timer`, because
     /// there may be many.
-    pub(super) fn look(&mut self, now: Now, is_time: bool, effects: &mut Effects) {
-        self.settle_rivals(now, effects);
-        self.spread_stanzas();
+    pub(super) fn poll(&mut self, now: Now, is_timer: bool, effects: &mut Effects) {
+        self.resolve_conflicts(now, effects);
+        self.redistribute_stanzas();
         let pairs: Vec<Box<str>> = self.links.keys().cloned().collect();
         let mut next = None;
         for from in pairs {
-            if is_time {
+            if is_timer {
                 self.expire(now, &from, effects);
             }
-            let due = self.look_at(now, &from, effects);
+            let due = self.poll_link(now, &from, effects);
             next = next.min(due).or(next).or(due);
         }
         self.links.retain(|_, link| !link.is_idle());
-        let takes_more = |link: &Link| matches!(link.state, State::Open(_)) && !link.is_full();
-        if self.has_called() && self.links.values().any(takes_more) && self.call(effects) {
-            next = Some(LOOK_EVERY.0);
+        let takes_more =
+            |link: &RemoteLink| matches!(link.state, RemoteLinkState::Open(_)) && !link.is_full();
+        if self.has_deferred_senders() && self.links.values().any(takes_more) && self.request_retries(effects)
+        {
+            next = Some(POLL_INTERVAL_RANGE.0);
         }
-        if self.notify_returned(is_time, effects) {
-            next = Some(LOOK_EVERY.0);
+        if self.notify_watchers(is_timer, effects) {
+            next = Some(POLL_INTERVAL_RANGE.0);
         }
         if let Some(next) = next {
-            self.look_later(now, next, effects);
+            self.schedule_poll(now, next, effects);
         }
     }
 
     /// Refuses stanzas that have waited longer than their time to live.
     fn expire(&mut self, now: Now, from: &str, effects: &mut Effects) {
-        let lives = self.lives();
+        let lives = self.message_ttl();
         let Some(link) = self.links.get_mut(from) else { return };
-        let is_over = |item: &Item| item.at.saturating_add(lives) <= now.unix;
+        let is_over = |queued_stanza: &QueuedStanza| queued_stanza.at.saturating_add(lives) <= now.unix;
         // Presence that old is dropped without an error.
         link.take_presence(is_over);
         if !link.waiting.iter().any(is_over) {
             return;
         }
         let why = match &link.state {
-            State::Pausing { why, .. } => why.clone(),
-            _ => Condition::RemoteServerTimeout.into(),
+            RemoteLinkState::Backoff { why, .. } => why.clone(),
+            _ => StanzaCondition::RemoteServerTimeout.into(),
         };
         let expired = link.take_waiting(is_over);
-        expired.into_iter().for_each(|item| self.refuse(item, why.clone(), effects));
+        expired.into_iter().for_each(|queued_stanza| self.reject(queued_stanza, why.clone(), effects));
     }
 
     /// Checks one pair of domains. Returns the milliseconds until the next check. `None` if only an event can change
     /// something.
-    fn look_at(&mut self, now: Now, from: &str, effects: &mut Effects) -> Option<u64> {
+    fn poll_link(&mut self, now: Now, from: &str, effects: &mut Effects) -> Option<u64> {
         let link = self.links.get_mut(from)?;
-        if let State::Pausing { until, .. } = &link.state {
+        if let RemoteLinkState::Backoff { until, .. } = &link.state {
             if *until > now.monotonic {
                 return Some(until - now.monotonic);
             }
             link.resume();
         }
-        let is_needed = !link.has_nothing() || link.watchers.needs_connection(now);
-        if matches!(link.state, State::Idle) && is_needed && self.use_offer(now, from) {
+        let is_needed = !link.is_empty() || link.watchers.needs_connection(now);
+        if matches!(link.state, RemoteLinkState::Idle) && is_needed && self.use_offer(now, from) {
             return self.send(now, from, effects);
         }
         let link = self.links.get_mut(from)?;
         match &link.state {
-            State::Idle if !is_needed => None,
-            State::Idle if self.hosts.components.contains_key(self.domain.as_str()) => {
-                self.pause(now, from, (component::away(), false), 0, effects);
-                Some(LOOK_EVERY.1)
+            RemoteLinkState::Idle if !is_needed => None,
+            RemoteLinkState::Idle if self.hosts.components.contains_key(self.domain.as_str()) => {
+                self.back_off(now, from, (component::not_connected_error(), false), 0, effects);
+                Some(POLL_INTERVAL_RANGE.1)
             }
-            State::Idle => {
+            RemoteLinkState::Idle => {
                 self.connect(from, effects);
-                Some(LOOK_EVERY.1)
+                Some(POLL_INTERVAL_RANGE.1)
             }
-            State::Connecting(_) => Some(LOOK_EVERY.1),
-            State::Open(_) => self.send(now, from, effects),
-            State::Pausing { .. } => None,
+            RemoteLinkState::Connecting(_) => Some(POLL_INTERVAL_RANGE.1),
+            RemoteLinkState::Open(_) => self.send(now, from, effects),
+            RemoteLinkState::Backoff { .. } => None,
         }
     }
 
     /// Orders a connection.
     pub(super) fn connect(&mut self, from: &str, effects: &mut Effects) {
         let Some(link) = self.links.get_mut(from) else { return };
-        self.last.0 += 1;
-        link.state = State::Connecting(self.last);
-        effects.peer(PeerOrder::Connect(self.last, from.into()));
+        self.last_connection.0 += 1;
+        link.state = RemoteLinkState::Connecting(self.last_connection);
+        effects.send_peer_command(PeerCommand::Connect(self.last_connection, from.into()));
     }
 
     /// Sends waiting stanzas, and makes sure that the peer confirms them.
@@ -267,9 +290,14 @@ impl RemoteDomain {
         let is_component = self.is_component();
         let (mut too_large, mut told, mut arrived) = (Vec::new(), Vec::new(), Vec::new());
         let link = self.links.get_mut(from)?;
-        while let Some(item) = link.next() {
-            let State::Open(open) = &mut link.state else { break };
-            if item.name.as_ref().zip(self.newer.as_mut()).is_some_and(|(name, it)| it.arrived.remove(name)) {
+        while let Some(item) = link.pop_next() {
+            let RemoteLinkState::Open(open) = &mut link.state else { break };
+            if item
+                .name
+                .as_ref()
+                .zip(self.inherited_filter.as_mut())
+                .is_some_and(|(name, it)| it.arrived.remove(name))
+            {
                 arrived.extend(item.name);
                 continue;
             }
@@ -277,68 +305,70 @@ impl RemoteDomain {
                 too_large.push(item);
                 continue;
             }
-            open.send(stamped(now, from, &item), effects);
+            open.send(with_delay_stamp(now, from, &item), effects);
             open.sent += 1;
-            open.used = now.monotonic;
+            open.last_used = now.monotonic;
             // A component gets all presence again when it reconnects.
-            let is_told = is_component && item.name.is_none() && item.stanza.kind() == Kind::Presence;
-            if item.is_followed() && !is_told {
-                if open.under_way.is_empty() {
-                    open.progress = now.monotonic;
+            let is_told = is_component && item.name.is_none() && item.stanza.kind() == StanzaKind::Presence;
+            if item.needs_ack() && !is_told {
+                if open.in_flight.is_empty() {
+                    open.last_progress = now.monotonic;
                 }
-                open.under_way.push_back((open.sent, item));
+                open.in_flight.push_back((open.sent, item));
             } else if is_component {
                 told.push(item);
             }
         }
-        told.into_iter().for_each(|item| link.note_told(item, effects));
-        let State::Open(open) = &mut link.state else { return None };
-        let waits = !open.under_way.is_empty();
+        told.into_iter().for_each(|item| link.record_sent_presence(item, effects));
+        let RemoteLinkState::Open(open) = &mut link.state else { return None };
+        let waits = !open.in_flight.is_empty();
         if waits && !open.is_managed {
             open.ping(now, from, self.domain.as_str(), effects);
         }
         let is_theirs = open.session.is_some();
-        let until_ping = open.pinged.map(|last| (last.at + PING_AGAIN).saturating_sub(now.monotonic));
-        let (number, used, silent) = (open.link, open.used, now.monotonic.saturating_sub(open.progress));
-        if waits && silent >= ANSWER_TIME {
+        let until_ping =
+            open.pending_ping.map(|last| (last.at + PING_RETRY_INTERVAL).saturating_sub(now.monotonic));
+        let (number, last_used, silent) =
+            (open.link, open.last_used, now.monotonic.saturating_sub(open.last_progress));
+        if waits && silent >= ACK_TIMEOUT {
             open.close(effects);
         }
-        arrived.into_iter().for_each(|name| self.confirm(name, Outcome::Accepted, effects));
+        arrived.into_iter().for_each(|name| self.confirm(name, ForwardOutcome::Accepted, effects));
         // XEP-0478 4: stanzas that are too large for the peer are not sent.
-        let error = StanzaError::from(Condition::PolicyViolation)
+        let error = StanzaError::from(StanzaCondition::PolicyViolation)
             .with_text("The message is larger than the other server accepts.");
-        too_large.into_iter().for_each(|item| self.refuse(item, error.clone(), effects));
-        if waits && silent >= ANSWER_TIME {
-            let error = StanzaError::from(Condition::RemoteServerTimeout)
+        too_large.into_iter().for_each(|item| self.reject(item, error.clone(), effects));
+        if waits && silent >= ACK_TIMEOUT {
+            let error = StanzaError::from(StanzaCondition::RemoteServerTimeout)
                 .with_text("The other server does not answer.");
-            self.lost(now, number, Lost::Failed(error), effects);
-            return Some(LOOK_EVERY.0);
+            self.on_disconnect(now, number, PeerDisconnect::Failed(error), effects);
+            return Some(POLL_INTERVAL_RANGE.0);
         }
         if waits {
-            return Some((ANSWER_TIME - silent).min(until_ping.unwrap_or(ANSWER_TIME)));
+            return Some((ACK_TIMEOUT - silent).min(until_ping.unwrap_or(ACK_TIMEOUT)));
         }
         if is_theirs {
             return None;
         }
-        let unused = now.monotonic.saturating_sub(used);
-        if unused >= IDLE_TIME {
-            effects.peer(PeerOrder::Close(number));
+        let unused = now.monotonic.saturating_sub(last_used);
+        if unused >= IDLE_TIMEOUT {
+            effects.send_peer_command(PeerCommand::Close(number));
             if let Some(link) = self.links.get_mut(from) {
-                link.state = State::Idle;
-                link.succeeded();
+                link.state = RemoteLinkState::Idle;
+                link.record_success();
             }
             return None;
         }
-        Some(IDLE_TIME.saturating_sub(unused))
+        Some(IDLE_TIMEOUT.saturating_sub(unused))
     }
 }
 
-impl Open {
+impl PeerConnection {
     /// Sends a ping, unless a recent one is under way.
     pub(super) fn ping(&mut self, now: Now, from: &str, to: &str, effects: &mut Effects) {
-        if self.pinged.is_none_or(|last| last.at + PING_AGAIN <= now.monotonic) {
+        if self.pending_ping.is_none_or(|last| last.at + PING_RETRY_INTERVAL <= now.monotonic) {
             let ping = ping(from, to, self.link, self.sent);
-            self.pinged = Some(Ping { behind: self.sent, at: now.monotonic });
+            self.pending_ping = Some(AckPing { stanzas_before: self.sent, at: now.monotonic });
             self.sent += 1;
             self.send(ping, effects);
         }
@@ -346,16 +376,18 @@ impl Open {
 }
 
 /// The stanza as it is sent. A message that has waited is stamped with its time (XEP-0203).
-fn stamped(now: Now, from: &str, item: &Item) -> Stanza {
-    let mut stanza = crate::protocol::stay::plain(&item.stanza);
-    if stanza.kind() == Kind::Message && item.at.saturating_add(DELAYED_AFTER) <= now.unix {
-        crate::stanza::xep_0203_delay::stamp(&mut stanza, served_domain(from), item.at);
+fn with_delay_stamp(now: Now, from: &str, queued_stanza: &QueuedStanza) -> Stanza {
+    let mut stanza = crate::protocol::occupant_session::without_signals(&queued_stanza.stanza);
+    if stanza.kind() == StanzaKind::Message
+        && queued_stanza.at.saturating_add(DELAY_STAMP_THRESHOLD) <= now.unix
+    {
+        crate::stanza::xep_0203_delay::stamp(&mut stanza, served_domain(from), queued_stanza.at);
     }
     stanza
 }
 
-fn ping(from: &str, to: &str, link: PeerLink, behind: u64) -> Stanza {
-    let mut ping = Stanza::iq(IqType::Get, &format!("{PING}{link}-{behind}"));
+fn ping(from: &str, to: &str, link: PeerConnectionId, stanzas_before: u64) -> Stanza {
+    let mut ping = Stanza::iq(IqType::Get, &format!("{PING_ID_PREFIX}{link}-{stanzas_before}"));
     let address = |domain| stentor_xmpp::Jid::parse(domain).ok();
     ping.set_from(address(served_domain(from)));
     ping.set_to(address(to));

@@ -6,56 +6,57 @@
 //!
 //! The departures of other occupants are repeated in any case. The client may have got their arrivals.
 
-use super::link::Item;
-use crate::stanza::xep_0045_status::{NEW_NICKNAME, OWN, codes};
+use super::link::QueuedStanza;
+use crate::stanza::xep_0045_status::{NICKNAME_CHANGED, SELF_PRESENCE, codes};
 use std::collections::HashSet;
-use stentor_xmpp::{BareJid, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// The presence that follows a stanza. It learns the stanzas from the newest to the oldest.
 #[derive(Default)]
-pub(super) struct Later {
+pub(super) struct SupersedingPresence {
     /// The sender and the recipient of each available presence.
     available: HashSet<(Jid, Jid)>,
     /// Clients, each with a room that it has asked to enter.
-    entering: HashSet<(Jid, BareJid)>,
+    joining: HashSet<(Jid, BareJid)>,
     /// Rooms, each with a client whose stay has ended, and who has entered again.
-    renewed: HashSet<(BareJid, Jid)>,
+    rejoined: HashSet<(BareJid, Jid)>,
 }
 
-impl Later {
+impl SupersedingPresence {
     /// Begins with the stanzas that were never sent.
-    pub(super) fn of<'a>(waiting: impl IntoIterator<Item = &'a Item>) -> Self {
+    pub(super) fn new<'a>(waiting: impl IntoIterator<Item = &'a QueuedStanza>) -> Self {
         let mut later = Self::default();
-        waiting.into_iter().for_each(|item| later.note(&item.stanza));
+        waiting.into_iter().for_each(|queued_stanza| later.observe(&queued_stanza.stanza));
         later
     }
 
-    fn note(&mut self, stanza: &Stanza) {
+    fn observe(&mut self, stanza: &Stanza) {
         let ends = stanza.from().zip(stanza.to()).filter(|_| is_presence(stanza, PresenceType::Available));
         let Some((from, to)) = ends else { return };
         self.available.insert((from.clone(), to.clone()));
         if stanza.has_child("x", ns::MUC) {
-            self.entering.insert((from.clone(), to.to_bare()));
+            self.joining.insert((from.clone(), to.to_bare()));
         }
     }
 
     /// Learns the next older stanza. Returns true if it must not be repeated.
-    pub(super) fn supersedes(&mut self, item: &Item) -> bool {
-        let stanza = &item.stanza;
-        let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| item.name.is_none());
+    pub(super) fn supersedes(&mut self, queued_stanza: &QueuedStanza) -> bool {
+        let stanza = &queued_stanza.stanza;
+        let ends = stanza.from().cloned().zip(stanza.to().cloned()).filter(|_| queued_stanza.name.is_none());
         let Some((from, to)) = ends else { return false };
         let stay = (from.to_bare(), to.clone());
-        let is_departure = || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&OWN);
-        if self.renewed.contains(&stay) && !is_departure() {
-            return item.is_groupchat() || stanza.kind() == Kind::Presence;
+        let is_departure =
+            || is_presence(stanza, PresenceType::Unavailable) && !codes(stanza).contains(&SELF_PRESENCE);
+        if self.rejoined.contains(&stay) && !is_departure() {
+            return queued_stanza.is_groupchat() || stanza.kind() == StanzaKind::Presence;
         }
-        if item.is_error() {
-            return self.entering.contains(&(from, to.to_bare()));
+        if queued_stanza.is_error() {
+            return self.joining.contains(&(from, to.to_bare()));
         }
-        self.note(stanza);
+        self.observe(stanza);
         if is_presence(stanza, PresenceType::Unavailable) && self.available.contains(&(from, to)) {
-            if ends_stay(stanza) {
-                self.renewed.insert(stay);
+            if ends_occupant_session(stanza) {
+                self.rejoined.insert(stay);
             }
             return true;
         }
@@ -64,11 +65,11 @@ impl Later {
 }
 
 fn is_presence(stanza: &Stanza, kind: PresenceType) -> bool {
-    stanza.kind() == Kind::Presence && stanza.presence_type() == kind
+    stanza.kind() == StanzaKind::Presence && stanza.presence_type() == kind
 }
 
 /// True if a room's `unavailable` is about its recipient, and is no change of the nickname.
-fn ends_stay(presence: &Stanza) -> bool {
+fn ends_occupant_session(presence: &Stanza) -> bool {
     let codes = codes(presence);
-    codes.contains(&OWN) && !codes.contains(&NEW_NICKNAME)
+    codes.contains(&SELF_PRESENCE) && !codes.contains(&NICKNAME_CHANGED)
 }

@@ -2,39 +2,39 @@
 //! these contacts, and the contacts miss theirs. When it can be reached again, their users exchange presence with the
 //! contacts (RFC 6121 4.3).
 
-use super::{RemoteDomain, State};
-use crate::protocol::Internal;
-use crate::protocol::remote::{Returned, Watches};
+use super::{RemoteDomain, RemoteLinkState};
+use crate::protocol::InternalElement;
+use crate::protocol::remote::{DomainReachableNotice, PresenceWatcherHandover};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Event, Key, Now};
-use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza};
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
+use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind};
 
 /// Clients that are remembered for one pair of domains. Others see old presence after an outage, until it changes.
 const CLIENTS_MAX: usize = 10_000;
 /// Users that are notified at once. The next ones follow a tenth of a second later, so that the other server, which has
 /// just started, gets the presence of all within a minute.
-const NOTIFIED_AT_ONCE: usize = 20;
+const NOTIFY_BATCH_SIZE: usize = 20;
 
 #[derive(Debug, Default)]
-pub(super) struct Watchers {
+pub(super) struct PresenceWatchers {
     clients: BTreeSet<Jid>,
     /// Clients whose users are to be notified, since the domain can be reached again. Those that are still online are
     /// noted again when they exchange presence.
-    returned: BTreeSet<Jid>,
+    to_notify: BTreeSet<Jid>,
     /// True if the domain was reached before, so that its people may have presence of these clients.
     was_reached: bool,
     /// Set while the domain is lost. Until this time, in milliseconds since 1970 UTC, the server tries to reach it, even
     /// if there is nothing to send.
-    lost: Option<u64>,
+    retry_until: Option<u64>,
 }
 
-impl Watchers {
+impl PresenceWatchers {
     /// Learns from a stanza to the domain which clients exchange presence with its people. Presence to a full address is
     /// for a room.
-    fn note(&mut self, stanza: &Stanza, effects: &mut Effects) {
+    fn observe(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let Some((from, _)) = stanza.from().zip(stanza.to().filter(|to| to.is_bare())) else { return };
         match stanza.presence_type() {
-            _ if stanza.kind() != Kind::Presence || from.is_bare() => {}
+            _ if stanza.kind() != StanzaKind::Presence || from.is_bare() => {}
             PresenceType::Available | PresenceType::Probe
                 if self.is_full() && !self.clients.contains(from) =>
             {
@@ -59,82 +59,86 @@ impl Watchers {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.clients.is_empty() && self.returned.is_empty()
+        self.clients.is_empty() && self.to_notify.is_empty()
     }
 
     /// The domain is lost. The server tries to reach it until this time.
-    pub(super) fn lose(&mut self, until: u64) {
-        self.clients.append(&mut self.returned);
+    pub(super) fn on_lost(&mut self, until: u64) {
+        self.clients.append(&mut self.to_notify);
         if !self.is_empty() {
-            self.lost.get_or_insert(until);
+            self.retry_until.get_or_insert(until);
         }
     }
 
     /// The domain is lost, and it is no use to try. When it can be reached nevertheless, the users are notified.
-    pub(super) fn despair(&mut self) {
-        self.clients.append(&mut self.returned);
+    pub(super) fn stop_retrying(&mut self) {
+        self.clients.append(&mut self.to_notify);
         if !self.was_reached {
             self.clients.clear();
         }
-        self.lost = (!self.is_empty()).then_some(0);
+        self.retry_until = (!self.is_empty()).then_some(0);
     }
 
     /// The lost domain has connected to this server, so it is worth trying until this time.
-    pub(super) fn hope(&mut self, until: u64) {
-        self.lost = self.lost.map(|_| until);
+    pub(super) fn resume_retrying(&mut self, until: u64) {
+        self.retry_until = self.retry_until.map(|_| until);
     }
 
     /// True if a connection is needed, even if there is nothing to send.
     pub(super) fn needs_connection(&self, now: Now) -> bool {
-        self.lost.is_some_and(|until| now.unix < until)
+        self.retry_until.is_some_and(|until| now.unix < until)
     }
 
     /// The domain is reached.
-    pub(super) fn reach(&mut self) {
+    pub(super) fn on_reached(&mut self) {
         self.was_reached = true;
-        if self.lost.take().is_some() {
-            self.returned.append(&mut self.clients);
+        if self.retry_until.take().is_some() {
+            self.to_notify.append(&mut self.clients);
         }
     }
 
     /// The next user to be notified.
-    fn next_returned(&mut self) -> Option<BareJid> {
-        let user = self.returned.pop_first()?.to_bare();
-        while self.returned.first().is_some_and(|client| client.to_bare() == user) {
-            self.returned.pop_first();
+    fn next_to_notify(&mut self) -> Option<BareJid> {
+        let user = self.to_notify.pop_first()?.to_bare();
+        while self.to_notify.first().is_some_and(|client| client.to_bare() == user) {
+            self.to_notify.pop_first();
         }
         Some(user)
     }
 
     /// Messages that tell the next entity of the domain what this one knows.
     pub(super) fn into_stanzas(self) -> impl Iterator<Item = Stanza> {
-        let Self { clients, returned, lost, .. } = self;
-        let lost = lost.or((!returned.is_empty()).then_some(0));
-        clients.into_iter().chain(returned).map(move |client| {
+        let Self { clients, to_notify, retry_until, .. } = self;
+        let retry_until = retry_until.or((!to_notify.is_empty()).then_some(0));
+        clients.into_iter().chain(to_notify).map(move |client| {
             // Nobody answers an error. So the client does not get one if this is not delivered.
-            Stanza::message(MessageType::Error).with_from(client).with(&Watches { lost }.to_element())
+            Stanza::message(MessageType::Error)
+                .with_from(client)
+                .with(&PresenceWatcherHandover { lost: retry_until }.to_element())
         })
     }
 }
 
 impl RemoteDomain {
     /// Remembers the client that sends presence to people of another server.
-    pub(super) fn note_watcher(&mut self, from: &str, stanza: &Stanza, effects: &mut Effects) {
+    pub(super) fn track_watcher(&mut self, from: &str, stanza: &Stanza, effects: &mut Effects) {
         if !self.is_component()
             && let Some(link) = self.links.get_mut(from)
         {
-            link.watchers.note(stanza, effects);
+            link.watchers.observe(stanza, effects);
         }
     }
 
     /// Learns what an earlier entity of the domain knew. Returns false for other stanzas.
-    pub(super) fn inherits(&mut self, stanza: &Stanza) -> bool {
-        let Some(Watches { lost }) = Watches::within(stanza) else { return false };
-        if let Some((from, client)) = self.served(stanza).zip(stanza.from()) {
+    pub(super) fn inherit_watcher(&mut self, stanza: &Stanza) -> bool {
+        let Some(PresenceWatcherHandover { lost }) = PresenceWatcherHandover::from_stanza(stanza) else {
+            return false;
+        };
+        if let Some((from, client)) = self.link_key(stanza).zip(stanza.from()) {
             let watchers = &mut self.links.entry(from).or_default().watchers;
             watchers.add(client.clone());
             if let Some(until) = lost {
-                watchers.lose(until);
+                watchers.on_lost(until);
             }
         }
         true
@@ -142,21 +146,21 @@ impl RemoteDomain {
 
     /// Notifies the next users of a domain that has returned, as long as there is room for their presence. Returns
     /// whether there are more.
-    pub(super) fn notify_returned(&mut self, is_time: bool, effects: &mut Effects) -> bool {
+    pub(super) fn notify_watchers(&mut self, is_timer: bool, effects: &mut Effects) -> bool {
         let (mut users, mut has_more) = (Vec::new(), false);
         for link in self.links.values_mut() {
-            if !matches!(link.state, State::Open(_)) || link.is_full() {
+            if !matches!(link.state, RemoteLinkState::Open(_)) || link.is_full() {
                 continue;
             }
-            while is_time && users.len() < NOTIFIED_AT_ONCE {
-                let Some(user) = link.watchers.next_returned() else { break };
+            while is_timer && users.len() < NOTIFY_BATCH_SIZE {
+                let Some(user) = link.watchers.next_to_notify() else { break };
                 users.push(user);
             }
-            has_more |= !link.watchers.returned.is_empty();
+            has_more |= !link.watchers.to_notify.is_empty();
         }
         for user in users {
-            let told = Returned {}.to_message(&self.domain, &user);
-            effects.send(Key::User(user), Event::Relay(told));
+            let told = DomainReachableNotice {}.to_message(&self.domain, &user);
+            effects.send(EntityKey::User(user), EntityEvent::Relay(told));
         }
         has_more
     }

@@ -3,17 +3,17 @@
 //! acknowledged by pings.
 
 use super::RemoteDomain;
-use super::link::{Open, State};
+use super::link::{PeerConnection, RemoteLinkState};
 use stentor_engine::{Effects, MemberId, Now, SessionKey, ToSession};
-use stentor_xmpp::Condition;
+use stentor_xmpp::StanzaCondition;
 
 impl RemoteDomain {
     /// The other server accepts stanzas from this served domain on a stream that it opened. A newer stream replaces
     /// an older one.
-    pub(super) fn offered(&mut self, from: &str, session: SessionKey, effects: &mut Effects) {
+    pub(super) fn on_bidi_offer(&mut self, from: &str, session: SessionKey, effects: &mut Effects) {
         if !self.hosts.serves(from) && !self.hosts.components.contains_key(from) {
-            let error = Condition::ItemNotFound.into();
-            return effects.session(session, ToSession::BindRefused(error));
+            let error = StanzaCondition::ItemNotFound.into();
+            return effects.send_to_session(session, ToSession::BindRejected(error));
         }
         self.offers.insert(from.into(), session);
         if let Some(link) = self.links.get_mut(from) {
@@ -22,28 +22,28 @@ impl RemoteDomain {
     }
 
     /// These streams have ended. Messages that the other server has not acknowledged are sent on another stream.
-    pub(super) fn withdrawn(&mut self, is_gone: impl Fn(SessionKey) -> bool, effects: &mut Effects) {
-        self.offers.retain(|_, session| !is_gone(*session));
-        self.forget_rival(&is_gone);
-        if self.unbind(is_gone, effects) && !self.is_component() {
-            self.tell_guests(effects);
+    pub(super) fn on_bidi_closed(&mut self, is_closed: impl Fn(SessionKey) -> bool, effects: &mut Effects) {
+        self.offers.retain(|_, session| !is_closed(*session));
+        self.remove_conflicting(&is_closed);
+        if self.unbind(is_closed, effects) && !self.is_component() {
+            self.notify_room_users(effects);
         }
     }
 
     /// The other server was lost without closing its stream. So it may have restarted, and users ask for presence.
-    pub(super) fn note_lost(&mut self, now: Now, session: SessionKey) {
-        let until = now.unix.saturating_add(self.lives());
+    pub(super) fn on_bidi_lost(&mut self, now: Now, session: SessionKey) {
+        let until = now.unix.saturating_add(self.message_ttl());
         let offered = self.offers.iter().filter(|(_, it)| **it == session).map(|(from, _)| from);
         for from in offered {
             if let Some(link) = self.links.get_mut(from) {
-                link.watchers.lose(until);
+                link.watchers.on_lost(until);
             }
         }
     }
 
     /// A member was lost, and with it the streams that it had offered.
-    pub(super) fn member_gone(&mut self, member: MemberId, effects: &mut Effects) {
-        self.withdrawn(|session| session.member == member, effects);
+    pub(super) fn on_member_lost(&mut self, member: MemberId, effects: &mut Effects) {
+        self.on_bidi_closed(|session| session.member == member, effects);
     }
 
     /// Sends for a served domain on an offered stream, if there is one. If the last offered stream ended with
@@ -53,21 +53,22 @@ impl RemoteDomain {
         let (Some(session), Some(link)) = (self.offers.get(from), self.links.get_mut(from)) else {
             return false;
         };
-        if link.was_cut {
+        if link.was_interrupted {
             return false;
         }
-        self.last.0 += 1;
-        link.open(Open::new(now, self.last, Some(*session)));
+        self.last_connection.0 += 1;
+        link.on_connected(PeerConnection::new(now, self.last_connection, Some(*session)));
         true
     }
 
     /// Makes the members offer the streams again, to the next entity of the domain.
-    pub(super) fn pass_offers_on(&self, effects: &mut Effects) {
-        self.offers.values().for_each(|session| effects.session(*session, ToSession::Reattach));
+    pub(super) fn hand_over_offers(&self, effects: &mut Effects) {
+        self.offers.values().for_each(|session| effects.send_to_session(*session, ToSession::Reattach));
     }
 
     /// True if messages are sent on a stream that the other server opened.
-    pub(super) fn is_returned(&self, state: &State) -> bool {
-        matches!(state, State::Open(Open { session: Some(_), .. })) && !self.is_component()
+    pub(super) fn is_bidi(&self, state: &RemoteLinkState) -> bool {
+        matches!(state, RemoteLinkState::Open(PeerConnection { session: Some(_), .. }))
+            && !self.is_component()
     }
 }

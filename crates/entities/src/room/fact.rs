@@ -1,12 +1,12 @@
 //! The facts that a room tells its listeners.
 
-use super::{Affiliation, Said};
-use crate::webhooks::Change;
+use super::{RoomAffiliation, RoomMessage};
+use crate::webhooks::EventDraft;
 use stentor_xmpp::{BareJid, FullJid, Stanza};
 
 /// Something that has happened in a room.
 #[derive(Clone, Copy)]
-pub(crate) enum Fact<'a> {
+pub(crate) enum RoomFact<'a> {
     /// The room was loaded, with its occupants.
     Loaded,
     /// Others may enter from now on.
@@ -20,21 +20,21 @@ pub(crate) enum Fact<'a> {
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),
     /// The presence of these nicknames has changed in this event.
-    Shown(&'a [Box<str>]),
+    PresenceChanged(&'a [Box<str>]),
     /// The affiliation of this person, or domain, was set. Somebody who was only invited had none before.
-    Affiliated { person: &'a BareJid, before: Affiliation },
+    Affiliated { user: &'a BareJid, before: RoomAffiliation },
     /// A request has ended this person's affiliation or ban.
     Unaffiliated(&'a BareJid),
     /// A message of any kind was appended to the log, and sent.
-    Logged { by: &'a BareJid, said: &'a Said },
+    Logged { by: &'a BareJid, said: &'a RoomMessage },
     /// A message for all occupants was sent, and is not stored.
-    Passed(&'a Stanza),
+    TransientSent(&'a Stanza),
     /// A message that people read was stored and sent. It has this id, if it is archived.
     Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
     /// A message of an occupant or a backend was handled.
-    Said(&'a Stanza),
+    MessageHandled(&'a Stanza),
     /// A listener has made an event of a change.
-    Announced(&'a Change<'a>),
+    EventEmitted(&'a EventDraft<'a>),
     /// An event was handled.
-    EventEnds,
+    EventHandled,
 }

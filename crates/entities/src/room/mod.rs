@@ -2,12 +2,12 @@
 //!
 //! The room's [`log`] is both its [`history`] and its archive ([`xep_0313_archive`]). Each reader has a position in it,
 //! from which it can [`catch_up`]. The list of occupants is stored ([`occupants`]), so they stay in the room if its
-//! process dies. When a room is loaded again, it asks its occupants whether they are still there ([`restored`]). Messages
-//! of occupants come by [`Mail`], which decides each message once.
+//! process dies. When a room is loaded again, it asks its occupants whether they are still there ([`probes`]). Messages
+//! of occupants come by [`ReliableDelivery`], which decides each message once.
 //!
-//! - [`entering`] and [`leaving`] let clients in and out. [`lists`] sends the list of occupants to an entering
+//! - [`join`] and [`leave`] let clients in and out. [`lists`] sends the list of occupants to an entering
 //!   client.
-//! - [`presence`] sends presence to occupants, and [`messages`] sends messages. In a large room, [`crowd`] decides who
+//! - [`presence`] sends presence to occupants, and [`messages`] sends messages. In a large room, [`visibility`] decides who
 //!   is shown.
 //! - [`administration`] changes affiliations and roles, [`ownership`] the configuration. [`privileges`] has the
 //!   tables, and [`voice`] says who may speak.
@@ -23,38 +23,48 @@ mod rights;
 mod timer;
 mod view;
 
-pub(crate) use crate::stanza::answer::Answer;
-pub(crate) use fact::Fact;
-pub(crate) use lifecycle::Stage;
-pub(crate) use listener::Listener;
-pub(crate) use messages::{Said, is_subject};
-pub(crate) use occupants::Admission;
-pub(crate) use readers::{Subscriber, Subscribers};
-pub(crate) use rights::{Affiliation, Role};
-pub(crate) use view::InRoom;
+pub(crate) use crate::stanza::response::IqResponse;
+pub(crate) use fact::RoomFact;
+pub(crate) use lifecycle::RoomLifecycle;
+pub(crate) use listener::RoomListener;
+pub(crate) use messages::{RoomMessage, is_subject};
+pub(crate) use occupants::JoinTerms;
+pub(crate) use readers::{RoomSubscriber, RoomSubscribers};
+pub(crate) use rights::{OccupantRole, RoomAffiliation};
+pub(crate) use view::RoomView;
 
 use crate::Hosts;
-use crate::archive::{Expiry, Ids, Question};
-use crate::chores::Order;
-use crate::mail::Mail;
-use crate::protocol::Internal;
-use crate::seldom::Seldom;
-use crate::state::{Parked, Questions, States};
+use crate::admin_tasks::AdminCommand;
+use crate::archive::{ArchiveExpiry, ArchiveIdCipher, ArchiveQuery};
+use crate::delivery::ReliableDelivery;
+use crate::lazy_box::LazyBox;
+use crate::protocol::InternalElement;
+use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
 pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::OWN_FIELDS;
 pub use lifecycle::room_defaults;
-use lifecycle::{Config, Subject};
-use messages::{Chore, Errands, InvitedAbroad, Log, Recent, Retraction};
-use occupants::{Asked, Changes, Crowd, Foreign, Hats, Lists};
-use occupants::{Occupants, Owed, Passing, Renewals, Secret, Unconfirmed};
-use readers::{Domains, Missed, Reads, Untold};
-use rights::{Affiliations, Voices};
+use lifecycle::{RoomConfig, RoomSubject};
+use messages::{
+    PendingRetraction, RelayedMessages, RemoteInvitations, RoomAdminTask, RoomHistory, RoomLogState,
+};
+use occupants::{
+    OccupantIdKey, OccupantTable, PendingOccupantPresence, RecentlyEndedSessions, RelayedIqs,
+    UnconfirmedPresence,
+};
+use occupants::{
+    OccupantListTransfers, OccupantProbes, RecentPresenceChanges, RemoteActivity, RoomHats, VisibilityUpdate,
+};
+use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
+use rights::{AffiliationTable, VoiceTable};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stentor_engine::{Ask, Command, Delivery, Effects, Entity, Epoch, Event, Forward, Key};
-use stentor_engine::{LogId, Now, Outcome, Planted, Query, Retirement, Rows};
-use stentor_xmpp::{BareJid, Kind, Stanza};
-use timer::Timer;
+use stentor_engine::{
+    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, InboundDelivery,
+    RequestId,
+};
+use stentor_engine::{ForwardOutcome, InjectedBugs, LogId, Now, QueryResult, RetireReason, StoreQuery};
+use stentor_xmpp::{BareJid, Stanza, StanzaKind};
+use timer::RoomTimer;
 
 /// Collections of a room's records, besides those of its mail.
 pub mod collection {
@@ -76,22 +86,22 @@ pub mod collection {
     /// One record for each nickname whose last presence another server has not acknowledged.
     pub(crate) const UNCONFIRMED: Collection = Collection("unconfirmed");
     /// One record for each mail that is sent on behalf of somebody.
-    pub(crate) const ERRANDS: Collection = Collection("errands");
+    pub(crate) const RELAYED_MESSAGES: Collection = Collection("errands");
 }
 
 /// What continues when the store has answered.
-enum Due {
-    Archive(Box<(Stanza, Question)>),
+enum RoomQuery {
+    Archive(Box<(Stanza, ArchiveQuery)>),
     /// Old entries are removed.
     Expired,
     /// The readers at this position catch up.
     Page(LogId),
     /// The history is completed.
-    Older,
-    Order(Box<Chore>),
-    Retraction(Box<Retraction>),
+    OlderHistory,
+    AdminTask(Box<RoomAdminTask>),
+    Retraction(Box<PendingRetraction>),
     /// The listener at this place goes on.
-    Listener(u64, view::Then),
+    Listener(u64, view::RoomQueryCallback),
 }
 
 /// The room at one address. It is vacant until somebody creates it.
@@ -99,52 +109,52 @@ enum Due {
 pub struct Room {
     jid: BareJid,
     hosts: Arc<Hosts>,
-    stage: Stage,
+    lifecycle: RoomLifecycle,
     /// Set if the room was imported, or is being imported.
-    imported: Option<Box<crate::transfer::Imported>>,
+    imported: Option<Box<crate::transfer::ImportState>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
-    receipts: Option<Box<crate::submission::Latest>>,
-    expiry: Expiry,
+    receipts: Option<Box<crate::submission::RecentReceipts>>,
+    expiry: ArchiveExpiry,
     /// When it was created, in milliseconds since 1970 UTC.
-    founded: u64,
-    config: Config,
+    created_at: u64,
+    config: RoomConfig,
     /// The key for the ids of occupants.
-    secret: Secret,
-    subject: Option<Subject>,
-    affiliations: Affiliations,
-    hats: Seldom<Hats>,
-    occupants: Occupants,
-    changes: Changes,
-    crowd: Crowd,
-    lists: Lists,
-    recent: Recent,
-    log: Log,
+    occupant_id_key: OccupantIdKey,
+    subject: Option<RoomSubject>,
+    affiliations: AffiliationTable,
+    hats: LazyBox<RoomHats>,
+    occupants: OccupantTable,
+    presence_changes: RecentPresenceChanges,
+    visibility: VisibilityUpdate,
+    occupant_lists: OccupantListTransfers,
+    history: RoomHistory,
+    log: RoomLogState,
     /// The last message in the log.
-    last_said: LogId,
+    last_message: LogId,
     /// The end of the log when the room last began to show addresses to everybody.
-    revealed_after: LogId,
-    reads: Reads,
-    domains: Domains,
-    unconfirmed: Seldom<Unconfirmed>,
-    renewals: Renewals,
+    non_anonymous_since: LogId,
+    page_reads: CatchUpReads,
+    remote_readers: RemoteReaders,
+    unconfirmed: LazyBox<UnconfirmedPresence>,
+    ended_sessions: RecentlyEndedSessions,
     /// The key of the names that clients use for log entries.
-    ids: Ids,
-    untold: Untold,
-    questions: Questions<Due>,
+    ids: ArchiveIdCipher,
+    unreported: UnreportedEntries,
+    queries: PendingQueries<RoomQuery>,
     /// Requests to the archive that wait for their turn.
-    searches: VecDeque<Stanza>,
-    mail: Mail,
-    errands: Errands,
-    invited_abroad: InvitedAbroad,
-    passing: Seldom<Passing>,
-    voices: Voices,
-    asked: Asked,
-    foreign: Foreign,
+    archive_requests: VecDeque<Stanza>,
+    mail: ReliableDelivery,
+    relayed_messages: RelayedMessages,
+    remote_invitations: RemoteInvitations,
+    relayed_iqs: LazyBox<RelayedIqs>,
+    voices: VoiceTable,
+    probes: OccupantProbes,
+    remote_activity: RemoteActivity,
     /// The nicknames whose presence a client did not get.
-    owed: Seldom<Owed>,
-    missed: Missed,
-    listeners: States,
-    parked: Seldom<Parked>,
+    pending_presence: LazyBox<PendingOccupantPresence>,
+    missed: LaggingClients,
+    listeners: ListenerStates,
+    parked: LazyBox<ParkedStanzas>,
     /// The store could not be read, so the room decides nothing.
     is_unreadable: bool,
 }
@@ -152,79 +162,79 @@ pub struct Room {
 impl Entity for Room {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let room = Self {
             jid: key.jid().clone(),
             hosts: Arc::clone(hosts),
-            stage: Stage::Vacant,
+            lifecycle: RoomLifecycle::Vacant,
             imported: None,
             receipts: None,
-            expiry: Expiry::default(),
-            founded: 0,
-            config: Config::default(),
-            secret: Secret::default(),
+            expiry: ArchiveExpiry::default(),
+            created_at: 0,
+            config: RoomConfig::default(),
+            occupant_id_key: OccupantIdKey::default(),
             subject: None,
-            affiliations: Affiliations::default(),
-            hats: Seldom::default(),
-            occupants: Occupants::default(),
-            changes: Changes::default(),
-            crowd: Crowd::default(),
-            lists: Lists::default(),
-            recent: Recent::default(),
-            log: Log::default(),
-            last_said: LogId::default(),
-            revealed_after: LogId::default(),
-            reads: Reads::default(),
-            domains: Domains::default(),
-            unconfirmed: Seldom::default(),
-            renewals: Renewals::default(),
-            ids: Ids::default(),
-            untold: Untold::default(),
-            questions: Questions::default(),
-            searches: VecDeque::new(),
-            mail: Mail::new(key, hosts.planted),
-            errands: Errands::default(),
-            invited_abroad: InvitedAbroad::default(),
-            passing: Seldom::default(),
-            voices: Voices::default(),
-            asked: Asked::default(),
-            foreign: Foreign::default(),
-            owed: Seldom::default(),
-            missed: Missed::default(),
-            listeners: States::default(),
-            parked: Seldom::default(),
+            affiliations: AffiliationTable::default(),
+            hats: LazyBox::default(),
+            occupants: OccupantTable::default(),
+            presence_changes: RecentPresenceChanges::default(),
+            visibility: VisibilityUpdate::default(),
+            occupant_lists: OccupantListTransfers::default(),
+            history: RoomHistory::default(),
+            log: RoomLogState::default(),
+            last_message: LogId::default(),
+            non_anonymous_since: LogId::default(),
+            page_reads: CatchUpReads::default(),
+            remote_readers: RemoteReaders::default(),
+            unconfirmed: LazyBox::default(),
+            ended_sessions: RecentlyEndedSessions::default(),
+            ids: ArchiveIdCipher::default(),
+            unreported: UnreportedEntries::default(),
+            queries: PendingQueries::default(),
+            archive_requests: VecDeque::new(),
+            mail: ReliableDelivery::new(key, hosts.injected_bugs),
+            relayed_messages: RelayedMessages::default(),
+            remote_invitations: RemoteInvitations::default(),
+            relayed_iqs: LazyBox::default(),
+            voices: VoiceTable::default(),
+            probes: OccupantProbes::default(),
+            remote_activity: RemoteActivity::default(),
+            pending_presence: LazyBox::default(),
+            missed: LaggingClients::default(),
+            listeners: ListenerStates::default(),
+            parked: LazyBox::default(),
             is_unreadable: false,
         };
         (room, lifecycle::queries())
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        self.load(now, rows, effects);
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        self.load(now, query_result, effects);
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.decline(event, effects);
+            return self.hosts.reject_unavailable(event, effects);
         }
         if self.hosts.is_clustered {
-            self.occupants.begin(now.unix);
+            self.occupants.begin_event(now.unix);
         }
-        self.take(now, event, effects);
+        self.dispatch_event(now, event, effects);
         if !self.parked.is_empty() {
-            self.unpark(now, effects);
+            self.resume_parked(now, effects);
         }
         if !self.occupants.is_empty() {
-            crate::transfer::Importer::note_use(self, effects);
+            crate::transfer::Importer::record_use(self, effects);
         }
-        self.empty_if_closed(now, effects);
-        self.settle_crowd(effects);
+        self.evict_if_closed(now, effects);
+        self.update_visibility(effects);
         let changed = self.occupants.take_changed();
-        self.note_unconfirmed(now, &changed, effects);
-        self.tell(now, Fact::Shown(&changed), effects);
-        self.note_changes(now, changed, effects);
-        self.tell(now, Fact::EventEnds, effects);
-        self.rest(effects);
-        self.mail.record_lead(effects);
+        self.record_unconfirmed(now, &changed, effects);
+        self.emit_fact(now, RoomFact::PresenceChanged(&changed), effects);
+        self.record_changes(now, changed, effects);
+        self.emit_fact(now, RoomFact::EventHandled, effects);
+        self.report_settled(effects);
+        self.mail.record_skew(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -232,82 +242,89 @@ impl Entity for Room {
     }
 
     fn abandon(mut self, effects: &mut Effects) {
-        self.decline_parked(effects);
+        self.reject_parked(effects);
     }
 
-    fn hand_over(mut self, effects: &mut Effects) -> Vec<Event> {
-        self.decline_parked(effects);
-        let deferred = self.asked.take_deferred().into_iter().map(Event::Relay);
-        deferred.chain(self.lists.take_requests()).collect()
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
+        self.reject_parked(effects);
+        let deferred = self.probes.take_deferred().into_iter().map(EntityEvent::Relay);
+        deferred.chain(self.occupant_lists.take_requests()).collect()
     }
 
-    fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
+    fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
-        self.let_in(now, effects);
-        self.decline_parked(effects);
-        self.end_lists(now, effects);
+        self.admit_deferred(now, effects);
+        self.reject_parked(effects);
+        self.flush_lists(now, effects);
         let changed = self.occupants.take_changed();
-        self.note_unconfirmed(now, &changed, effects);
-        self.end_owed(effects);
-        self.remind_missed(effects);
+        self.record_unconfirmed(now, &changed, effects);
+        self.flush_pending_presence(effects);
+        self.notify_missed(effects);
     }
 
     fn is_idle(&self) -> bool {
         self.occupants.is_empty()
-            && self.mail.is_quiet()
-            && !self.asked.is_waiting()
-            && self.lists.is_empty()
-            && self.questions.is_empty()
-            && self.reads.is_empty()
+            && self.mail.is_idle()
+            && !self.probes.is_waiting()
+            && self.occupant_lists.is_empty()
+            && self.queries.is_empty()
+            && self.page_reads.is_empty()
             && self.are_listeners_idle()
     }
 
     fn is_vacant(&self) -> bool {
-        matches!(self.stage, Stage::Vacant)
+        matches!(self.lifecycle, RoomLifecycle::Vacant)
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl Room {
-    fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {
-        let passed =
-            if self.parked.is_empty() { Some(event) } else { self.parked.pass(event, &self.hosts, effects) };
+    fn dispatch_event(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
+        let passed = if self.parked.is_empty() {
+            Some(event)
+        } else {
+            self.parked.pass_or_park(event, &self.hosts, effects)
+        };
         let Some(event) = passed else { return };
         match event {
-            Event::Forward(forward) => self.forwarded(now, forward, effects),
-            Event::Relay(stanza) => _ = self.relayed(now, stanza, effects),
-            Event::Confirm(confirm) => {
-                self.mail.confirmed(now, confirm, effects);
-                self.clear_mail(now, effects);
+            EntityEvent::Forward(forward) => self.handle_forward(now, forward, effects),
+            EntityEvent::Relay(stanza) => _ = self.handle_stanza(now, stanza, effects),
+            EntityEvent::Confirm(confirm) => {
+                self.mail.on_confirm(now, confirm, effects);
+                self.clear_settled_relays(now, effects);
             }
-            Event::Rows(token, rows) => match self.questions.answered(token) {
-                Some(Due::Archive(asked)) => self.question_goes_on(*asked, rows, effects),
-                Some(Due::Expired) => self.remove_expired(&rows, effects),
-                Some(Due::Page(position)) => self.read_goes_on(now, position, &rows, effects),
-                Some(Due::Older) => self.load_older(now, &rows, effects),
-                Some(Due::Order(order)) => self.order_goes_on(now, *order, &rows, effects),
-                Some(Due::Retraction(due)) => self.retraction_goes_on(now, *due, &rows, effects),
-                Some(Due::Listener(_, then)) => then(self, now, rows, effects),
+            EntityEvent::Rows(token, rows) => match self.queries.complete(token) {
+                Some(RoomQuery::Archive(asked)) => self.resume_archive_query(*asked, rows, effects),
+                Some(RoomQuery::Expired) => self.remove_expired(&rows, effects),
+                Some(RoomQuery::Page(position)) => self.on_page_result(now, position, &rows, effects),
+                Some(RoomQuery::OlderHistory) => self.load_older(now, &rows, effects),
+                Some(RoomQuery::AdminTask(admin_command)) => {
+                    self.resume_admin_task(now, *admin_command, &rows, effects)
+                }
+                Some(RoomQuery::Retraction(room_query)) => {
+                    self.resume_retraction(now, *room_query, &rows, effects)
+                }
+                Some(RoomQuery::Listener(_, then)) => then(self, now, rows, effects),
                 None => {}
             },
-            Event::Timer(token) => Timer::run_out(self, now, token, effects),
-            Event::Command(ask, Command::Deliver(delivery)) => {
-                self.deliver_foreign(now, ask, delivery, effects)
+            EntityEvent::Timer(token) => RoomTimer::dispatch(self, now, token, effects),
+            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+                self.deliver_remote(now, ask, delivery, effects)
             }
-            Event::Command(ask, Command::Expire) => self.expire_and_answer(now, ask, effects),
-            Event::Command(ask, Command::Request(it)) if Order::is_in(&it) => {
-                self.take_order(ask, it, effects);
+            EntityEvent::Command(ask, EntityCommand::Expire) => self.expire_and_respond(now, ask, effects),
+            EntityEvent::Command(ask, EntityCommand::Request(it)) if AdminCommand::is_in(&it) => {
+                self.handle_admin_command(ask, it, effects);
             }
-            Event::Command(ask, Command::Request(it))
+            EntityEvent::Command(ask, EntityCommand::Request(it))
                 if it.has_child("moderate", stentor_xmpp::ns::MODERATE) =>
             {
-                self.moderate_for(ask, it, effects);
+                self.moderate_as_operator(ask, it, effects);
             }
-            Event::Command(ask, command) => {
-                let reply = self.command(now, command, effects);
+            EntityEvent::Command(ask, command) => {
+                let reply = self.handle_command(now, command, effects);
                 effects.reply(ask, reply);
             }
             _ => {}
@@ -315,59 +332,69 @@ impl Room {
     }
 
     /// Handles a stanza from a user of another server, once.
-    fn deliver_foreign(&mut self, now: Now, ask: Ask, delivery: Delivery, effects: &mut Effects) {
-        let reply = match self.mail.known_delivery(&delivery) {
+    fn deliver_remote(
+        &mut self,
+        now: Now,
+        request_id: RequestId,
+        delivery: InboundDelivery,
+        effects: &mut Effects,
+    ) {
+        let reply = match self.mail.check_inbound(&delivery) {
             Some(reply) => reply,
-            None if self.relayed(now, delivery.stanza.clone(), effects) => {
-                self.mail.delivered(&delivery, effects)
+            None if self.handle_stanza(now, delivery.stanza.clone(), effects) => {
+                self.mail.record_inbound(&delivery, effects)
             }
-            None => return self.parked.wrap_last(|_| Event::Command(ask, Command::Deliver(delivery))),
+            None => {
+                return self
+                    .parked
+                    .wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
+            }
         };
-        effects.reply(ask, reply);
+        effects.reply(request_id, reply);
     }
 
     /// Declines the stanzas that wait for a listener, since the room ends or moves.
-    fn decline_parked(&mut self, effects: &mut Effects) {
-        std::mem::take(&mut self.parked).decline(&self.hosts, effects);
+    fn reject_parked(&mut self, effects: &mut Effects) {
+        std::mem::take(&mut self.parked).reject(&self.hosts, effects);
     }
 
     /// Handles a message that must not be lost. It is decided once, and each repeat gets the same answer.
-    fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
-        let Forward { name, previous, stanza } = forward;
-        if stanza.kind() != Kind::Message {
+    fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
+        let ForwardedStanza { name, previous, stanza } = forward;
+        if stanza.kind() != StanzaKind::Message {
             // Nobody can subscribe to a room's presence. The answer only stops the sender from repeating it.
-            return self.mail.confirm(name, Outcome::Accepted, effects);
+            return self.mail.confirm(name, ForwardOutcome::Accepted, effects);
         }
-        if !self.stage.exists() {
+        if !self.lifecycle.exists() {
             // The answer for a room that does not exist is always the same, so it need not be remembered.
-            let outcome = self.message(now, stanza, effects);
+            let outcome = self.handle_message(now, stanza, effects);
             return self.mail.confirm(name, outcome, effects);
         }
-        match self.mail.known(&name, previous) {
+        match self.mail.known_outcome(&name, previous) {
             Some(outcome) => self.mail.confirm(name, outcome, effects),
-            None => match self.message(now, stanza, effects) {
-                Outcome::Waiting => {
-                    self.parked.wrap_last(|stanza| Event::Forward(Forward { name, previous, stanza }))
-                }
-                outcome => self.mail.decided(name, previous, outcome, effects),
+            None => match self.handle_message(now, stanza, effects) {
+                ForwardOutcome::Deferred => self
+                    .parked
+                    .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
+                outcome => self.mail.record_and_confirm(name, previous, outcome, effects),
             },
         }
     }
 
     /// Returns false for a message that waits for a listener.
-    fn relayed(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> bool {
-        if self.hosts.turn_away(self.jid.domain(), &stanza, effects) {
+    fn handle_stanza(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) -> bool {
+        if self.hosts.reject_if_closed(self.jid.domain(), &stanza, effects) {
             return true;
         }
         if !stanza.is_error() {
-            self.hear(stanza.from(), effects);
+            self.record_activity(stanza.from(), effects);
         }
         match stanza.kind() {
-            Kind::Presence => self.presence(now, &stanza, effects),
-            Kind::Iq => self.request(now, &stanza, effects),
-            Kind::Message => match self.message(now, stanza.clone(), effects) {
-                Outcome::Refused(error) => self.hosts.refuse(&stanza, error, effects),
-                outcome => return outcome != Outcome::Waiting,
+            StanzaKind::Presence => self.handle_presence(now, &stanza, effects),
+            StanzaKind::Iq => self.handle_iq(now, &stanza, effects),
+            StanzaKind::Message => match self.handle_message(now, stanza.clone(), effects) {
+                ForwardOutcome::Rejected(error) => self.hosts.reject(&stanza, error, effects),
+                outcome => return outcome != ForwardOutcome::Deferred,
             },
         }
         true

@@ -1,16 +1,16 @@
 //! Requests to a room, or to an occupant by the address in the room. This file handles service discovery (XEP-0045
 //! 6.4 to 6.6, 7.12) and pings (XEP-0410), and passes on the others.
 
-use super::messages::{FASTEN, MODERATE_BEFORE};
-use super::occupants::is_answer;
+use super::messages::{FASTEN_NS, LEGACY_MODERATE_NS};
+use super::occupants::is_response;
 use super::{Room, occupants};
-use crate::stanza::answer::{self, Answer, Answered};
-use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::stanza::response::{self, IqResponse, IqResult};
+use crate::stanza::xep_0004_forms::{self as forms, FormField};
 use crate::xep_0115_caps::with_features;
-use crate::{Archive, archive};
+use crate::{ArchiveRetention, archive};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
+use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
 /// The features of every room, for service discovery.
 const FEATURES: &[&str] = &[
@@ -30,18 +30,18 @@ const FEATURES: &[&str] = &[
     ns::RETRACT,
     ns::RETRACT_TOMBSTONE,
     ns::MODERATE,
-    MODERATE_BEFORE,
+    LEGACY_MODERATE_NS,
     ns::VCARD,
     ns::COMMANDS,
     occupants::NS,
 ];
 
 /// The service discovery node that lists what may be sent through the room.
-const TRAFFIC: &str = "http://jabber.org/protocol/muc#traffic";
+const TRAFFIC_NODE: &str = "http://jabber.org/protocol/muc#traffic";
 
 /// An IQ request to the room, or to one of its occupants.
 #[derive(Clone, Copy)]
-pub(crate) struct Request<'a> {
+pub(crate) struct RoomRequest<'a> {
     pub now: Now,
     pub stanza: &'a Stanza,
     pub from: &'a Jid,
@@ -50,83 +50,94 @@ pub(crate) struct Request<'a> {
 
 impl Room {
     /// Handles an iq stanza. A room sends no requests of its own, so a result or an error is for an occupant.
-    pub(super) fn request(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+    pub(super) fn handle_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         if self.offer_to_listeners(now, stanza, effects) {
             return;
         }
-        if !is_answer(stanza) {
+        if !is_response(stanza) {
             self.reply_to(now, stanza, effects).into_iter().for_each(|reply| self.hosts.send(reply, effects));
-        } else if !self.list_goes_on(now, stanza, effects) {
-            self.pass_answer(stanza, effects);
+        } else if !self.on_list_pong(now, stanza, effects) {
+            self.relay_response(stanza, effects);
         }
     }
 
     /// Handles a request, and returns the answer. `None` if the answer was sent already, or comes later.
     pub(super) fn reply_to(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Option<Stanza> {
-        let request = Request { now, stanza, payload: &stanza.payload()?, from: stanza.from()? };
+        let request = RoomRequest { now, stanza, payload: &stanza.payload()?, from: stanza.from()? };
         let answer = match stanza.to().and_then(Jid::to_full) {
-            Some(address) => self.ask_occupant(request, &address, effects),
-            None => self.ask_room(request, effects),
+            Some(address) => self.handle_occupant_request(request, &address, effects),
+            None => self.handle_room_request(request, effects),
         };
-        answer::reply_to(stanza, answer)
+        response::reply_to(stanza, answer)
     }
 
-    fn ask_room(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
-        let Request { now, stanza, from, payload } = request;
-        if !self.stage.exists() {
-            return Err(Condition::ItemNotFound.into());
+    fn handle_room_request(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
+        let RoomRequest { now, stanza, from, payload } = request;
+        if !self.lifecycle.exists() {
+            return Err(StanzaCondition::ItemNotFound.into());
         }
         let is_get = stanza.iq_type() == IqType::Get;
         match (payload.name(), payload.namespace()) {
             ("query", ns::DISCO_INFO) if is_get => {
-                let more = self.described(now, from, effects);
-                self.info(from, payload, &more)
+                let more = self.listener_disco_fields(now, from, effects);
+                self.disco_info(from, payload, &more)
             }
             ("query", ns::DISCO_ITEMS) if is_get && payload.attribute("node") == Some(ns::COMMANDS) => {
-                Ok(Answer::With(self.commands(from)))
+                Ok(IqResponse::Payload(self.commands(from)))
             }
-            ("command", ns::COMMANDS) if !is_get => self.execute(request, effects),
+            ("command", ns::COMMANDS) if !is_get => self.execute_command(request, effects),
             ("query", ns::DISCO_ITEMS) if is_get => {
                 // 6.5: people outside the room do not see who is in it.
-                Ok(Answer::With(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
+                Ok(IqResponse::Payload(ElementBuilder::new("query", ns::DISCO_ITEMS).build()))
             }
-            ("ping", ns::PING) if is_get => Ok(Answer::Done),
-            ("query", ns::MUC_ADMIN) if is_get => self.lists(from, payload),
-            ("query", ns::MUC_ADMIN) => self.administer(request, effects),
-            ("moderate", ns::MODERATE) | ("apply-to", FASTEN) if !is_get => self.moderate(request, effects),
+            ("ping", ns::PING) if is_get => Ok(IqResponse::Empty),
+            ("query", ns::MUC_ADMIN) if is_get => self.handle_admin_get(from, payload),
+            ("query", ns::MUC_ADMIN) => self.handle_admin_set(request, effects),
+            ("moderate", ns::MODERATE) | ("apply-to", FASTEN_NS) if !is_get => {
+                self.moderate(request, effects)
+            }
             ("query", ns::REGISTER) => self.register(request, effects),
-            (_, ns::ARCHIVE) => self.ask_archive(stanza, effects),
-            ("query", ns::MUC_OWNER) if is_get => self.configuration(from),
+            (_, ns::ARCHIVE) => self.handle_archive_request(stanza, effects),
+            ("query", ns::MUC_OWNER) if is_get => self.config_form(from),
             ("query", ns::MUC_OWNER) => self.configure(request, effects),
-            _ => self.ask_listeners(request, effects).ok_or(Condition::ServiceUnavailable)?,
+            _ => {
+                self.dispatch_iq_to_listeners(request, effects).ok_or(StanzaCondition::ServiceUnavailable)?
+            }
         }
     }
 
     /// Handles a request to an address in the room.
-    fn ask_occupant(&mut self, request: Request<'_>, address: &FullJid, effects: &mut Effects) -> Answered {
-        let Request { from, payload, .. } = request;
-        let own = from.to_full().and_then(|from| self.occupants.of(&from));
+    fn handle_occupant_request(
+        &mut self,
+        request: RoomRequest<'_>,
+        address: &FullJid,
+        effects: &mut Effects,
+    ) -> IqResult {
+        let RoomRequest { from, payload, .. } = request;
+        let own = from.to_full().and_then(|from| self.occupants.by_client(&from));
         let Some(own) = own else {
-            if payload.is("ping", ns::PING) && from.to_full().is_some_and(|from| self.is_entering(&from)) {
+            if payload.is("ping", ns::PING) && from.to_full().is_some_and(|from| self.is_joining(&from)) {
                 // XEP-0410 3.3: the client may be in the room in a moment. So the room does not answer that it is
                 // not.
-                return Ok(Answer::Done);
+                return Ok(IqResponse::Empty);
             }
             // XEP-0410 3.2 and 17.4. For service discovery by people outside the room, 6.6 has another error.
             let is_disco = matches!(payload.namespace(), ns::DISCO_INFO | ns::DISCO_ITEMS);
-            return Err(if is_disco { Condition::BadRequest } else { Condition::NotAcceptable }.into());
+            return Err(
+                if is_disco { StanzaCondition::BadRequest } else { StanzaCondition::NotAcceptable }.into()
+            );
         };
         // XEP-0410 3.3: the room knows who is in it, so it need not wake a client.
         if payload.is("ping", ns::PING) && own.address == *address {
-            return Ok(Answer::Done);
+            return Ok(IqResponse::Empty);
         }
-        let target = self.target_of(address, payload)?;
-        self.pass_request(request.stanza, own.address.to_jid(), target, effects);
-        Ok(Answer::Itself)
+        let target = self.relay_target(address, payload)?;
+        self.relay_request(request.stanza, own.address.to_jid(), target, effects);
+        Ok(IqResponse::Deferred)
     }
 
     /// The identity and features of the room (6.4), or the nickname that is reserved for the sender (7.12).
-    fn info(&self, from: &Jid, payload: &Element, more: &[(&str, Vec<String>)]) -> Answered {
+    fn disco_info(&self, from: &Jid, payload: &Element, more: &[(&str, Vec<String>)]) -> IqResult {
         let query = ElementBuilder::new("query", ns::DISCO_INFO);
         let identity = |query: ElementBuilder, name: &str| {
             let identity = query.open("identity", ns::DISCO_INFO).attr("category", "conference");
@@ -138,22 +149,24 @@ impl Room {
                 let reserved = self.affiliations.get(&from.to_bare()).and_then(|own| own.nick.as_deref());
                 let query = query.attr("node", node);
                 let query = reserved.into_iter().fold(query, identity);
-                return Ok(Answer::With(query.build()));
+                return Ok(IqResponse::Payload(query.build()));
             }
             // 18.1.1: the room forwards everything that occupants send.
-            Some(TRAFFIC) => return Err(Condition::ServiceUnavailable.into()),
-            Some(_) => return Err(Condition::ItemNotFound.into()),
+            Some(TRAFFIC_NODE) => return Err(StanzaCondition::ServiceUnavailable.into()),
+            Some(_) => return Err(StanzaCondition::ItemNotFound.into()),
         }
         let name = if self.config.name.is_empty() { self.jid.local() } else { Some(&*self.config.name) };
-        let archive = if self.archive() == Archive::Off { &[] } else { archive::FEATURES };
+        let archive = if self.archive_retention() == ArchiveRetention::Off { &[] } else { archive::FEATURES };
         let features = FEATURES.iter().chain(archive).copied().chain(self.config.features());
         let query = with_features(identity(query, name.unwrap_or_default()), features);
         let info = self.room_info(from);
-        let fields = info.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
+        let fields =
+            info.iter().map(|(name, value)| FormField { name, values: vec![value], ..FormField::default() });
         let more = more.iter().map(|(name, values)| (name, values.iter().map(String::as_str).collect()));
-        let fields = fields.chain(more.map(|(name, values)| Field { name, values, ..Field::default() }));
+        let fields =
+            fields.chain(more.map(|(name, values)| FormField { name, values, ..FormField::default() }));
         let form = forms::write("result", ns::MUC_ROOMINFO, fields);
-        Ok(Answer::With(query.child(form.root()).build()))
+        Ok(IqResponse::Payload(query.child(form.root()).build()))
     }
 
     fn room_info(&self, reader: &Jid) -> Vec<(&'static str, String)> {
@@ -161,7 +174,7 @@ impl Room {
         let flag = |is: bool| u8::from(is).to_string();
         let subject = self.subject.as_ref().filter(|_| self.is_readable_by(reader));
         let subject = subject.and_then(|subject| Stanza::parse(&subject.stanza).ok());
-        let subject = subject.and_then(|stanza| stanza.text_of("subject")).unwrap_or_default();
+        let subject = subject.and_then(|stanza| stanza.child_text("subject")).unwrap_or_default();
         let occupants = self.occupants.len();
         let mut fields = vec![
             ("muc#roomconfig_roomname", config.name.clone()),

@@ -1,50 +1,55 @@
 //! A room as one listener sees it, and what the listener can let it do.
 
-use super::Fact;
-use super::lifecycle::{Config, Stage};
-use super::listener::{Listener, place_of};
-use super::occupants::{Notice, Occupant, Occupants};
-use super::rights::{Affiliated, Affiliation, Affiliations};
-use super::{Due, Room, Subscribers};
+use super::RoomFact;
+use super::lifecycle::{RoomConfig, RoomLifecycle};
+use super::listener::{RoomListener, listener_index};
+use super::occupants::{Occupant, OccupantTable, PresenceDetails};
+use super::rights::{AffiliationRecord, AffiliationTable, RoomAffiliation};
+use super::{Room, RoomQuery, RoomSubscribers};
 use crate::Hosts;
-use crate::mail::Mail;
-use crate::state::{Out, READS_MAX};
-use crate::webhooks::Change;
+use crate::delivery::ReliableDelivery;
+use crate::state::{ListenerEffects, READS_MAX};
+use crate::webhooks::EventDraft;
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, Event, Key, LogId, Now, Query, Rows};
-use stentor_xmpp::{BareJid, Condition, FullJid, Jid, Stanza, StanzaError, ns};
+use stentor_engine::{Effects, EntityEvent, EntityKey, LogId, Now, QueryResult, StoreQuery};
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// A room during one event. It dereferences to the listener's state, which takes no memory before its first change.
-pub(crate) struct InRoom<'a, L> {
+pub(crate) struct RoomView<'a, L> {
     pub now: Now,
-    pub out: Out<'a>,
+    pub out: ListenerEffects<'a>,
     room: &'a mut Room,
-    unchanged: OnceCell<L>,
+    default_state: OnceCell<L>,
 }
 
 /// Continues a listener's work with the store's answers.
-pub(super) type Then = Box<dyn FnOnce(&mut Room, Now, Vec<Rows>, &mut Effects) + Send>;
+pub(super) type RoomQueryCallback = Box<dyn FnOnce(&mut Room, Now, Vec<QueryResult>, &mut Effects) + Send>;
 
-impl<L: Listener> Deref for InRoom<'_, L> {
+impl<L: RoomListener> Deref for RoomView<'_, L> {
     type Target = L;
 
     fn deref(&self) -> &L {
-        self.room.listeners.get().unwrap_or_else(|| self.unchanged.get_or_init(L::default))
+        self.room.listeners.get().unwrap_or_else(|| self.default_state.get_or_init(L::default))
     }
 }
 
-impl<L: Listener> DerefMut for InRoom<'_, L> {
+impl<L: RoomListener> DerefMut for RoomView<'_, L> {
     fn deref_mut(&mut self) -> &mut L {
         self.room.listeners.entry()
     }
 }
 
-impl<'a, L: Listener> InRoom<'a, L> {
+impl<'a, L: RoomListener> RoomView<'a, L> {
     pub(super) fn new(room: &'a mut Room, now: Now, effects: &'a mut Effects) -> Self {
-        Self { now, out: Out { effects, place: place_of::<L>() }, room, unchanged: OnceCell::new() }
+        Self {
+            now,
+            out: ListenerEffects { effects, listener_index: listener_index::<L>() },
+            room,
+            default_state: OnceCell::new(),
+        }
     }
 
     pub(crate) fn jid(&self) -> &BareJid {
@@ -56,28 +61,28 @@ impl<'a, L: Listener> InRoom<'a, L> {
     }
 
     /// The names that clients use for log entries.
-    pub(crate) fn ids(&self) -> &crate::archive::Ids {
+    pub(crate) fn ids(&self) -> &crate::archive::ArchiveIdCipher {
         &self.room.ids
     }
 
-    pub(crate) fn stage(&self) -> &Stage {
-        &self.room.stage
+    pub(crate) fn lifecycle(&self) -> &RoomLifecycle {
+        &self.room.lifecycle
     }
 
-    pub(crate) fn config(&self) -> &Config {
+    pub(crate) fn config(&self) -> &RoomConfig {
         &self.room.config
     }
 
-    pub(crate) fn occupants(&self) -> &Occupants {
+    pub(crate) fn occupants(&self) -> &OccupantTable {
         &self.room.occupants
     }
 
-    pub(crate) fn affiliations(&self) -> &Affiliations {
+    pub(crate) fn affiliations(&self) -> &AffiliationTable {
         &self.room.affiliations
     }
 
     /// The affiliation of a person, or of that person's domain.
-    pub(crate) fn affiliation_of(&self, who: &Jid) -> Affiliation {
+    pub(crate) fn affiliation_of(&self, who: &Jid) -> RoomAffiliation {
         self.room.affiliation_of(who)
     }
 
@@ -86,47 +91,47 @@ impl<'a, L: Listener> InRoom<'a, L> {
         self.room.is_readable_by(who)
     }
 
-    pub(crate) fn subscribers(&self) -> &Subscribers {
+    pub(crate) fn subscribers(&self) -> &RoomSubscribers {
         self.room.subscribers()
     }
 
     /// The last message in the log.
-    pub(crate) fn last_said(&self) -> LogId {
-        self.room.last_said
+    pub(crate) fn last_message(&self) -> LogId {
+        self.room.last_message
     }
 
     /// The occupant or subscriber who has sent a stanza.
-    pub(crate) fn speaker(&self, stanza: &Stanza) -> Option<Cow<'_, Occupant>> {
-        self.room.speaker(stanza).ok()
+    pub(crate) fn sending_occupant(&self, stanza: &Stanza) -> Option<Cow<'_, Occupant>> {
+        self.room.sending_occupant(stanza).ok()
     }
 
     /// True if somebody else has this nickname.
-    pub(crate) fn is_anothers(&self, nick: &str, person: &BareJid) -> bool {
-        self.room.is_anothers(nick, person)
+    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        self.room.is_nick_taken(nick, user)
     }
 
     /// The presence that a participant sees of an occupant.
     pub(crate) fn presence_of(&self, occupant: &Occupant) -> Stanza {
-        self.room.presence_of(occupant, &Notice::default(), self.room.config.is_non_anonymous, false)
+        self.room.presence_of(occupant, &PresenceDetails::default(), self.room.config.is_non_anonymous, false)
     }
 
     /// Decides a request as the presence `entry` would be decided, but lets nobody in. Creates a room that does not
     /// exist. Returns false if the request waits for a listener, and comes again.
-    pub(crate) fn admit(&mut self, request: &Stanza, entry: &Stanza) -> Result<bool, StanzaError> {
+    pub(crate) fn authorize_join(&mut self, request: &Stanza, entry: &Stanza) -> Result<bool, StanzaError> {
         let [from, address] = [entry.from(), entry.to()].map(|it| it.and_then(Jid::to_full));
         let ((from, address), join) =
-            from.zip(address).zip(entry.child("x", ns::MUC)).ok_or(Condition::BadRequest)?;
-        let (now, person, is_new) = (self.now, from.to_bare(), !self.room.stage.exists());
+            from.zip(address).zip(entry.child("x", ns::MUC)).ok_or(StanzaCondition::BadRequest)?;
+        let (now, user, is_new) = (self.now, from.to_bare(), !self.room.lifecycle.exists());
         let then = |room: &mut Room, effects: &mut Effects| match is_new {
-            true => room.found(now, Some(&person), effects),
-            false if request.from() == entry.from() => room.accept_invitation(now, &person, effects),
+            true => room.create(now, Some(&user), effects),
+            false if request.from() == entry.from() => room.accept_invitation(now, &user, effects),
             false => {}
         };
         let is_admitted =
-            self.room.let_pass(now, (&from, &address), (entry, &join), then, self.out.effects)?;
+            self.room.authorize_join(now, (&from, &address), (entry, &join), then, self.out.effects)?;
         match is_admitted {
             true => self.room.unlock(now, self.out.effects),
-            false => self.room.parked.wrap_last(|_| Event::Relay(request.clone())),
+            false => self.room.parked.wrap_last(|_| EntityEvent::Relay(request.clone())),
         }
         Ok(is_admitted)
     }
@@ -135,34 +140,42 @@ impl<'a, L: Listener> InRoom<'a, L> {
         self.room.imported.is_some()
     }
 
-    pub(crate) fn mail(&self) -> &Mail {
+    pub(crate) fn mail(&self) -> &ReliableDelivery {
         &self.room.mail
     }
 
     /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
-    pub(crate) fn read(
+    pub(crate) fn query_store(
         &mut self,
-        queries: Vec<Query>,
-        then: impl FnOnce(&mut InRoom<'_, L>, Vec<Rows>) + Send + 'static,
+        queries: Vec<StoreQuery>,
+        callback: impl FnOnce(&mut RoomView<'_, L>, Vec<QueryResult>) + Send + 'static,
     ) -> bool {
-        let (place, questions) = (self.out.place, &mut self.room.questions);
-        questions.count(|due| matches!(due, Due::Listener(of, _) if *of == place)) < READS_MAX && {
-            let then: Then =
-                Box::new(|room, now, rows, effects| then(&mut InRoom::new(room, now, effects), rows));
-            questions.ask(Due::Listener(place, then), queries, self.out.effects);
-            true
-        }
+        let (listener_index, pending_queries) = (self.out.listener_index, &mut self.room.queries);
+        pending_queries
+            .count(|room_query| matches!(room_query, RoomQuery::Listener(of, _) if *of == listener_index))
+            < READS_MAX
+            && {
+                let callback: RoomQueryCallback = Box::new(|room, now, query_result, effects| {
+                    callback(&mut RoomView::new(room, now, effects), query_result)
+                });
+                pending_queries.query(
+                    RoomQuery::Listener(listener_index, callback),
+                    queries,
+                    self.out.effects,
+                );
+                true
+            }
     }
 
     /// Sends stanzas that must not be lost.
-    pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (Key, Stanza)>) {
+    pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (EntityKey, Stanza)>) {
         self.room.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
     /// Tells the listeners of an event, and sends it to each webhook that wants it.
-    pub(crate) fn announce(&mut self, change: Change<'_>) {
-        self.room.tell(self.now, Fact::Announced(&change), self.out.effects);
-        self.room.mail.announce(self.now, &self.room.hosts, change, self.out.effects);
+    pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
+        self.room.emit_fact(self.now, RoomFact::EventEmitted(&event_draft), self.out.effects);
+        self.room.mail.emit_event(self.now, &self.room.hosts, event_draft, self.out.effects);
     }
 
     /// Sends a stanza to its address. It may be lost.
@@ -179,50 +192,60 @@ impl<'a, L: Listener> InRoom<'a, L> {
     }
 
     /// Tells the occupants to read the room's information again.
-    pub(crate) fn tell_of_change(&mut self) {
-        self.room.tell_all(&[Config::CHANGED], self.out.effects);
+    pub(crate) fn notify_config_change(&mut self) {
+        self.room.broadcast_status(&[RoomConfig::CHANGED], self.out.effects);
     }
 
     /// Changes the configuration. A room that does not exist is created with it, and has no owner.
-    pub(crate) fn configure(&mut self, change: impl FnOnce(&mut Config)) {
+    pub(crate) fn configure(&mut self, change: impl FnOnce(&mut RoomConfig)) {
         let (room, effects) = (&mut *self.room, &mut *self.out.effects);
-        if room.stage.exists() {
+        if room.lifecycle.exists() {
             let mut config = room.config.clone();
             change(&mut config);
-            return room.apply(self.now, config, effects);
+            return room.apply_config(self.now, config, effects);
         }
-        room.found(self.now, None, effects);
+        room.create(self.now, None, effects);
         change(&mut room.config);
         room.put_config(effects);
         room.unlock(self.now, effects);
     }
 
     /// Makes somebody a member who has no affiliation. Nobody is invited.
-    pub(crate) fn add_member(&mut self, person: &BareJid) -> Result<(), StanzaError> {
-        self.room.affiliations.check_room_for(person)?;
-        self.room.set_affiliation(self.now, person, Affiliated::new(Affiliation::Member), self.out.effects);
-        self.room.tell_occupants(person, Affiliation::Member, self.out.effects);
+    pub(crate) fn add_member(&mut self, user: &BareJid) -> Result<(), StanzaError> {
+        self.room.affiliations.check_capacity_for(user)?;
+        self.room.set_affiliation(
+            self.now,
+            user,
+            AffiliationRecord::new(RoomAffiliation::Member),
+            self.out.effects,
+        );
+        self.room.notify_occupants(user, RoomAffiliation::Member, self.out.effects);
         Ok(())
     }
 
     /// Removes an occupant (8.2).
     pub(crate) fn kick(&mut self, nick: &str, reason: &str) {
-        let notice = Notice { is_gone: true, codes: &[307], reason: Some(reason), ..Notice::default() };
-        self.room.remove_occupant(nick, &notice, self.out.effects);
-        self.room.end_if_left(self.now, self.out.effects);
+        let details = PresenceDetails {
+            is_unavailable: true,
+            codes: &[307],
+            reason: Some(reason),
+            ..PresenceDetails::default()
+        };
+        self.room.remove_occupant(nick, &details, self.out.effects);
+        self.room.shut_down_if_abandoned(self.now, self.out.effects);
     }
 
     /// The state to change, and the effects.
-    pub(crate) fn split(&mut self) -> (&mut L, &mut Out<'a>) {
+    pub(crate) fn split(&mut self) -> (&mut L, &mut ListenerEffects<'a>) {
         (self.room.listeners.entry(), &mut self.out)
     }
 
     /// Ends somebody's affiliation.
-    pub(crate) fn remove_member(&mut self, person: &BareJid) {
+    pub(crate) fn remove_member(&mut self, user: &BareJid) {
         self.room.change_affiliation(
             self.now,
-            person,
-            Affiliated::new(Affiliation::None),
+            user,
+            AffiliationRecord::new(RoomAffiliation::None),
             None,
             self.out.effects,
         );

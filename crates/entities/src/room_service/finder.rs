@@ -7,51 +7,53 @@
 //! If even the rarest word has more rooms than one request examines, the result is read in portions. The rooms of the
 //! head come first, and then the others in the order of the index. The last id of a page says where to continue.
 
-use super::Listing;
+use super::RoomListing;
 use super::listing::localpart;
 use super::words::{self, WORDS};
-use super::xep_0433_search::{Search, result};
-use crate::directory::{Index, LISTED, PUBLIC, between, following, listings, named};
+use super::xep_0433_search::{ChannelSearch, result};
+use crate::directory::{
+    DirectoryIndex, LISTINGS, PUBLIC_LISTINGS, parse_listings, query_after, query_between, query_by_names,
+};
 use crate::stanza::xep_0059_paging::set;
 use std::collections::{BTreeMap, HashSet};
-use stentor_engine::{Collection, Query, Record};
+use stentor_engine::{Collection, StoreQuery, StoredRecord};
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, Condition, StanzaError};
+use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
 /// Copies of the public listings, by [`rank`].
 pub(super) const RANKED: Collection = Collection("ranked");
 /// Rooms that are examined in the requested order.
 const HEAD_MAX: usize = 500;
 /// Rooms of the index that one request examines.
-const PORTION: usize = 200;
+const BATCH_SIZE: usize = 200;
 /// Words of a search that are looked up in the index: the longest.
 const TERMS_MAX: usize = 4;
 /// The first word of an id that names a position in the index. The term and the name of a record follow.
-const POSITION: &str = "word";
+const POSITION_PREFIX: &str = "word";
 
 /// The name of a room in [`RANKED`]. Rooms with more people come first.
-pub(super) fn rank(room: &str, listing: &Listing) -> String {
+pub(super) fn rank(room: &str, listing: &RoomListing) -> String {
     format!("{:05} {room}", 99_999_usize.saturating_sub(listing.users))
 }
 
 /// The address at the end of a record's name.
-pub(super) fn address_in(key: &str) -> &str {
+pub(super) fn address_from_key(key: &str) -> &str {
     key.rsplit(' ').next().unwrap_or_default()
 }
 
 /// A search that is under way.
 #[derive(Debug)]
-pub(super) struct Finder {
-    search: Search,
-    stage: Stage,
+pub(super) struct RoomFinder {
+    search: ChannelSearch,
+    stage: SearchPhase,
     /// The rooms that match, by their ids, which sort in the requested order.
-    found: BTreeMap<String, Listing>,
+    found: BTreeMap<String, RoomListing>,
     /// The number of rooms that match, also those outside of the page.
     count: usize,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum SearchPhase {
     /// The index is still being built, so all listings are examined. The field has the last one so far.
     Unindexed(Option<Box<str>>),
     /// Reads the head, and the records of each term.
@@ -62,98 +64,111 @@ enum Stage {
         terms: Vec<(String, String)>,
     },
     /// Reads the listings that the index has named.
-    Indexed(Portion),
+    Indexed(IndexBatch),
 }
 
 /// Records of the index for one term.
 #[derive(Debug)]
-struct Portion {
+struct IndexBatch {
     term: String,
     /// The names of the records, without those of rooms in the head.
     keys: Vec<Box<str>>,
     /// The name of the last record, if more follow.
     last: Option<Box<str>>,
     /// The rooms that match, each with its position as its id.
-    found: Vec<(String, Listing)>,
+    found: Vec<(String, RoomListing)>,
 }
 
-impl Finder {
+impl RoomFinder {
     /// # Errors
     /// The page is named by a position that belongs to another search.
-    pub(super) fn new(search: Search, service: &BareJid, index: &Index) -> Result<Self, Condition> {
+    pub(super) fn new(
+        search: ChannelSearch,
+        service: &BareJid,
+        index: &DirectoryIndex,
+    ) -> Result<Self, StanzaCondition> {
         let locals = || search.words.iter().map(|word| localpart(word));
         let mut terms: Vec<&str> = locals().flat_map(words::split).collect();
         terms.sort_unstable_by_key(|term| (usize::MAX - term.len(), *term));
         terms.dedup();
         terms.truncate(TERMS_MAX);
-        let terms = match (search.page.after.as_deref().and_then(position), index.public()) {
+        let terms = match (search.page.after.as_deref().and_then(position), index.public_count()) {
             (Some((term, key)), _) if terms.contains(&term) && key.starts_with(term) => {
                 vec![(term.to_owned(), key.to_owned())]
             }
-            (Some(_), _) => return Err(Condition::ItemNotFound),
+            (Some(_), _) => return Err(StanzaCondition::ItemNotFound),
             (None, Some(..=HEAD_MAX)) => Vec::new(),
             (None, _) => terms.into_iter().map(|term| (term.to_owned(), term.to_owned())).collect(),
         };
         let exact = locals().filter_map(|local| BareJid::new(Some(local), service.domain()).ok());
         let exact = exact.map(|room| room.to_string()).collect();
-        let stage = if index.is_built() { Stage::Head { exact, terms } } else { Stage::Unindexed(None) };
-        Ok(Self { search, stage, found: BTreeMap::new(), count: 0 })
+        let search_phase =
+            if index.is_built() { SearchPhase::Head { exact, terms } } else { SearchPhase::Unindexed(None) };
+        Ok(Self { search, stage: search_phase, found: BTreeMap::new(), count: 0 })
     }
 
     /// The next questions to the store.
-    pub(super) fn queries(&self) -> Vec<Query> {
+    pub(super) fn queries(&self) -> Vec<StoreQuery> {
         match &self.stage {
-            Stage::Unindexed(after) => vec![following(LISTED, after.as_deref(), HEAD_MAX)],
-            Stage::Head { exact, terms } => {
-                let order = if self.search.is_by_users { RANKED } else { PUBLIC };
+            SearchPhase::Unindexed(after) => vec![query_after(LISTINGS, after.as_deref(), HEAD_MAX)],
+            SearchPhase::Head { exact, terms } => {
+                let order = if self.search.is_by_users { RANKED } else { PUBLIC_LISTINGS };
                 let of_term = |(term, after): &(String, String)| {
-                    between(WORDS, after, &format!("{term}{}", char::MAX), PORTION + 1)
+                    query_between(WORDS, after, &format!("{term}{}", char::MAX), BATCH_SIZE + 1)
                 };
-                let head = [following(order, None, HEAD_MAX)].into_iter();
-                terms.iter().map(of_term).chain(head).chain(named(PUBLIC, exact.clone())).collect()
+                let head = [query_after(order, None, HEAD_MAX)].into_iter();
+                terms
+                    .iter()
+                    .map(of_term)
+                    .chain(head)
+                    .chain(query_by_names(PUBLIC_LISTINGS, exact.clone()))
+                    .collect()
             }
-            Stage::Indexed(portion) => {
-                named(PUBLIC, portion.keys.iter().map(|key| address_in(key))).into_iter().collect()
+            SearchPhase::Indexed(batch) => {
+                query_by_names(PUBLIC_LISTINGS, batch.keys.iter().map(|key| address_from_key(key)))
+                    .into_iter()
+                    .collect()
             }
         }
     }
 
-    /// Takes the answers to [`Finder::queries`]. Returns whether the search is complete.
-    pub(super) fn take(&mut self, answers: Vec<Vec<Record>>) -> bool {
-        let mut answers = answers.into_iter();
+    /// Takes the answers to [`RoomFinder::queries`]. Returns whether the search is complete.
+    pub(super) fn add_results(&mut self, results: Vec<Vec<StoredRecord>>) -> bool {
+        let mut results = results.into_iter();
         match &mut self.stage {
-            Stage::Unindexed(after) => {
-                let records = answers.next().unwrap_or_default();
+            SearchPhase::Unindexed(after) => {
+                let records = results.next().unwrap_or_default();
                 *after = records.last().map(|last| last.key.clone());
-                listings(&records).into_iter().for_each(|(room, listing)| self.examine(&room, listing));
+                parse_listings(&records).into_iter().for_each(|(room, listing)| self.examine(&room, listing));
                 records.len() < HEAD_MAX
             }
-            Stage::Head { terms, .. } => {
-                let rarest = std::mem::take(terms).into_iter().zip(&mut answers).min_by_key(commonness);
+            SearchPhase::Head { terms, .. } => {
+                let rarest = std::mem::take(terms).into_iter().zip(&mut results).min_by_key(term_frequency);
                 let mut head = HashSet::new();
-                for (key, listing) in answers.flat_map(|records| listings(&records)) {
-                    if head.insert(address_in(&key).to_owned()) {
-                        self.examine(address_in(&key), listing);
+                for (key, listing) in results.flat_map(|records| parse_listings(&records)) {
+                    if head.insert(address_from_key(&key).to_owned()) {
+                        self.examine(address_from_key(&key), listing);
                     }
                 }
                 let Some(((term, _), records)) = rarest else { return true };
-                let last = records.get(PORTION).and(records.get(PORTION - 1)).map(|last| last.key.clone());
-                let keys = records.into_iter().take(PORTION).map(|record| record.key);
-                let keys: Vec<Box<str>> = keys.filter(|key| !head.contains(address_in(key))).collect();
+                let last =
+                    records.get(BATCH_SIZE).and(records.get(BATCH_SIZE - 1)).map(|last| last.key.clone());
+                let keys = records.into_iter().take(BATCH_SIZE).map(|record| record.key);
+                let keys: Vec<Box<str>> = keys.filter(|key| !head.contains(address_from_key(key))).collect();
                 let is_complete = keys.is_empty();
-                self.stage = Stage::Indexed(Portion { term, keys, last, found: Vec::new() });
+                self.stage = SearchPhase::Indexed(IndexBatch { term, keys, last, found: Vec::new() });
                 is_complete
             }
-            Stage::Indexed(portion) => {
-                portion.examine(&self.search, listings(&answers.next().unwrap_or_default()));
+            SearchPhase::Indexed(batch) => {
+                batch.examine(&self.search, parse_listings(&results.next().unwrap_or_default()));
                 true
             }
         }
     }
 
     /// Counts a room if it matches, and keeps it if it belongs on the page.
-    fn examine(&mut self, room: &str, listing: Listing) {
-        if !listing.is_public || !self.search.fits(room, &listing) {
+    fn examine(&mut self, room: &str, listing: RoomListing) {
+        if !listing.is_public || !self.search.matches(room, &listing) {
             return;
         }
         self.count += 1;
@@ -177,46 +192,51 @@ impl Finder {
     /// # Errors
     /// The result is read in portions, and the request asks for a page before an id.
     pub(super) fn finish(mut self) -> Result<Element, StanzaError> {
-        if let Stage::Indexed(portion) = std::mem::replace(&mut self.stage, Stage::Unindexed(None)) {
-            if portion.last.is_some() || self.search.page.after.as_deref().and_then(position).is_some() {
-                return self.finish_portion(portion);
+        if let SearchPhase::Indexed(batch) = std::mem::replace(&mut self.stage, SearchPhase::Unindexed(None))
+        {
+            if batch.last.is_some() || self.search.page.after.as_deref().and_then(position).is_some() {
+                return self.finish_batch(batch);
             }
-            portion.found.into_iter().for_each(|(id, listing)| self.examine(address_in(&id), listing));
+            batch.found.into_iter().for_each(|(id, listing)| self.examine(address_from_key(&id), listing));
         }
         let edges = self.found.keys().next().cloned().zip(self.found.keys().next_back().cloned());
-        let rooms = self.found.iter().map(|(id, listing)| (address_in(id), listing));
+        let rooms = self.found.iter().map(|(id, listing)| (address_from_key(id), listing));
         Ok(result(rooms, &set(edges, Some(self.count))))
     }
 
-    fn finish_portion(self, portion: Portion) -> Result<Element, StanzaError> {
+    fn finish_batch(self, batch: IndexBatch) -> Result<Element, StanzaError> {
         let page = &self.search.page;
         if page.is_backward || page.before.is_some() {
             let text = "So many rooms have these words that the result can only be read forwards.";
-            return Err(StanzaError::new(Condition::FeatureNotImplemented).with_text(text));
+            return Err(StanzaError::new(StanzaCondition::FeatureNotImplemented).with_text(text));
         }
-        let rooms: Vec<_> = self.found.into_iter().chain(portion.found).take(page.max).collect();
+        let rooms: Vec<_> = self.found.into_iter().chain(batch.found).take(page.max).collect();
         // A page that is not full ends where the portion does. Unlike in XEP-0059 2.2, even an empty page has that id.
         // Otherwise, nobody could reach the rooms behind it.
-        let end = portion.last.filter(|_| rooms.len() < page.max);
-        let last = end.map(|key| format!("{POSITION} {} {key}", portion.term));
+        let end = batch.last.filter(|_| rooms.len() < page.max);
+        let last = end.map(|key| format!("{POSITION_PREFIX} {} {key}", batch.term));
         let last = last.or_else(|| rooms.last().map(|(id, _)| id.clone()));
         let first =
             rooms.first().filter(|_| rooms.len() > 1).map(|(id, _)| id.clone()).or_else(|| last.clone());
-        Ok(result(rooms.iter().map(|(id, listing)| (address_in(id), listing)), &set(first.zip(last), None)))
+        Ok(result(
+            rooms.iter().map(|(id, listing)| (address_from_key(id), listing)),
+            &set(first.zip(last), None),
+        ))
     }
 }
 
-impl Portion {
+impl IndexBatch {
     /// Keeps the rooms that match. If several words of a room begin with the term, it is found at the first of them.
-    fn examine(&mut self, search: &Search, listings: BTreeMap<Box<str>, Listing>) {
+    fn examine(&mut self, search: &ChannelSearch, listings: BTreeMap<Box<str>, RoomListing>) {
         for key in &self.keys {
             let Some((word, room)) = key.split_once(' ') else { continue };
-            let Some(listing) = listings.get(room).filter(|listing| search.fits(room, listing)) else {
+            let Some(listing) = listings.get(room).filter(|listing| search.matches(room, listing)) else {
                 continue;
             };
-            let first = words::of(room, listing).into_iter().find(|own| own.starts_with(&self.term));
+            let first =
+                words::indexed_words(room, listing).into_iter().find(|own| own.starts_with(&self.term));
             if first.is_some_and(|own| own == word) {
-                self.found.push((format!("{POSITION} {} {key}", self.term), listing.clone()));
+                self.found.push((format!("{POSITION_PREFIX} {} {key}", self.term), listing.clone()));
             }
         }
     }
@@ -224,12 +244,12 @@ impl Portion {
 
 /// The term and the name of the record in an id, if it is a position in the index.
 fn position(id: &str) -> Option<(&str, &str)> {
-    id.strip_prefix(POSITION)?.strip_prefix(' ')?.split_once(' ')
+    id.strip_prefix(POSITION_PREFIX)?.strip_prefix(' ')?.split_once(' ')
 }
 
 /// Orders terms from rare to common. If two fill a portion, the one that is a whole word in fewer rooms is better,
 /// since those rooms come first.
-fn commonness(((term, _), records): &((String, String), Vec<Record>)) -> (usize, usize) {
-    let is_whole = |record: &&Record| record.key.split(' ').next() == Some(term);
+fn term_frequency(((term, _), records): &((String, String), Vec<StoredRecord>)) -> (usize, usize) {
+    let is_whole = |record: &&StoredRecord| record.key.split(' ').next() == Some(term);
     (records.len(), records.iter().filter(is_whole).count())
 }

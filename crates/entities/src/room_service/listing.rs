@@ -2,7 +2,7 @@
 
 use super::finder::{RANKED, rank};
 use super::words::{self, WORDS};
-use crate::directory::Listed;
+use crate::directory::DirectoryEntry;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::Collection;
@@ -10,7 +10,7 @@ use stentor_engine::Collection;
 /// How a room is listed. This is also the service's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Listing {
+pub struct RoomListing {
     pub name: String,
     pub description: String,
     pub language: String,
@@ -29,21 +29,22 @@ pub(super) fn localpart(room: &str) -> &str {
     room.split('@').next().unwrap_or_default()
 }
 
-impl Listed for Listing {
+impl DirectoryEntry for RoomListing {
     fn is_public(&self) -> bool {
         self.is_public
     }
 
     fn indexes(&self, room: &str) -> BTreeMap<(Collection, String), String> {
-        let words =
-            words::of(room, self).into_iter().map(|word| ((WORDS, format!("{word} {room}")), String::new()));
+        let words = words::indexed_words(room, self)
+            .into_iter()
+            .map(|word| ((WORDS, format!("{word} {room}")), String::new()));
         words.chain([((RANKED, rank(room, self)), serde_json::json!(self).to_string())]).collect()
     }
 }
 
-impl Listing {
+impl RoomListing {
     /// The name of the room. If it has none, its localpart.
-    pub(super) fn name_or<'a>(&'a self, room: &'a str) -> &'a str {
+    pub(super) fn display_name<'a>(&'a self, room: &'a str) -> &'a str {
         if self.name.is_empty() { localpart(room) } else { &self.name }
     }
 }

@@ -7,27 +7,31 @@ mod requests;
 mod words;
 mod xep_0433_search;
 
-pub(crate) use listing::Listing;
+pub(crate) use listing::RoomListing;
 
-use crate::directory::{self, BUILD_TIMER, Index, LISTED, Read, Reports, Requests};
-use crate::mail::Mail;
-use crate::protocol::{Internal, operators::Erase, rooms};
+use crate::delivery::ReliableDelivery;
+use crate::directory::{
+    self, BUILD_TIMER, DirectoryIndex, DirectoryQuery, LISTINGS, ReportQueue, RequestQueue,
+};
+use crate::protocol::{InternalElement, operators::EraseEntity, rooms};
 use crate::{Hosts, erasure};
-use requests::Request;
+use requests::RoomServiceRequest;
 use std::sync::Arc;
-use stentor_engine::{Command, Effects, Entity, Epoch, Event, Forward, Key, Now};
-use stentor_engine::{Outcome, Planted, Query, Reply, Retirement, Rows, Write};
-use stentor_xmpp::{BareJid, Condition, Stanza};
+use stentor_engine::{
+    CommandReply, ForwardOutcome, InjectedBugs, QueryResult, RetireReason, StoreQuery, StoreWrite,
+};
+use stentor_engine::{Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, Now};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 
 /// The entity of a host's room service.
 #[derive(Debug)]
 pub struct RoomService {
     service: BareJid,
     hosts: Arc<Hosts>,
-    index: Index,
-    reports: Reports,
-    requests: Requests<Request, ()>,
-    mail: Mail,
+    index: DirectoryIndex,
+    reports: ReportQueue,
+    requests: RequestQueue<RoomServiceRequest, ()>,
+    delivery: ReliableDelivery,
     /// The store could not be read.
     is_unreadable: bool,
 }
@@ -35,58 +39,58 @@ pub struct RoomService {
 impl Entity for RoomService {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let service = Self {
             service: key.jid().clone(),
             hosts: Arc::clone(hosts),
-            index: Index::default(),
-            reports: Reports::default(),
-            requests: Requests::default(),
-            mail: Mail::new(key, hosts.planted),
+            index: DirectoryIndex::default(),
+            reports: ReportQueue::default(),
+            requests: RequestQueue::default(),
+            delivery: ReliableDelivery::new(key, hosts.injected_bugs),
             is_unreadable: false,
         };
-        (service, Index::queries().into())
+        (service, DirectoryIndex::queries().into())
     }
 
-    fn loaded(&mut self, _now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let [Rows::Records(state), Rows::Records(first)] = &rows[..] else {
+    fn on_loaded(&mut self, _now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        let [QueryResult::Records(state), QueryResult::Records(first)] = &query_result[..] else {
             return self.is_unreadable = true;
         };
-        self.index = Index::recover(state, first);
-        if !self.hosts.has_rooms(self.service.domain()) {
+        self.index = DirectoryIndex::recover(state, first);
+        if !self.hosts.is_room_service(self.service.domain()) {
             // This may be a publish-subscribe service that was turned off. Its listings are no rooms.
             self.index.pause();
         }
         self.advance(effects);
     }
 
-    fn handle(&mut self, _now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, _now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.decline(event, effects);
+            return self.hosts.reject_unavailable(event, effects);
         }
         match event {
-            Event::Forward(forward) => self.forwarded(forward, effects),
-            Event::Relay(stanza) => self.relayed(&stanza, effects),
-            Event::Rows(token, rows) => match self.requests.questions.answered(token) {
-                Some(Read::Own(())) => self.apply_batch(rows, effects),
-                Some(Read::Request(request)) => self.found(request, rows, effects),
+            EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
+            EntityEvent::Relay(stanza) => self.handle_stanza(&stanza, effects),
+            EntityEvent::Rows(token, rows) => match self.requests.queries.complete(token) {
+                Some(DirectoryQuery::Internal(())) => self.apply_batch(rows, effects),
+                Some(DirectoryQuery::Request(request)) => self.on_query_result(request, rows, effects),
                 None => {}
             },
-            Event::Timer(BUILD_TIMER) => self.index.resume(),
-            Event::Command(ask, Command::Deliver(delivery)) => {
-                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
-                    self.relayed(&delivery.stanza, effects);
-                    self.mail.delivered(&delivery, effects)
+            EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
+            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+                let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
+                    self.handle_stanza(&delivery.stanza, effects);
+                    self.delivery.record_inbound(&delivery, effects)
                 });
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(request)) if Erase::is_in(&request) => {
+            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
+            EntityEvent::Command(ask, EntityCommand::Request(request)) if EraseEntity::is_in(&request) => {
                 let reply = self.erase(&request, effects);
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, Command::Request(stanza)) => self.list_all(ask, stanza, effects),
-            Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
+            EntityEvent::Command(ask, EntityCommand::Request(stanza)) => self.list_all(ask, stanza, effects),
+            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
             _ => {}
         }
         self.advance(effects);
@@ -100,11 +104,11 @@ impl Entity for RoomService {
         self.hand_over(effects);
     }
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<Event> {
-        self.requests.into_all().filter_map(|request| request.hand_over(effects)).collect()
+    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent> {
+        self.requests.into_requests().filter_map(|request| request.hand_over(effects)).collect()
     }
 
-    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {
+    fn retire(&mut self, _now: Now, _why: RetireReason, _effects: &mut Effects) {
         self.index.pause();
     }
 
@@ -114,67 +118,74 @@ impl Entity for RoomService {
 
     /// If its domain is added later, the address may need an entity of another kind.
     fn is_vacant(&self) -> bool {
-        !self.hosts.has_rooms(self.service.domain())
+        !self.hosts.is_room_service(self.service.domain())
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl RoomService {
     /// Handles mail. Rooms report how they are listed. Messages from people are refused.
-    fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        if matches!(forward.name.sender, Key::Room(_)) {
-            return self.reports.push(forward);
+    fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
+        if matches!(stanza.name.sender, EntityKey::Room(_)) {
+            return self.reports.push(stanza);
         }
-        self.mail.confirm(forward.name, Outcome::Refused(Condition::ServiceUnavailable.into()), effects);
+        self.delivery.confirm(
+            stanza.name,
+            ForwardOutcome::Rejected(StanzaCondition::ServiceUnavailable.into()),
+            effects,
+        );
     }
 
     /// Handles a request of [`erasure`].
-    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> Reply {
+    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> CommandReply {
         if !self.is_idle() {
-            return Reply::Exists;
+            return CommandReply::Exists;
         }
-        erasure::answer(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
-            effects.write(Write::Erase);
-            (self.index, self.mail) = (Index::recover(&[], &[]), self.mail.anew());
-            Reply::Done
+        erasure::handle_request(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
+            effects.write(StoreWrite::Erase);
+            (self.index, self.delivery) = (DirectoryIndex::recover(&[], &[]), self.delivery.reset());
+            CommandReply::Done
         })
     }
 
     /// Begins the next batch, and the requests whose turn has come.
     fn advance(&mut self, effects: &mut Effects) {
         if !self.reports.is_busy() && (!self.reports.is_empty() || self.index.is_building()) {
-            let rooms = self.reports.upcoming().map(|forward| forward.name.sender.jid().as_str());
-            let queries = self.reports.begin([directory::named(LISTED, rooms), self.index.portion()]);
-            self.requests.ask_own((), queries, effects);
+            let rooms = self.reports.next_batch().map(|forward| forward.name.sender.jid().as_str());
+            let queries = self
+                .reports
+                .begin_batch([directory::query_by_names(LISTINGS, rooms), self.index.next_batch_query()]);
+            self.requests.query_internal((), queries, effects);
         }
-        while let Some(request) = self.requests.next(&self.reports) {
-            self.read_for(request, effects);
+        while let Some(request) = self.requests.pop_ready(&self.reports) {
+            self.query_for(request, effects);
         }
     }
 
-    fn apply_batch(&mut self, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some([listed, portion]) = self.reports.take_rows(rows) else {
-            self.reports.discard();
+    fn apply_batch(&mut self, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        let Some([listed, batch]) = self.reports.on_query_result(query_result) else {
+            self.reports.discard_batch();
             return self.index.retry_later(effects);
         };
-        if let Some(portion) = portion {
-            self.index.build::<Listing>(&portion, effects);
+        if let Some(batch) = batch {
+            self.index.index_batch::<RoomListing>(&batch, effects);
         }
-        let mut listed = directory::listings(&listed.unwrap_or_default());
-        for Forward { name, previous, stanza } in self.reports.finish(&mut self.mail) {
-            if let Some(outcome) = self.mail.known(&name, previous) {
-                self.mail.confirm(name, outcome, effects);
+        let mut listed = directory::parse_listings(&listed.unwrap_or_default());
+        for ForwardedStanza { name, previous, stanza } in self.reports.finish_batch(&mut self.delivery) {
+            if let Some(outcome) = self.delivery.known_outcome(&name, previous) {
+                self.delivery.confirm(name, outcome, effects);
                 continue;
             }
-            if let Some(rooms::Listed { listing }) = rooms::Listed::within(&stanza) {
+            if let Some(rooms::RoomListingUpdate { listing }) = rooms::RoomListingUpdate::from_stanza(&stanza)
+            {
                 let room = name.sender.jid().as_str();
-                self.index.change(room, listed.remove(room).as_ref(), listing.as_ref(), effects);
+                self.index.update(room, listed.remove(room).as_ref(), listing.as_ref(), effects);
                 listed.extend(listing.map(|listing| (room.into(), listing)));
             }
-            self.mail.decided(name, previous, Outcome::Accepted, effects);
+            self.delivery.record_and_confirm(name, previous, ForwardOutcome::Accepted, effects);
         }
         self.index.store(effects);
     }

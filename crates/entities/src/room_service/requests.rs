@@ -1,15 +1,15 @@
 //! Requests to the room service: its features, its list of rooms (XEP-0045 6.2, 6.3), and searches.
 
-use super::finder::{Finder, RANKED, address_in};
-use super::xep_0433_search::{self as search, Search};
-use super::{Listing, RoomService};
-use crate::directory::{self, PUBLIC, Pager, Source, WAITING_MAX};
+use super::finder::{RANKED, RoomFinder, address_from_key};
+use super::xep_0433_search::{self as search, ChannelSearch};
+use super::{RoomListing, RoomService};
+use crate::directory::{self, DirectoryPager, PUBLIC_LISTINGS, PageSource, QUEUED_MAX};
 use crate::limit;
-use crate::stanza::xep_0059_paging::Page;
+use crate::stanza::xep_0059_paging::RsmRequest;
 use crate::xep_0115_caps::with_features;
-use stentor_engine::{Ask, Effects, Event, Reply, Rows};
+use stentor_engine::{CommandReply, Effects, EntityEvent, QueryResult, RequestId};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, ErrorType, IqType, Jid, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType, StanzaKind, ns};
 
 /// Rooms in one answer.
 const PAGE_MAX: usize = 200;
@@ -33,102 +33,113 @@ const FEATURES: &[&str] = &[
 
 /// A request that needs the store.
 #[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct RoomServiceRequest {
     stanza: Stanza,
     /// The operator's command, if the request is one.
-    ask: Option<Ask>,
-    job: Job,
+    ask: Option<RequestId>,
+    query: RoomListQuery,
 }
 
 #[derive(Debug)]
-enum Job {
+enum RoomListQuery {
     /// A page for service discovery.
-    Items(Pager<Listing>),
+    Items(DirectoryPager<RoomListing>),
     /// A page of a search for all rooms.
-    All(Pager<Listing>),
+    All(DirectoryPager<RoomListing>),
     /// A search by words.
-    Search(Box<Finder>),
+    Search(Box<RoomFinder>),
 }
 
 /// The answer to a request, if it needs no records.
-enum Answer {
-    Now(Option<Element>),
-    Later(Job),
+enum RoomServiceResponse {
+    Ready(Option<Element>),
+    Deferred(RoomListQuery),
 }
 
-impl Request {
+impl RoomServiceRequest {
     /// The bare JID of the sender, if this is a search.
     fn searcher(&self) -> Option<&str> {
-        self.stanza.from().filter(|_| !matches!(self.job, Job::Items(_))).map(Jid::bare)
+        self.stanza.from().filter(|_| !matches!(self.query, RoomListQuery::Items(_))).map(Jid::bare)
     }
 
     /// The entity ends. Returns the event for the next one. An operator's command fails.
-    pub(super) fn hand_over(self, effects: &mut Effects) -> Option<Event> {
-        let Some(ask) = self.ask else { return Some(Event::Relay(self.stanza)) };
-        effects.reply(ask, Reply::Failed);
+    pub(super) fn hand_over(self, effects: &mut Effects) -> Option<EntityEvent> {
+        let Some(ask) = self.ask else { return Some(EntityEvent::Relay(self.stanza)) };
+        effects.reply(ask, CommandReply::Failed);
         None
     }
 }
 
 impl RoomService {
     /// Handles a stanza from a person.
-    pub(super) fn relayed(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        if self.hosts.turn_away(self.service.domain(), stanza, effects) {
+    pub(super) fn handle_stanza(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        if self.hosts.reject_if_closed(self.service.domain(), stanza, effects) {
             return;
         }
-        let is_request = stanza.kind() == Kind::Iq && stanza.iq_type() == IqType::Get;
-        let answer = match stanza.payload().filter(|_| is_request) {
-            Some(payload) => self.answer(&payload),
-            None if stanza.kind() == Kind::Presence => return,
-            None => Err(Condition::ServiceUnavailable.into()),
+        let is_request = stanza.kind() == StanzaKind::Iq && stanza.iq_type() == IqType::Get;
+        let response = match stanza.payload().filter(|_| is_request) {
+            Some(payload) => self.handle_request(&payload),
+            None if stanza.kind() == StanzaKind::Presence => return,
+            None => Err(StanzaCondition::ServiceUnavailable.into()),
         };
-        match answer {
-            Ok(Answer::Now(payload)) => self.reply(stanza, None, Ok(payload), effects),
-            Ok(Answer::Later(job)) => match self.hosts.check_directory(self.service.domain(), stanza) {
-                Ok(()) => self.enqueue(Request { stanza: stanza.clone(), ask: None, job }, effects),
-                Err(condition) => self.reply(stanza, None, Err(condition.into()), effects),
-            },
+        match response {
+            Ok(RoomServiceResponse::Ready(payload)) => self.reply(stanza, None, Ok(payload), effects),
+            Ok(RoomServiceResponse::Deferred(query)) => {
+                match self.hosts.check_directory_access(self.service.domain(), stanza) {
+                    Ok(()) => {
+                        self.enqueue(RoomServiceRequest { stanza: stanza.clone(), ask: None, query }, effects)
+                    }
+                    Err(condition) => self.reply(stanza, None, Err(condition.into()), effects),
+                }
+            }
             Err(error) => self.reply(stanza, None, Err(error), effects),
         }
     }
 
     /// Handles the operator's request for a page. It has hidden rooms as well.
-    pub(super) fn list_all(&mut self, ask: Ask, stanza: Stanza, effects: &mut Effects) {
-        match stanza.payload().and_then(|payload| items(&payload, Source::All).ok()) {
-            Some(job) => self.enqueue(Request { stanza, ask: Some(ask), job }, effects),
-            None => effects.reply(ask, Reply::NotFound),
+    pub(super) fn list_all(&mut self, request_id: RequestId, stanza: Stanza, effects: &mut Effects) {
+        match stanza.payload().and_then(|payload| items(&payload, PageSource::All).ok()) {
+            Some(query) => self.enqueue(RoomServiceRequest { stanza, ask: Some(request_id), query }, effects),
+            None => effects.reply(request_id, CommandReply::NotFound),
         }
     }
 
-    fn answer(&self, payload: &Element) -> Result<Answer, StanzaError> {
+    fn handle_request(&self, payload: &Element) -> Result<RoomServiceResponse, StanzaError> {
         Ok(match (payload.name(), payload.namespace()) {
-            ("ping", ns::PING) => Answer::Now(None),
+            ("ping", ns::PING) => RoomServiceResponse::Ready(None),
             // The asker's account has filled in the list.
-            ("subscriptions", ns::MUCSUB) => Answer::Now(Some(payload.clone())),
-            ("search", ns::CHANNEL_SEARCH) => match Search::read(payload)? {
-                None => Answer::Now(Some(search::template())),
-                Some(search) if !search.is_for_rooms => Answer::Now(Some(search::nothing())),
+            ("subscriptions", ns::MUCSUB) => RoomServiceResponse::Ready(Some(payload.clone())),
+            ("search", ns::CHANNEL_SEARCH) => match ChannelSearch::parse(payload)? {
+                None => RoomServiceResponse::Ready(Some(search::search_form())),
+                Some(search) if !search.is_for_rooms => {
+                    RoomServiceResponse::Ready(Some(search::empty_result()))
+                }
                 Some(search) if search.words.is_empty() && self.index.is_built() => {
-                    let order = if search.is_by_users { RANKED } else { PUBLIC };
-                    Answer::Later(Job::All(Pager::new(Source::Indexed(order), search.page)))
+                    let order = if search.is_by_users { RANKED } else { PUBLIC_LISTINGS };
+                    RoomServiceResponse::Deferred(RoomListQuery::All(DirectoryPager::new(
+                        PageSource::Indexed(order),
+                        search.page,
+                    )))
                 }
-                Some(search) => {
-                    Answer::Later(Job::Search(Box::new(Finder::new(search, &self.service, &self.index)?)))
-                }
+                Some(search) => RoomServiceResponse::Deferred(RoomListQuery::Search(Box::new(
+                    RoomFinder::new(search, &self.service, &self.index)?,
+                ))),
             },
             ("query", ns::DISCO_INFO | ns::DISCO_ITEMS) if payload.attribute("node").is_some() => {
-                return Err(Condition::ItemNotFound.into());
+                return Err(StanzaCondition::ItemNotFound.into());
             }
-            ("query", ns::DISCO_INFO) => Answer::Now(Some(info())),
-            ("query", ns::DISCO_ITEMS) => Answer::Later(items(payload, Source::public(&self.index))?),
-            _ => return Err(Condition::ServiceUnavailable.into()),
+            ("query", ns::DISCO_INFO) => RoomServiceResponse::Ready(Some(disco_info())),
+            ("query", ns::DISCO_ITEMS) => {
+                RoomServiceResponse::Deferred(items(payload, PageSource::public(&self.index))?)
+            }
+            _ => return Err(StanzaCondition::ServiceUnavailable.into()),
         })
     }
 
-    fn enqueue(&mut self, request: Request, effects: &mut Effects) {
+    fn enqueue(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
         let searcher = request.searcher();
         let (what, most) = if self.requests.is_full() && request.ask.is_none() {
-            ("requests that wait", WAITING_MAX)
+            ("requests that wait", QUEUED_MAX)
         } else if searcher.is_some()
             && self.requests.iter().filter(|it| it.searcher() == searcher).count() >= SEARCHES_MAX
         {
@@ -140,50 +151,58 @@ impl RoomService {
         if searcher.is_some() {
             error = error.with_application(search::RATE_LIMIT);
         }
-        self.reply(&request.stanza, request.ask, Err(error.with_type(ErrorType::Wait)), effects);
+        self.reply(&request.stanza, request.ask, Err(error.with_type(StanzaErrorType::Wait)), effects);
     }
 
     /// Asks the store for the next records that a request needs.
-    pub(super) fn read_for(&mut self, request: Request, effects: &mut Effects) {
-        let queries = match &request.job {
-            Job::Items(pager) | Job::All(pager) => vec![pager.query()],
-            Job::Search(finder) => finder.queries(),
+    pub(super) fn query_for(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
+        let queries = match &request.query {
+            RoomListQuery::Items(pager) | RoomListQuery::All(pager) => vec![pager.query()],
+            RoomListQuery::Search(finder) => finder.queries(),
         };
-        self.requests.ask(request, queries, effects);
+        self.requests.query_for_request(request, queries, effects);
     }
 
     /// Continues a request with the store's answer.
-    pub(super) fn found(&mut self, mut request: Request, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some(answers) = directory::records(rows) else {
-            let error = StanzaError::new(Condition::InternalServerError).with_type(ErrorType::Wait);
+    pub(super) fn on_query_result(
+        &mut self,
+        mut request: RoomServiceRequest,
+        query_result: Vec<QueryResult>,
+        effects: &mut Effects,
+    ) {
+        let Some(answers) = directory::records(query_result) else {
+            let error =
+                StanzaError::new(StanzaCondition::InternalServerError).with_type(StanzaErrorType::Wait);
             return self.reply(&request.stanza, request.ask, Err(error), effects);
         };
-        let is_complete = match &mut request.job {
-            Job::Items(pager) | Job::All(pager) => answers.first().is_none_or(|records| pager.take(records)),
-            Job::Search(finder) => finder.take(answers),
+        let is_complete = match &mut request.query {
+            RoomListQuery::Items(pager) | RoomListQuery::All(pager) => {
+                answers.first().is_none_or(|records| pager.add_records(records))
+            }
+            RoomListQuery::Search(finder) => finder.add_results(answers),
         };
         if !is_complete {
-            return self.read_for(request, effects);
+            return self.query_for(request, effects);
         }
-        let answer = match request.job {
-            Job::Items(pager) => Ok(self.page(&request.stanza, pager)),
-            Job::All(pager) => {
+        let answer = match request.query {
+            RoomListQuery::Items(pager) => Ok(self.page_element(&request.stanza, pager)),
+            RoomListQuery::All(pager) => {
                 let (rooms, set) = pager.finish(&self.index);
-                Ok(search::result(rooms.iter().map(|(key, listing)| (address_in(key), listing)), &set))
+                Ok(search::result(rooms.iter().map(|(key, listing)| (address_from_key(key), listing)), &set))
             }
-            Job::Search(finder) => finder.finish(),
+            RoomListQuery::Search(finder) => finder.finish(),
         };
         self.reply(&request.stanza, request.ask, answer.map(Some), effects);
     }
 
-    fn page(&self, request: &Stanza, pager: Pager<Listing>) -> Element {
+    fn page_element(&self, request: &Stanza, pager: DirectoryPager<RoomListing>) -> Element {
         let is_paged = request.payload().is_some_and(|query| query.child("set", ns::RESULT_SETS).is_some());
         let has_set = is_paged || pager.has_more();
         let (rooms, set) = pager.finish(&self.index);
         let mut query = ElementBuilder::new("query", ns::DISCO_ITEMS);
         for (room, listing) in &rooms {
             let item = query.open("item", ns::DISCO_ITEMS).attr("jid", room);
-            query = item.attr("name", listing.name_or(room)).close();
+            query = item.attr("name", listing.display_name(room)).close();
         }
         if has_set { query.child(set.root()).build() } else { query.build() }
     }
@@ -191,7 +210,7 @@ impl RoomService {
     fn reply(
         &self,
         request: &Stanza,
-        ask: Option<Ask>,
+        request_id: Option<RequestId>,
         answer: Result<Option<Element>, StanzaError>,
         effects: &mut Effects,
     ) {
@@ -199,8 +218,10 @@ impl RoomService {
             Ok(payload) => Some(request.result_reply(payload.as_ref())),
             Err(error) => request.error_reply(error),
         };
-        match (ask, reply) {
-            (Some(ask), reply) => effects.reply(ask, reply.map_or(Reply::Failed, Reply::Answer)),
+        match (request_id, reply) {
+            (Some(request_id), reply) => {
+                effects.reply(request_id, reply.map_or(CommandReply::Failed, CommandReply::Response))
+            }
             (None, Some(reply)) => self.hosts.send(reply, effects),
             (None, None) => {}
         }
@@ -208,13 +229,14 @@ impl RoomService {
 }
 
 /// The job for the page that a request for items names (6.3).
-fn items(payload: &Element, source: Source) -> Result<Job, Condition> {
-    let page = Page::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |room| Ok(room.into()))?;
-    Ok(Job::Items(Pager::new(source, page)))
+fn items(payload: &Element, source: PageSource) -> Result<RoomListQuery, StanzaCondition> {
+    let rsm_request =
+        RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |room| Ok(room.into()))?;
+    Ok(RoomListQuery::Items(DirectoryPager::new(source, rsm_request)))
 }
 
 /// The identity and the features of the service (6.2).
-fn info() -> Element {
+fn disco_info() -> Element {
     let identity = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = identity.attr("category", "conference").attr("type", "text").attr("name", "Rooms").close();
     with_features(query, FEATURES).build()

@@ -1,7 +1,7 @@
 //! The words by which public rooms are indexed. The rules are part of the stored format: a room's records are removed
 //! by computing its words again.
 
-use super::Listing;
+use super::RoomListing;
 use super::listing::localpart;
 use std::collections::BTreeSet;
 use stentor_engine::Collection;
@@ -15,14 +15,14 @@ const WORD_BYTES_MAX: usize = 24;
 
 /// True for the scripts that write no spaces between words: those of Thailand and Laos, and of East Asia. Each of
 /// their characters can begin a word.
-fn is_unspaced(letter: char) -> bool {
-    matches!(letter, '\u{e00}'..='\u{eff}' | '\u{2e80}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}')
+fn is_unspaced(character: char) -> bool {
+    matches!(character, '\u{e00}'..='\u{eff}' | '\u{2e80}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}')
 }
 
 /// The words of a text in lower case: its runs of letters and digits.
 pub(super) fn split(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|letter: char| !letter.is_alphanumeric()).flat_map(|run| {
-        let starts = run.char_indices().filter(|(start, letter)| *start == 0 || is_unspaced(*letter));
+    text.split(|character: char| !character.is_alphanumeric()).flat_map(|run| {
+        let starts = run.char_indices().filter(|(start, character)| *start == 0 || is_unspaced(*character));
         starts.filter_map(|(start, _)| {
             let word = run.get(start..)?;
             word.get(..word.floor_char_boundary(WORD_BYTES_MAX))
@@ -31,7 +31,7 @@ pub(super) fn split(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The indexed words of a room.
-pub(super) fn of(room: &str, listing: &Listing) -> BTreeSet<String> {
+pub(super) fn indexed_words(room: &str, listing: &RoomListing) -> BTreeSet<String> {
     let text = format!("{} {} {}", localpart(room), listing.name, listing.description).to_lowercase();
     let mut words = BTreeSet::new();
     for word in split(&text) {

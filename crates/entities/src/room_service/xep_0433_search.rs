@@ -3,12 +3,12 @@
 //!
 //! This file has the requests and the answers. [`super::finder`] reads the directory.
 
-use super::Listing;
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted, boolean};
-use crate::stanza::xep_0059_paging::{Page, set};
+use super::RoomListing;
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, parse_bool};
+use crate::stanza::xep_0059_paging::{RsmRequest, set};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::{CHANNEL_SEARCH as NS, RESULT_SETS};
-use stentor_xmpp::{Condition, ErrorType, StanzaError};
+use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType};
 
 const PARAMETERS: &str = "urn:xmpp:channel-search:0:search-params";
 const BY_ADDRESS: &str = "{urn:xmpp:channel-search:0:order}address";
@@ -24,7 +24,7 @@ pub(super) const RATE_LIMIT: &str = "<rate-limit xmlns='urn:xmpp:channel-search:
 
 /// A request to search.
 #[derive(Debug)]
-pub(super) struct Search {
+pub(super) struct ChannelSearch {
     /// In lower case. A room must match all of them. Without words, all rooms match.
     pub words: Vec<String>,
     in_name: bool,
@@ -34,27 +34,27 @@ pub(super) struct Search {
     pub is_by_users: bool,
     /// False if it asks only for other kinds of channels.
     pub is_for_rooms: bool,
-    pub page: Page<Box<str>>,
+    pub page: RsmRequest<Box<str>>,
 }
 
-impl Search {
-    /// 4.2: reads a request. `None` if it has no form, and so asks for the [`template`].
-    pub(super) fn read(payload: &Element) -> Result<Option<Self>, StanzaError> {
-        let Some(form) = Submitted::within(payload.root()) else { return Ok(None) };
-        let flag = |name| form.value(name).and_then(boolean);
+impl ChannelSearch {
+    /// 4.2: reads a request. `None` if it has no form, and so asks for the [`search_form`].
+    pub(super) fn parse(payload: &Element) -> Result<Option<Self>, StanzaError> {
+        let Some(form) = SubmittedForm::find_in(payload.root()) else { return Ok(None) };
+        let flag = |name| form.value(name).and_then(parse_bool);
         let given = form.value("q").filter(|text| !text.is_empty());
         let text = given.map(str::trim).filter(|text| !text.is_empty());
         let words = match (text, flag("all").unwrap_or(false)) {
-            (Some(_), true) => return Err(refusal(Condition::BadRequest, "conflicting-fields")),
+            (Some(_), true) => return Err(search_error(StanzaCondition::BadRequest, "conflicting-fields")),
             (None, false) if given.is_some() => {
-                return Err(refusal(Condition::BadRequest, "invalid-search-terms"));
+                return Err(search_error(StanzaCondition::BadRequest, "invalid-search-terms"));
             }
             (None, false) => {
-                let error = refusal(Condition::BadRequest, "no-search-conditions");
-                return Err(error.with_type(ErrorType::Cancel));
+                let error = search_error(StanzaCondition::BadRequest, "no-search-conditions");
+                return Err(error.with_type(StanzaErrorType::Cancel));
             }
             (Some(text), false) if text.split_whitespace().count() > WORDS_MAX => {
-                let error = refusal(Condition::BadRequest, "invalid-search-terms");
+                let error = search_error(StanzaCondition::BadRequest, "invalid-search-terms");
                 return Err(error.with_text(format!("The limit of words in a search is {WORDS_MAX}.")));
             }
             (text, _) => text.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect(),
@@ -62,7 +62,7 @@ impl Search {
         let is_by_users = match form.value("key").unwrap_or(BY_USERS) {
             BY_USERS => true,
             BY_ADDRESS => false,
-            _ => return Err(refusal(Condition::FeatureNotImplemented, "invalid-sort-key")),
+            _ => return Err(search_error(StanzaCondition::FeatureNotImplemented, "invalid-sort-key")),
         };
         let is_for_rooms =
             form.values("types").is_none_or(|types| types.is_empty() || types.iter().any(|kind| kind == MUC));
@@ -74,12 +74,12 @@ impl Search {
             in_address: flag("sinaddress").or(flag("sinaddr")).unwrap_or(true),
             is_by_users,
             is_for_rooms,
-            page: Page::parse(payload.child("set", RESULT_SETS), PAGE_MAX, |id| Ok(id.into()))?,
+            page: RsmRequest::parse(payload.child("set", RESULT_SETS), PAGE_MAX, |id| Ok(id.into()))?,
         }))
     }
 
     /// True if the room has all the words.
-    pub(super) fn fits(&self, room: &str, listing: &Listing) -> bool {
+    pub(super) fn matches(&self, room: &str, listing: &RoomListing) -> bool {
         let places = [
             (self.in_name, listing.name.as_str()),
             (self.in_description, listing.description.as_str()),
@@ -92,16 +92,16 @@ impl Search {
 }
 
 /// 4.2.2.1: the answer with these rooms, and the description of their page.
-pub(super) fn result<'a>(rooms: impl Iterator<Item = (&'a str, &'a Listing)>, set: &Element) -> Element {
+pub(super) fn result<'a>(rooms: impl Iterator<Item = (&'a str, &'a RoomListing)>, set: &Element) -> Element {
     rooms.fold(ElementBuilder::new("result", NS), item).child(set.root()).build()
 }
 
 /// The answer without rooms.
-pub(super) fn nothing() -> Element {
+pub(super) fn empty_result() -> Element {
     result(std::iter::empty(), &set(None, Some(0)))
 }
 
-fn item(result: ElementBuilder, (room, listing): (&str, &Listing)) -> ElementBuilder {
+fn item(result: ElementBuilder, (room, listing): (&str, &RoomListing)) -> ElementBuilder {
     let mut item = result.open("item", NS).attr("address", room);
     let mode = if listing.is_non_anonymous {
         "{urn:xmpp:channel-search:0:anonymity}none"
@@ -109,7 +109,7 @@ fn item(result: ElementBuilder, (room, listing): (&str, &Listing)) -> ElementBui
         "muc_semianonymous"
     };
     let texts = [
-        ("name", listing.name_or(room)),
+        ("name", listing.display_name(room)),
         ("description", &listing.description),
         ("language", &listing.language),
         ("service-type", MUC),
@@ -126,22 +126,29 @@ fn item(result: ElementBuilder, (room, listing): (&str, &Listing)) -> ElementBui
 }
 
 /// 4.2.1: all fields with their defaults.
-pub(super) fn template() -> Element {
-    let flag = |name, label| Field { name, kind: "boolean", label, values: vec!["true"], ..Field::default() };
+pub(super) fn search_form() -> Element {
+    let flag = |name, label| FormField {
+        name,
+        kind: "boolean",
+        label,
+        values: vec!["true"],
+        ..FormField::default()
+    };
     let fields = [
-        Field { name: "q", kind: "text-single", label: "Search for", ..Field::default() },
-        Field { name: "all", kind: "boolean", label: "All rooms", ..Field::default() },
+        FormField { name: "q", kind: "text-single", label: "Search for", ..FormField::default() },
+        FormField { name: "all", kind: "boolean", label: "All rooms", ..FormField::default() },
         flag("sinname", "Search in names"),
         flag("sindescription", "Search in descriptions"),
         flag("sinaddress", "Search in addresses"),
-        Field { options: &[MUC], ..Field::new("types", "list-multi", "Kinds of rooms") }.with(MUC),
-        Field { options: &[BY_USERS, BY_ADDRESS], ..Field::new("key", "list-single", "Sort by") }
-            .with(BY_USERS),
+        FormField { options: &[MUC], ..FormField::new("types", "list-multi", "Kinds of rooms") }
+            .with_value(MUC),
+        FormField { options: &[BY_USERS, BY_ADDRESS], ..FormField::new("key", "list-single", "Sort by") }
+            .with_value(BY_USERS),
     ];
     ElementBuilder::new("search", NS).child(forms::write("form", PARAMETERS, fields).root()).build()
 }
 
-fn refusal(condition: Condition, why: &str) -> StanzaError {
-    let why = format!("<{why} xmlns='urn:xmpp:channel-search:0:error'/>");
-    StanzaError::new(condition).with_type(ErrorType::Modify).with_application(why)
+fn search_error(condition: StanzaCondition, text: &str) -> StanzaError {
+    let text = format!("<{text} xmlns='urn:xmpp:channel-search:0:error'/>");
+    StanzaError::new(condition).with_type(StanzaErrorType::Modify).with_application(text)
 }

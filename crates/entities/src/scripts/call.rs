@@ -1,25 +1,25 @@
 //! One call of a hook: what it reads, and what it has done. Nothing happens before the call has ended.
 
-use super::values::{self, Kept, Values};
-use super::{Hook, Script};
+use super::values::{self, ScriptValue, ScriptValues};
+use super::{Script, ScriptHook};
 use crate::protocol;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, Jid, Stanza, ns};
+use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
 /// Bytes of the name of a value or a timer.
 const NAME_BYTES_MAX: usize = 256;
 /// Bytes that one script keeps in one account or room.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+const STORED_BYTES_MAX: usize = 1 << 20;
 /// Values and timers that one call changes.
 const CHANGES_MAX: usize = 64;
 /// Actions of one call. The same holds for its lines in the log, and for its counts.
 const ACTIONS_MAX: usize = 16;
 /// Questions to web services in one call.
-const QUESTIONS_MAX: usize = 4;
+const REQUESTS_MAX: usize = 4;
 /// Bytes by which a script may make a message grow.
 const GROWTH_BYTES_MAX: usize = 64 * 1024;
 /// Seconds for which a value lasts, or a timer runs: ten years.
@@ -29,16 +29,17 @@ const SECONDS_MAX: f64 = 315_360_000.0;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "the variants' sentences explain the fields")]
-pub enum Action {
+pub enum ScriptAction {
     /// Sends a text to an address, in the name of the host.
     Send { to: String, text: String },
     /// Calls an operation of the API with this input.
-    Call { operation: String, input: Value },
+    #[serde(rename = "call")]
+    HookCall { operation: String, input: Value },
 }
 
 /// A question to a web service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Question {
+pub struct WebRequest {
     /// The service's name in the script's settings.
     pub service: String,
     /// The body of the request.
@@ -47,23 +48,23 @@ pub struct Question {
 
 /// The effects of a call.
 #[derive(Debug, Default)]
-pub struct Work {
+pub struct HookEffects {
     /// The values and timers that it has changed, by the names of their records.
-    pub changes: BTreeMap<String, Kept>,
+    pub changes: BTreeMap<String, ScriptValue>,
     /// Its actions, in order.
-    pub actions: Vec<Action>,
+    pub actions: Vec<ScriptAction>,
     /// Its lines for the server's log.
-    pub lines: Vec<String>,
+    pub log_lines: Vec<String>,
     /// The counters that it raises.
-    pub tallies: Vec<String>,
+    pub counters: Vec<String>,
     /// The question at which it has stopped. Nothing else of it counts then.
-    pub question: Option<Question>,
+    pub request: Option<WebRequest>,
 }
 
 /// The value of a hook.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Returned {
+pub struct HookResult {
     /// The text of a refusal.
     pub refuse: Option<String>,
     /// The condition of its error.
@@ -78,26 +79,26 @@ pub struct Returned {
 
 /// A call of a hook. Each error of its methods is a sentence for the script's author.
 #[derive(Debug)]
-pub struct Call {
+pub struct HookCall {
     /// The script.
     pub script: Arc<Script>,
     /// The function that is called.
-    pub hook: Hook,
+    pub hook: ScriptHook,
     /// The time of the event, in milliseconds since 1970 UTC.
     pub now: u64,
     /// The hook's first argument, if it is about a stanza.
     pub stanza: Option<Stanza>,
     /// Its last argument.
-    pub about: Arc<Value>,
+    pub context: Arc<Value>,
     /// The answers to its questions so far, each with its service.
-    pub answers: Vec<(String, Result<Value, String>)>,
+    pub responses: Vec<(String, Result<Value, String>)>,
     /// Its effects.
-    pub work: Work,
+    pub effects: HookEffects,
     /// True if it has changed the stanza.
     pub is_changed: bool,
-    pub(super) values: Option<Arc<Values>>,
+    pub(super) values: Option<Arc<ScriptValues>>,
     /// The number of its questions that have had an answer.
-    asked: usize,
+    responses_used: usize,
 }
 
 /// Refuses a text that XML cannot carry.
@@ -123,76 +124,90 @@ fn push<T>(list: &mut Vec<T>, item: T, what: &str) -> Result<(), String> {
     has_room.then(|| list.push(item)).ok_or_else(|| format!("a call can have {ACTIONS_MAX} {what}"))
 }
 
-impl Call {
+impl HookCall {
     /// A call without kept values and without answers.
     pub fn new(
         script: &Arc<Script>,
-        hook: Hook,
+        hook: ScriptHook,
         now: u64,
         stanza: Option<Stanza>,
-        about: Arc<Value>,
+        context: Arc<Value>,
     ) -> Self {
-        let (script, answers, work) = (Arc::clone(script), Vec::new(), Work::default());
-        Self { script, hook, now, stanza, about, answers, work, is_changed: false, values: None, asked: 0 }
+        let (script, responses, effects) = (Arc::clone(script), Vec::new(), HookEffects::default());
+        Self {
+            script,
+            hook,
+            now,
+            stanza,
+            context,
+            responses,
+            effects,
+            is_changed: false,
+            values: None,
+            responses_used: 0,
+        }
     }
 
     /// Gives it kept values, for a trial.
-    pub fn suppose(&mut self, values: impl IntoIterator<Item = (String, Value)>) {
-        let (script, kept) = (&self.script.name, Arc::make_mut(self.values.get_or_insert_default()));
-        values.into_iter().for_each(|(name, value)| kept.put(Kept::new(script, &name, false, None, value)));
+    pub fn seed_values(&mut self, values: impl IntoIterator<Item = (String, Value)>) {
+        let (script, script_value) = (&self.script.name, Arc::make_mut(self.values.get_or_insert_default()));
+        values
+            .into_iter()
+            .for_each(|(name, value)| script_value.put(ScriptValue::new(script, &name, false, None, value)));
     }
 
     /// Runs the hook, and checks its value.
-    pub fn run(self) -> (Self, Result<Returned, String>) {
+    pub fn run(self) -> (Self, Result<HookResult, String>) {
         let size = self.stanza.as_ref().map_or(0, Stanza::size);
         let (call, value) = Arc::clone(&self.script).program.run(self);
-        let returned = value.and_then(|value| match &call.stanza {
+        let hook_result = value.and_then(|value| match &call.stanza {
             Some(stanza) if call.is_changed && stanza.size() > size + GROWTH_BYTES_MAX => {
                 Err(format!("a message can grow by {GROWTH_BYTES_MAX} bytes"))
             }
-            _ => call.checked(value),
+            _ => call.validate_result(value),
         });
-        (call, returned)
+        (call, hook_result)
     }
 
-    fn checked(&self, value: Value) -> Result<Returned, String> {
+    fn validate_result(&self, value: Value) -> Result<HookResult, String> {
         let hook = self.hook.name();
-        let returned: Returned = match value {
-            Value::Null => return Ok(Returned::default()),
+        let hook_result: HookResult = match value {
+            Value::Null => return Ok(HookResult::default()),
             Value::Object(_) => {
                 serde_json::from_value(value).map_err(|why| format!("{hook} returns an {why}"))?
             }
             _ => return Err(format!("{hook} returns {value}, but can return nothing, or refuse(\"why\")")),
         };
-        let Returned { refuse, condition, affiliation, settings, result } = &returned;
+        let HookResult { refuse, condition, affiliation, settings, result } = &hook_result;
         let parts = [
-            ("an affiliation", affiliation.is_some(), self.hook == Hook::RoomEnter),
-            ("settings", settings.is_some(), self.hook == Hook::RoomCreate),
-            ("a result", result.is_some(), self.hook == Hook::Request),
-            ("a refusal", refuse.is_some(), self.hook != Hook::Event),
+            ("an affiliation", affiliation.is_some(), self.hook == ScriptHook::RoomEnter),
+            ("settings", settings.is_some(), self.hook == ScriptHook::RoomCreate),
+            ("a result", result.is_some(), self.hook == ScriptHook::Request),
+            ("a refusal", refuse.is_some(), self.hook != ScriptHook::Event),
         ];
         if let Some((part, ..)) = parts.iter().find(|(_, is_given, is_allowed)| *is_given && !is_allowed) {
             return Err(format!("{hook} cannot return {part}"));
         }
-        if let Some(name) = condition.as_ref().filter(|name| Condition::from_name(name).is_none()) {
+        if let Some(name) = condition.as_ref().filter(|name| StanzaCondition::from_name(name).is_none()) {
             return Err(format!("{name} is no condition of RFC 6120"));
         }
         refuse.as_deref().map_or(Ok(()), check_text)?;
         result.as_deref().map(element).transpose()?;
-        crate::room::Admission::of(&returned)?;
-        Ok(returned)
+        crate::room::JoinTerms::from_hook_result(&hook_result)?;
+        Ok(hook_result)
     }
 
-    fn kept(&self, name: &str, is_timer: bool) -> Option<&Kept> {
+    fn lookup(&self, name: &str, is_timer: bool) -> Option<&ScriptValue> {
         let key = values::key(&self.script.name, name, is_timer);
-        self.work.changes.get(&key).or_else(|| self.values.as_ref()?.get(&key))
+        self.effects.changes.get(&key).or_else(|| self.values.as_ref()?.get(&key))
     }
 
-    fn live(&self, name: &str) -> Option<&Kept> {
-        self.kept(name, false).filter(|kept| kept.until.is_none_or(|until| until > self.now))
+    fn lookup_unexpired(&self, name: &str) -> Option<&ScriptValue> {
+        self.lookup(name, false)
+            .filter(|script_value| script_value.until.is_none_or(|until| until > self.now))
     }
 
-    fn after(&self, seconds: Option<f64>) -> Result<Option<u64>, String> {
+    fn deadline(&self, seconds: Option<f64>) -> Result<Option<u64>, String> {
         match seconds {
             Some(seconds @ 0.0..=SECONDS_MAX) => Ok(Some(self.now + (seconds * 1_000.0) as u64)),
             Some(seconds) => Err(format!("{seconds} is not from 0 to {SECONDS_MAX} seconds")),
@@ -200,110 +215,119 @@ impl Call {
         }
     }
 
-    fn keep(&mut self, name: &str, is_timer: bool, until: Option<u64>, value: Value) -> Result<(), String> {
+    fn store(&mut self, name: &str, is_timer: bool, until: Option<u64>, value: Value) -> Result<(), String> {
         if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
             return Err(format!("a name has at most {NAME_BYTES_MAX} bytes, and no control character"));
         }
-        let kept = Kept::new(&self.script.name, name, is_timer, until, value);
-        let (key, changes) = (kept.key(), &mut self.work.changes);
+        let script_value = ScriptValue::new(&self.script.name, name, is_timer, until, value);
+        let (key, changes) = (script_value.key(), &mut self.effects.changes);
         if changes.len() >= CHANGES_MAX && !changes.contains_key(&key) {
             return Err(format!("a call can change {CHANGES_MAX} values and timers"));
         }
-        let stored = |key: &String| self.values.as_ref().and_then(|it| it.get(key)).map_or(0, Kept::bytes);
+        let stored =
+            |key: &String| self.values.as_ref().and_then(|it| it.get(key)).map_or(0, ScriptValue::bytes);
         let others = changes.iter().filter(|(other, _)| **other != key);
-        let (added, replaced) = others
-            .chain([(&key, &kept)])
-            .fold((0, 0), |(added, replaced), (key, kept)| (added + kept.bytes(), replaced + stored(key)));
+        let (added, replaced) =
+            others.chain([(&key, &script_value)]).fold((0, 0), |(added, replaced), (key, script_value)| {
+                (added + script_value.bytes(), replaced + stored(key))
+            });
         let before = self.values.as_ref().map_or(0, |it| it.bytes_of(&self.script.name));
-        if before + added > KEPT_BYTES_MAX + replaced {
-            return Err(format!("a script can keep {KEPT_BYTES_MAX} bytes in one account or room"));
+        if before + added > STORED_BYTES_MAX + replaced {
+            return Err(format!("a script can keep {STORED_BYTES_MAX} bytes in one account or room"));
         }
-        changes.insert(key, kept);
+        changes.insert(key, script_value);
         Ok(())
     }
 
     /// The value with this name. Null if there is none.
     pub fn get(&self, name: &str) -> &Value {
-        self.live(name).map_or(&Value::Null, |kept| &kept.value)
+        self.lookup_unexpired(name).map_or(&Value::Null, |kept| &kept.value)
     }
 
     /// Keeps a value, for so many seconds or for good. Null removes it.
     pub fn set(&mut self, name: &str, value: Value, seconds: Option<f64>) -> Result<(), String> {
-        self.keep(name, false, self.after(seconds)?, value)
+        self.store(name, false, self.deadline(seconds)?, value)
     }
 
     /// Adds one to a value, and returns the sum. The value ends so many seconds after its first count.
-    pub fn count(&mut self, name: &str, seconds: Option<f64>) -> Result<u64, String> {
-        let (count, until) = match self.live(name).filter(|kept| !kept.is_removal()) {
+    pub fn increment(&mut self, name: &str, seconds: Option<f64>) -> Result<u64, String> {
+        let (count, until) = match self.lookup_unexpired(name).filter(|kept| !kept.is_removal()) {
             Some(kept) => (kept.value.as_u64().ok_or_else(|| format!("{name} is no count"))?, kept.until),
-            None => (0, self.after(seconds)?),
+            None => (0, self.deadline(seconds)?),
         };
         let count = count.saturating_add(1);
-        self.keep(name, false, until, count.into()).map(|()| count)
+        self.store(name, false, until, count.into()).map(|()| count)
     }
 
     /// Starts the timer with this name anew. Without seconds, it ends the timer.
-    pub fn timer(&mut self, name: &str, seconds: Option<f64>, data: Value) -> Result<(), String> {
-        if !self.script.declared.hooks.contains(&Hook::Event) {
+    pub fn set_timer(&mut self, name: &str, seconds: Option<f64>, data: Value) -> Result<(), String> {
+        if !self.script.manifest.hooks.contains(&ScriptHook::Event) {
             return Err("a timer needs the function event".to_owned());
         }
         // A timer that sets itself again must not fill its thread.
-        self.keep(name, true, self.after(seconds.map(|seconds| seconds.max(1.0)))?, data)
+        self.store(name, true, self.deadline(seconds.map(|seconds| seconds.max(1.0)))?, data)
     }
 
     /// Adds an action.
-    pub fn act(&mut self, action: Action) -> Result<(), String> {
+    pub fn add_action(&mut self, action: ScriptAction) -> Result<(), String> {
         match &action {
-            Action::Send { to, text } => {
+            ScriptAction::Send { to, text } => {
                 Jid::parse(to).map_err(|why| format!("{to:?} is no address: {why}"))?;
                 check_text(text)?;
             }
-            Action::Call { .. } if self.script.has_role => {}
-            Action::Call { .. } => return Err("call needs a role in the script's settings".to_owned()),
+            ScriptAction::HookCall { .. } if self.script.has_role => {}
+            ScriptAction::HookCall { .. } => {
+                return Err("call needs a role in the script's settings".to_owned());
+            }
         }
-        push(&mut self.work.actions, action, "actions")
+        push(&mut self.effects.actions, action, "actions")
     }
 
     /// Adds a line for the server's log.
     pub fn log(&mut self, line: String) -> Result<(), String> {
-        push(&mut self.work.lines, line, "lines in the log")
+        push(&mut self.effects.log_lines, line, "lines in the log")
     }
 
     /// Raises a counter of the metrics.
-    pub fn tally(&mut self, name: &str) -> Result<(), String> {
+    pub fn increment_metric(&mut self, name: &str) -> Result<(), String> {
         let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'_';
         if !(1..=63).contains(&name.len()) || !name.bytes().all(is_allowed) {
             return Err("a counter's name has 1 to 63 lower-case letters, digits and _".to_owned());
         }
-        push(&mut self.work.tallies, name.to_owned(), "counts")
+        push(&mut self.effects.counters, name.to_owned(), "counts")
     }
 
     /// The answer of a web service. Without one yet, the error ends the call. It is made again when the answer is there.
-    pub fn ask(&mut self, question: Question) -> Result<Value, String> {
-        let service = &question.service;
-        if self.hook == Hook::Event {
+    pub fn call_service(&mut self, request: WebRequest) -> Result<Value, String> {
+        let service = &request.service;
+        if self.hook == ScriptHook::Event {
             return Err("event cannot ask, since nothing waits for it; use a webhook".to_owned());
         }
         if !self.script.services.contains(service) {
             return Err(format!("the script's settings have no service {service}"));
         }
-        match self.answers.get(self.asked) {
-            _ if self.work.question.is_some() => Err("the call waits".to_owned()),
-            Some((asked, answer)) if asked == service => {
-                self.asked += 1;
+        match self.responses.get(self.responses_used) {
+            _ if self.effects.request.is_some() => Err("the call waits".to_owned()),
+            Some((responses_used, answer)) if responses_used == service => {
+                self.responses_used += 1;
                 answer.clone().map_err(|why| format!("the service {service}: {why}"))
             }
-            Some((asked, _)) => Err(format!("the call has asked {asked}, and now asks {service} instead")),
-            None if self.asked >= QUESTIONS_MAX => Err(format!("a call can ask {QUESTIONS_MAX} times")),
+            Some((responses_used, _)) => {
+                Err(format!("the call has asked {responses_used}, and now asks {service} instead"))
+            }
+            None if self.responses_used >= REQUESTS_MAX => {
+                Err(format!("a call can ask {REQUESTS_MAX} times"))
+            }
             None => {
-                self.work.question = Some(question);
+                self.effects.request = Some(request);
                 Err("the call waits".to_owned())
             }
         }
     }
 
-    fn changing(&mut self) -> Result<&mut Stanza, String> {
-        let stanza = self.stanza.as_mut().filter(|_| matches!(self.hook, Hook::Sent | Hook::RoomMessage));
+    fn stanza_mut(&mut self) -> Result<&mut Stanza, String> {
+        let stanza =
+            self.stanza.as_mut().filter(|_| matches!(self.hook, ScriptHook::Sent | ScriptHook::RoomMessage));
         self.is_changed |= stanza.is_some();
         stanza.ok_or_else(|| "only sent and room_message can change a message".to_owned())
     }
@@ -311,7 +335,7 @@ impl Call {
     /// Replaces the message's text, in all languages.
     pub fn set_body(&mut self, text: Option<&str>) -> Result<(), String> {
         text.map_or(Ok(()), check_text)?;
-        let stanza = self.changing()?;
+        let stanza = self.stanza_mut()?;
         stanza.remove(|child| child.is("body", ns::CLIENT));
         let body = |text| stentor_xml::ElementBuilder::new("body", ns::CLIENT).text(text).build();
         text.map(body).iter().for_each(|body| stanza.push(body));
@@ -319,14 +343,14 @@ impl Call {
     }
 
     /// Adds a child to the message.
-    pub fn add(&mut self, xml: &str) -> Result<(), String> {
+    pub fn add_child(&mut self, xml: &str) -> Result<(), String> {
         let child = element(xml)?;
-        self.changing().map(|stanza| stanza.push(&child))
+        self.stanza_mut().map(|stanza| stanza.push(&child))
     }
 
     /// Removes children from the message.
-    pub fn remove(&mut self, name: &str, namespace: &str) -> Result<(), String> {
+    pub fn remove_children(&mut self, name: &str, namespace: &str) -> Result<(), String> {
         check_namespace(namespace)?;
-        self.changing().map(|stanza| stanza.remove(|child| child.is(name, namespace)))
+        self.stanza_mut().map(|stanza| stanza.remove(|child| child.is(name, namespace)))
     }
 }

@@ -1,4 +1,4 @@
-//! Operators' scripts, without their language: the crate `scripting` runs Luau behind [`Program`].
+//! Operators' scripts, without their language: the crate `scripting` runs Luau behind [`CompiledScript`].
 //! `docs/decisions/0041-scripts.md` gives the reasons.
 //!
 //! - `call.rs` has what one call of a hook can read and do, with its limits.
@@ -9,13 +9,13 @@ mod call;
 mod chain;
 mod values;
 
-pub use call::{Action, Call, Question, Returned, Work};
-pub(crate) use chain::{Case, Decision, Runs, Writes};
-pub use values::Kept;
-pub(crate) use values::RECORD;
+pub use call::{HookCall, HookEffects, HookResult, ScriptAction, WebRequest};
+pub(crate) use chain::{HookDecision, HookInvocation, ScriptRunner, ScriptWriter};
+pub(crate) use values::RECORD_PREFIX;
+pub use values::ScriptValue;
 
 use crate::Hosts;
-use crate::webhooks::Kind;
+use crate::webhooks::WebhookEventKind;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,13 +24,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use stentor_engine::FormatLevel;
 
 /// The beginning of the name of a script's queues. No webhook has a dot in its name.
-pub const QUEUE: &str = "script.";
+pub const QUEUE_PREFIX: &str = "script.";
 /// Counters of one script, for the metrics.
-const TALLIES_MAX: usize = 32;
+const COUNTERS_MAX: usize = 32;
 
 /// A function that a script may define.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hook {
+pub enum ScriptHook {
     /// Somebody wants to create an account.
     Register,
     /// A client has authenticated, and wants to bind or resume.
@@ -51,7 +51,7 @@ pub enum Hook {
     Event,
 }
 
-impl Hook {
+impl ScriptHook {
     /// All hooks, with the names of their functions.
     pub const NAMED: &[(&str, Self)] = &[
         ("register", Self::Register),
@@ -77,9 +77,9 @@ impl Hook {
 }
 
 /// The compiled code of a script. The same call gives the same result.
-pub trait Program: fmt::Debug + Send + Sync {
+pub trait CompiledScript: fmt::Debug + Send + Sync {
     /// Runs the hook. Returns the call with what the script has done, and the hook's value or the reason of its failure.
-    fn run(&self, call: Call) -> (Call, Result<Value, String>);
+    fn run(&self, call: HookCall) -> (HookCall, Result<Value, String>);
 
     /// Writes a line about an account or a room into the server's log.
     fn log(&self, owner: &str, is_failure: bool, line: &str);
@@ -87,12 +87,12 @@ pub trait Program: fmt::Debug + Send + Sync {
 
 /// What a script's file declares.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Declared {
+pub struct ScriptManifest {
     /// The hooks that it defines.
-    pub hooks: Vec<Hook>,
-    /// The kinds of events that [`Hook::Event`] gets.
-    pub events: Vec<Kind>,
-    /// The namespaces of the requests that [`Hook::Request`] gets.
+    pub hooks: Vec<ScriptHook>,
+    /// The kinds of events that [`ScriptHook::Event`] gets.
+    pub events: Vec<WebhookEventKind>,
+    /// The namespaces of the requests that [`ScriptHook::Request`] gets.
     pub namespaces: Vec<String>,
 }
 
@@ -114,70 +114,74 @@ pub struct Script {
     /// The time for their answers.
     pub answer_milliseconds_max: u64,
     /// Its hooks.
-    pub declared: Declared,
+    pub manifest: ScriptManifest,
     /// Its code.
-    pub program: Arc<dyn Program>,
+    pub program: Arc<dyn CompiledScript>,
     /// Its counters in this process. A reload keeps them.
-    pub figures: Arc<Figures>,
+    pub metrics: Arc<ScriptMetrics>,
 }
 
 /// The counts of one script in one process.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct ScriptMetrics {
     /// Calls of its hooks.
     pub calls: AtomicU64,
     /// Those that have refused.
-    pub refusals: AtomicU64,
+    pub rejections: AtomicU64,
     /// Calls and actions that have failed.
     pub failures: AtomicU64,
-    details: Mutex<Details>,
+    details: Mutex<ScriptMetricDetails>,
 }
 
 /// The counts and texts that a script chooses.
 #[derive(Clone, Debug, Default)]
-pub struct Details {
+pub struct ScriptMetricDetails {
     /// The reason of the last failure.
     pub failure: Option<String>,
     /// The script's own counters.
-    pub tallies: BTreeMap<String, u64>,
+    pub counters: BTreeMap<String, u64>,
 }
 
-impl Figures {
+impl ScriptMetrics {
     /// A copy of the details.
-    pub fn details(&self) -> Details {
+    pub fn details(&self) -> ScriptMetricDetails {
         self.details.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns false if there is no room for another counter.
-    fn tally(&self, name: String) -> bool {
-        let tallies = &mut self.details.lock().unwrap_or_else(PoisonError::into_inner).tallies;
-        let has_room = tallies.len() < TALLIES_MAX || tallies.contains_key(&name);
-        has_room.then(|| *tallies.entry(name).or_default() += 1).is_some()
+    fn increment(&self, name: String) -> bool {
+        let counters = &mut self.details.lock().unwrap_or_else(PoisonError::into_inner).counters;
+        let has_room = counters.len() < COUNTERS_MAX || counters.contains_key(&name);
+        has_room.then(|| *counters.entry(name).or_default() += 1).is_some()
     }
 }
 
 impl Script {
     /// Logs and counts a failure of a call or an action.
-    pub fn fail(&self, owner: &str, reason: &str) {
-        self.figures.failures.fetch_add(1, Ordering::Relaxed);
-        self.figures.details.lock().unwrap_or_else(PoisonError::into_inner).failure = Some(reason.to_owned());
+    pub fn record_failure(&self, owner: &str, reason: &str) {
+        self.metrics.failures.fetch_add(1, Ordering::Relaxed);
+        self.metrics.details.lock().unwrap_or_else(PoisonError::into_inner).failure = Some(reason.to_owned());
         self.program.log(owner, true, reason);
     }
 }
 
 impl Hosts {
     /// The scripts that have this hook for a host, or for the host of a room service, in the order of the settings.
-    pub fn scripts_for<'a>(&'a self, hook: Hook, domain: &'a str) -> impl Iterator<Item = &'a Arc<Script>> {
+    pub fn scripts_for<'a>(
+        &'a self,
+        hook: ScriptHook,
+        domain: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Script>> {
         self.scripts.iter().filter(move |script| {
             self.level >= FormatLevel::V3
-                && script.declared.hooks.contains(&hook)
+                && script.manifest.hooks.contains(&hook)
                 && (script.domains.is_empty() || script.domains.contains(self.host_of_source(domain)))
         })
     }
 
     /// True if there is such a script.
     #[inline]
-    pub fn has_hook(&self, hook: Hook, domain: &str) -> bool {
+    pub fn has_hook(&self, hook: ScriptHook, domain: &str) -> bool {
         !self.scripts.is_empty() && self.scripts_for(hook, domain).next().is_some()
     }
 
@@ -188,13 +192,15 @@ impl Hosts {
 
     /// The namespaces of the requests that scripts answer for a host.
     pub(crate) fn script_namespaces<'a>(&'a self, domain: &'a str) -> impl Iterator<Item = &'a str> {
-        self.scripts_for(Hook::Request, domain).flat_map(|it| &it.declared.namespaces).map(String::as_str)
+        self.scripts_for(ScriptHook::Request, domain)
+            .flat_map(|it| &it.manifest.namespaces)
+            .map(String::as_str)
     }
 
     /// These scripts, each with the figures that its name has had.
-    pub(crate) fn scripts_instead_of(&self, before: &Self) -> Arc<[Arc<Script>]> {
+    pub(crate) fn scripts_reloaded_from(&self, before: &Self) -> Arc<[Arc<Script>]> {
         let continued = |script: &Arc<Script>| match before.script(&script.name) {
-            Some(old) => Arc::new(Script { figures: Arc::clone(&old.figures), ..Script::clone(script) }),
+            Some(old) => Arc::new(Script { metrics: Arc::clone(&old.metrics), ..Script::clone(script) }),
             None => Arc::clone(script),
         };
         self.scripts.iter().map(continued).collect()

@@ -6,13 +6,13 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The beginning of the names of the records.
-pub(crate) const RECORD: &str = "script ";
+pub(crate) const RECORD_PREFIX: &str = "script ";
 /// A record in the collection `resting` while the owner has timers. So a start and a takeover load the owner.
-pub(crate) const TIMERS: &str = "timers";
+pub(crate) const TIMERS_RECORD: &str = "timers";
 
 /// A value, or a timer with its data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct ScriptValue {
     v: u8,
     /// The name of its script.
     pub script: String,
@@ -26,7 +26,7 @@ pub struct Kept {
     pub value: Value,
 }
 
-impl Kept {
+impl ScriptValue {
     pub(super) fn new(script: &str, name: &str, is_timer: bool, until: Option<u64>, value: Value) -> Self {
         Self { v: 1, script: script.to_owned(), name: name.to_owned(), is_timer, until, value }
     }
@@ -43,26 +43,26 @@ impl Kept {
 
     /// Its size in the store.
     pub(super) fn bytes(&self) -> usize {
-        if self.is_removal() { 0 } else { stored::write(self).len() }
+        if self.is_removal() { 0 } else { stored::encode(self).len() }
     }
 }
 
 pub(super) fn key(script: &str, name: &str, is_timer: bool) -> String {
-    format!("{RECORD}{script} {} {name}", if is_timer { "timer" } else { "value" })
+    format!("{RECORD_PREFIX}{script} {} {name}", if is_timer { "timer" } else { "value" })
 }
 
 /// Everything that is kept, by the names of the records.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Values {
-    all: BTreeMap<String, Kept>,
+pub(super) struct ScriptValues {
+    all: BTreeMap<String, ScriptValue>,
     /// Those that end, the soonest first: values, and timers.
-    ends: [BTreeSet<(u64, String)>; 2],
+    expirations: [BTreeSet<(u64, String)>; 2],
     /// The size of what each script keeps.
     bytes: BTreeMap<String, usize>,
 }
 
-impl Values {
-    pub(super) fn get(&self, key: &str) -> Option<&Kept> {
+impl ScriptValues {
+    pub(super) fn get(&self, key: &str) -> Option<&ScriptValue> {
         self.all.get(key)
     }
 
@@ -70,28 +70,28 @@ impl Values {
         self.bytes.get(script).copied().unwrap_or_default()
     }
 
-    fn ends(&mut self, is_timer: bool) -> &mut BTreeSet<(u64, String)> {
-        let [values, timers] = &mut self.ends;
+    fn expirations(&mut self, is_timer: bool) -> &mut BTreeSet<(u64, String)> {
+        let [values, timers] = &mut self.expirations;
         if is_timer { timers } else { values }
     }
 
     /// Replaces or removes a value or a timer.
-    pub(super) fn put(&mut self, kept: Kept) {
-        let (key, before) = (kept.key(), self.bytes_of(&kept.script));
+    pub(super) fn put(&mut self, stored: ScriptValue) {
+        let (key, before) = (stored.key(), self.bytes_of(&stored.script));
         let old = self.all.remove(&key);
-        let bytes = (before + kept.bytes()).saturating_sub(old.as_ref().map_or(0, Kept::bytes));
-        self.bytes.insert(kept.script.clone(), bytes);
+        let bytes = (before + stored.bytes()).saturating_sub(old.as_ref().map_or(0, ScriptValue::bytes));
+        self.bytes.insert(stored.script.clone(), bytes);
         if let Some(until) = old.and_then(|old| old.until) {
-            self.ends(kept.is_timer).remove(&(until, key.clone()));
+            self.expirations(stored.is_timer).remove(&(until, key.clone()));
         }
-        if !kept.is_removal() {
-            self.ends(kept.is_timer).extend(kept.until.map(|until| (until, key.clone())));
-            self.all.insert(key, kept);
+        if !stored.is_removal() {
+            self.expirations(stored.is_timer).extend(stored.until.map(|until| (until, key.clone())));
+            self.all.insert(key, stored);
         }
     }
 
     /// The value, or the timer, that ends first.
-    pub(super) fn first_to_end(&self, is_timer: bool) -> Option<&Kept> {
-        self.all.get(&self.ends.get(usize::from(is_timer))?.first()?.1)
+    pub(super) fn first_to_expire(&self, is_timer: bool) -> Option<&ScriptValue> {
+        self.all.get(&self.expirations.get(usize::from(is_timer))?.first()?.1)
     }
 }

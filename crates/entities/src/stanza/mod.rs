@@ -1,8 +1,8 @@
 //! Parts of stanzas that all kinds of entity read and write.
 
-pub(crate) mod answer;
 pub(crate) mod limit;
-pub(crate) mod notable;
+pub(crate) mod notification_filter;
+pub(crate) mod response;
 pub mod xep_0004_forms;
 pub(crate) mod xep_0045_status;
 pub(crate) mod xep_0059_paging;

@@ -1,7 +1,7 @@
 //! XEP-0004 Data Forms, version 2.13.2: reads submitted forms, and writes forms to fill in or to read. The hidden
 //! field `FORM_TYPE` says what a form is for (XEP-0068). Not here: media, and the layout of pages.
 
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::ns;
 
 /// The field with the purpose of a form (XEP-0068).
@@ -9,22 +9,22 @@ const FORM_TYPE: &str = "FORM_TYPE";
 
 /// A form as it was received: fields with their values, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Submitted {
+pub struct SubmittedForm {
     fields: Vec<(String, Vec<String>)>,
     is_submitted: bool,
     is_cancelled: bool,
 }
 
-impl Submitted {
+impl SubmittedForm {
     /// Reads `<x xmlns='jabber:x:data'/>`; `None` if it is another element.
-    pub fn read(x: Node<'_>) -> Option<Self> {
+    pub fn parse(x: ElementRef<'_>) -> Option<Self> {
         if !x.is("x", ns::DATA_FORMS) {
             return None;
         }
         let fields = x.children().filter(|field| field.is("field", ns::DATA_FORMS));
-        let read = |field: Node<'_>| {
+        let read = |field: ElementRef<'_>| {
             let values = field.children().filter(|value| value.is("value", ns::DATA_FORMS));
-            Some((field.attribute("var")?.to_owned(), values.map(Node::text).collect()))
+            Some((field.attribute("var")?.to_owned(), values.map(ElementRef::text).collect()))
         };
         Some(Self {
             fields: fields.filter_map(read).collect(),
@@ -34,8 +34,8 @@ impl Submitted {
     }
 
     /// The form directly in this element.
-    pub fn within(parent: Node<'_>) -> Option<Self> {
-        parent.child("x", ns::DATA_FORMS).and_then(Self::read)
+    pub fn find_in(parent: ElementRef<'_>) -> Option<Self> {
+        parent.child("x", ns::DATA_FORMS).and_then(Self::parse)
     }
 
     /// True if the person has cancelled the form (3.1).
@@ -71,7 +71,7 @@ impl Submitted {
 }
 
 /// A boolean field's value: `true` and `1`, `false` and `0` (3.3).
-pub fn boolean(value: &str) -> Option<bool> {
+pub fn parse_bool(value: &str) -> Option<bool> {
     match value.trim() {
         "1" | "true" => Some(true),
         "0" | "false" => Some(false),
@@ -81,7 +81,7 @@ pub fn boolean(value: &str) -> Option<bool> {
 
 /// A field of a form to be written.
 #[derive(Clone, Debug, Default)]
-pub struct Field<'a> {
+pub struct FormField<'a> {
     /// The name in the submitted form.
     pub name: &'a str,
     /// `boolean`, `text-single`, `list-single` and so on (3.3). Empty leaves it out, as in results.
@@ -97,7 +97,7 @@ pub struct Field<'a> {
 }
 
 /// Writes a form: `kind` is `form` to be filled in, or `result` to be read (3.1).
-pub fn write<'a>(kind: &str, form_type: &str, fields: impl IntoIterator<Item = Field<'a>>) -> Element {
+pub fn write<'a>(kind: &str, form_type: &str, fields: impl IntoIterator<Item = FormField<'a>>) -> Element {
     let value = |field: ElementBuilder, text: &str| field.open("value", ns::DATA_FORMS).text(text).close();
     let attribute = |field: ElementBuilder, name, text: &str| match text {
         "" => field,
@@ -165,14 +165,14 @@ fn titled(kind: &str, title: &str) -> ElementBuilder {
     form.open("title", ns::DATA_FORMS).text(title).close()
 }
 
-impl<'a> Field<'a> {
+impl<'a> FormField<'a> {
     /// An optional field without values.
     pub(crate) fn new(name: &'a str, kind: &'a str, label: &'a str) -> Self {
         Self { name, kind, label, ..Self::default() }
     }
 
     /// The field with one value.
-    pub(crate) fn with(self, value: &'a str) -> Self {
+    pub(crate) fn with_value(self, value: &'a str) -> Self {
         Self { values: vec![value], ..self }
     }
 }
@@ -184,13 +184,19 @@ mod tests {
     #[test]
     fn written_form_is_read_back() {
         let fields = [
-            Field { name: "a", kind: "boolean", label: "Whether", values: vec!["1"], ..Field::default() },
-            Field { name: "b", options: &["x", "y"], values: vec!["x", "<y>"], ..Field::default() },
-            Field { name: "c", ..Field::default() },
+            FormField {
+                name: "a",
+                kind: "boolean",
+                label: "Whether",
+                values: vec!["1"],
+                ..FormField::default()
+            },
+            FormField { name: "b", options: &["x", "y"], values: vec!["x", "<y>"], ..FormField::default() },
+            FormField { name: "c", ..FormField::default() },
         ];
-        let form = Submitted::read(write("form", "urn:example", fields).root()).unwrap();
+        let form = SubmittedForm::parse(write("form", "urn:example", fields).root()).unwrap();
         assert_eq!(form.form_type(), Some("urn:example"));
-        assert_eq!(form.value("a").and_then(boolean), Some(true));
+        assert_eq!(form.value("a").and_then(parse_bool), Some(true));
         assert_eq!(form.values("b"), Some(&["x".to_owned(), "<y>".to_owned()][..]), "options are no values");
         assert_eq!((form.values("c"), form.values("d")), (Some(&[][..]), None));
         assert_eq!(form.fields().map(|(name, _)| name).collect::<Vec<_>>(), ["a", "b", "c"]);
@@ -199,7 +205,7 @@ mod tests {
     #[test]
     fn cancelled_form_is_recognised() {
         let cancelled = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "cancel").build();
-        assert!(Submitted::read(cancelled.root()).unwrap().is_cancelled());
-        assert_eq!(Submitted::read(ElementBuilder::new("x", ns::CLIENT).build().root()), None);
+        assert!(SubmittedForm::parse(cancelled.root()).unwrap().is_cancelled());
+        assert_eq!(SubmittedForm::parse(ElementBuilder::new("x", ns::CLIENT).build().root()), None);
     }
 }

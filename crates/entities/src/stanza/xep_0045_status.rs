@@ -4,11 +4,11 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{FullJid, Stanza, ns};
 
 /// The presence is about its recipient.
-pub(crate) const OWN: u16 = 110;
+pub(crate) const SELF_PRESENCE: u16 = 110;
 /// The occupant has another nickname than it asked for (7.2.2). The parser adds it to a request, if it is the cause.
-pub(crate) const OTHER_NICKNAME: u16 = 210;
+pub(crate) const NICKNAME_ASSIGNED: u16 = 210;
 /// The occupant has changed the nickname (7.6).
-pub(crate) const NEW_NICKNAME: u16 = 303;
+pub(crate) const NICKNAME_CHANGED: u16 = 303;
 
 /// The codes of a presence. Other stanzas have none.
 pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
@@ -17,11 +17,11 @@ pub(crate) fn codes(presence: &Stanza) -> Vec<u16> {
     statuses.filter_map(|status| status.attribute("code")?.parse().ok()).collect()
 }
 
-/// The codes besides [`OWN`] for a client that gets `address` by this request. `others` are codes with their conditions.
-pub(crate) fn own_codes(request: &Stanza, address: &FullJid, others: &[(u16, bool)]) -> Vec<u16> {
+/// The codes besides [`SELF_PRESENCE`] for a client that gets `address` by this request. `others` are codes with their conditions.
+pub(crate) fn self_presence_codes(request: &Stanza, address: &FullJid, others: &[(u16, bool)]) -> Vec<u16> {
     let is_other = request.to().is_some_and(|to| to.as_str() != address.as_str())
-        || codes(request).contains(&OTHER_NICKNAME);
-    let all = others.iter().copied().chain([(OTHER_NICKNAME, is_other)]);
+        || codes(request).contains(&NICKNAME_ASSIGNED);
+    let all = others.iter().copied().chain([(NICKNAME_ASSIGNED, is_other)]);
     all.filter_map(|(code, is_so)| is_so.then_some(code)).collect()
 }
 

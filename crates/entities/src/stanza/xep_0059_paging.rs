@@ -1,12 +1,12 @@
 //! XEP-0059 Result Set Management, version 1.0: pages of a long list, named by the item before or after them. Not
 //! here: pages by an index other than 0 (2.6), which are refused.
 
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{Condition, ns};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
+use stentor_xmpp::{StanzaCondition, ns};
 
 /// The requested page.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Page<T> {
+pub(crate) struct RsmRequest<T> {
     /// The most items in the page. With 0, only their number is requested (2.7).
     pub max: usize,
     /// Only items after this one.
@@ -17,23 +17,23 @@ pub(crate) struct Page<T> {
     pub is_backward: bool,
 }
 
-impl<T> Page<T> {
+impl<T> RsmRequest<T> {
     /// Reads `<set/>`, if there is one.
     ///
     /// # Errors
     /// The element cannot be read, asks for an index above 0, or names an item that `known` refuses.
     pub(crate) fn parse(
-        set: Option<Node<'_>>,
-        most: usize,
-        known: impl Fn(&str) -> Result<T, Condition>,
-    ) -> Result<Self, Condition> {
-        let text = |name| set.and_then(|set| set.child(name, ns::RESULT_SETS)).map(Node::text);
+        set: Option<ElementRef<'_>>,
+        page_max: usize,
+        known: impl Fn(&str) -> Result<T, StanzaCondition>,
+    ) -> Result<Self, StanzaCondition> {
+        let text = |name| set.and_then(|set| set.child(name, ns::RESULT_SETS)).map(ElementRef::text);
         if text("index").is_some_and(|index| index.trim() != "0") {
-            return Err(Condition::FeatureNotImplemented);
+            return Err(StanzaCondition::FeatureNotImplemented);
         }
         let max = text("max")
             .filter(|max| !max.trim().is_empty())
-            .map(|max| max.trim().parse::<usize>().map_err(|_| Condition::BadRequest))
+            .map(|max| max.trim().parse::<usize>().map_err(|_| StanzaCondition::BadRequest))
             .transpose()?;
         let item = |text: Option<&String>| {
             let id = text.map(|id| id.trim()).filter(|id| !id.is_empty());
@@ -41,7 +41,7 @@ impl<T> Page<T> {
         };
         let (after, before) = (text("after"), text("before"));
         Ok(Self {
-            max: max.map_or(most, |max| max.min(most)),
+            max: max.map_or(page_max, |max| max.min(page_max)),
             after: item(after.as_ref())?,
             before: item(before.as_ref())?,
             // The specification does not define both together. Here they mean the items between the two, from the

@@ -2,7 +2,7 @@
 //! about their meaning. `listeners/pep/xep_0115_interests.rs` handles the capabilities of clients. Not here: the legacy
 //! format.
 
-use crate::Profile;
+use crate::HostProfile;
 use crate::user::server_info;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,15 +17,15 @@ const NODE: &str = "urn:uuid:0cbb7b3b-4a89-49b0-bca8-2ab87ef29f51";
 
 /// The content of an entity's service discovery.
 #[derive(Debug, Default)]
-pub(crate) struct Info<'a> {
-    pub identities: Vec<Identity<'a>>,
+pub(crate) struct DiscoInfo<'a> {
+    pub identities: Vec<DiscoIdentity<'a>>,
     pub features: BTreeSet<&'a str>,
-    pub forms: Vec<Form<'a>>,
+    pub forms: Vec<DiscoForm<'a>>,
 }
 
 /// An identity (XEP-0030 3.1). The order of the fields is the sort order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Identity<'a> {
+pub(crate) struct DiscoIdentity<'a> {
     pub category: &'a str,
     pub kind: &'a str,
     pub lang: &'a str,
@@ -34,32 +34,32 @@ pub(crate) struct Identity<'a> {
 
 /// A form of extended information (XEP-0128).
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Form<'a> {
+pub(crate) struct DiscoForm<'a> {
     pub form_type: &'a str,
     /// Fields without `FORM_TYPE`: names and values.
     pub fields: Vec<(&'a str, Vec<&'a str>)>,
 }
 
 /// The host's capabilities as a stream feature.
-pub fn server_caps(host: &Profile) -> Element {
+pub fn server_caps(host: &HostProfile) -> Element {
     let caps = ElementBuilder::new("c", ns::CAPS).attr("hash", "sha-1").attr("node", NODE);
     caps.attr("ver", verification_string(server_info(host, |_| false))).build()
 }
 
 /// The node of requests about a host's capabilities (6.2).
-pub(crate) fn server_node(host: &Profile) -> String {
+pub(crate) fn server_node(host: &HostProfile) -> String {
     format!("{NODE}#{}", verification_string(server_info(host, |_| false)))
 }
 
 /// The verification string (5.1).
-pub(crate) fn verification_string(mut info: Info<'_>) -> String {
+pub(crate) fn verification_string(mut info: DiscoInfo<'_>) -> String {
     let mut hash = Sha1::new();
     let mut add = |text: &str| {
         hash.update(text);
         hash.update("<");
     };
     info.identities.sort();
-    for Identity { category, kind, lang, name } in info.identities {
+    for DiscoIdentity { category, kind, lang, name } in info.identities {
         add(&format!("{category}/{kind}/{lang}/{name}"));
     }
     info.features.into_iter().for_each(&mut add);
@@ -85,8 +85,8 @@ pub(crate) fn with_features(to: ElementBuilder, all: impl IntoIterator<Item: AsR
 mod tests {
     use super::*;
 
-    fn identity<'a>(lang: &'a str, name: &'a str) -> Identity<'a> {
-        Identity { category: "client", kind: "pc", lang, name }
+    fn identity<'a>(lang: &'a str, name: &'a str) -> DiscoIdentity<'a> {
+        DiscoIdentity { category: "client", kind: "pc", lang, name }
     }
 
     /// 5.2 and 5.3: the examples of the specification. Their elements are not sorted.
@@ -100,7 +100,7 @@ mod tests {
         ];
         let features: BTreeSet<&str> = features.into_iter().collect();
         let identities = vec![identity("", "Exodus 0.9.1")];
-        let simple = Info { identities, features: features.clone(), forms: Vec::new() };
+        let simple = DiscoInfo { identities, features: features.clone(), forms: Vec::new() };
         assert_eq!(verification_string(simple), "QgayPKawpkPSDYmwT/WM94uAlu0=");
 
         let fields = vec![
@@ -110,9 +110,9 @@ mod tests {
             ("os", vec!["Mac"]),
             ("software_version", vec!["0.11"]),
         ];
-        let forms = vec![Form { form_type: "urn:xmpp:dataforms:softwareinfo", fields }];
+        let forms = vec![DiscoForm { form_type: "urn:xmpp:dataforms:softwareinfo", fields }];
         let identities = vec![identity("en", "Psi 0.11"), identity("el", "Ψ 0.11")];
-        let complex = Info { identities, features, forms };
+        let complex = DiscoInfo { identities, features, forms };
         assert_eq!(verification_string(complex), "q07IKJEyjvHSyhy//CH0CxmKi8w=");
     }
 }

@@ -7,11 +7,11 @@ use stentor_xml::Element;
 use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, ns};
 
 /// A message as it is written into others. It is written once for all of them.
-pub(crate) struct Forwarded(Vec<u8>);
+pub(crate) struct ForwardedMessage(Vec<u8>);
 
-impl Forwarded {
+impl ForwardedMessage {
     /// The form of this message. `at` is the time at which it was received, in milliseconds since 1970 UTC.
-    pub(crate) fn of(message: &Stanza, at: Option<u64>) -> Self {
+    pub(crate) fn new(message: &Stanza, at: Option<u64>) -> Self {
         let delay = at
             .map(|at| format!("<delay xmlns='{}' stamp='{}'/>", ns::DELAY, timestamp(at)))
             .unwrap_or_default();
@@ -33,7 +33,7 @@ impl Forwarded {
 
     /// The message that carries it to a client, from the client's own account or from a room. `start` and `end` are
     /// the tags of the element around it.
-    pub(crate) fn carried_by(
+    pub(crate) fn wrap(
         &self,
         kind: MessageType,
         from: &Jid,

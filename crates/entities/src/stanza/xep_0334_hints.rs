@@ -5,13 +5,13 @@
 use stentor_xmpp::{MessageType, Stanza, ns};
 
 /// True if a message must be stored for users who are offline, and so must not be lost. These are chat and normal
-/// messages that are [lasting](is_lasting).
-pub(crate) fn is_kept(stanza: &Stanza) -> bool {
-    matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal) && is_lasting(stanza)
+/// messages that are [lasting](is_storable).
+pub(crate) fn must_store(stanza: &Stanza) -> bool {
+    matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal) && is_storable(stanza)
 }
 
 /// True if a message has more content than a typing notice (XEP-0085 5.4), and may be stored.
-pub(crate) fn is_lasting(stanza: &Stanza) -> bool {
+pub(crate) fn is_storable(stanza: &Stanza) -> bool {
     let mut says_something = false;
     for child in stanza.children() {
         match (child.namespace, child.name) {

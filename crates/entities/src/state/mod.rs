@@ -1,11 +1,13 @@
 //! What all kinds of entity use to keep their state, in memory and in the store.
 
-mod listening;
+pub(crate) mod lazy_box;
+mod listener_support;
 mod parked;
-mod questions;
-pub(crate) mod seldom;
+mod pending_queries;
 pub(crate) mod stored;
 
-pub(crate) use listening::{Out, READS_MAX, States, Verdict, is_named, timer_of};
-pub(crate) use parked::{Client, Parked};
-pub(crate) use questions::Questions;
+pub(crate) use listener_support::{
+    FilterVerdict, ListenerEffects, ListenerStates, READS_MAX, matches_record_name, split_timer_token,
+};
+pub(crate) use parked::{ParkedClient, ParkedStanzas};
+pub(crate) use pending_queries::PendingQueries;

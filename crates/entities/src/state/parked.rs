@@ -1,11 +1,11 @@
 //! Stanzas that wait, undecided and unconfirmed, while a listener asks outside. Later ones of their senders wait behind.
 
-use super::Verdict;
+use super::FilterVerdict;
 use crate::Hosts;
-use crate::seldom::{Empty, Seldom};
+use crate::lazy_box::{ConstEmpty, LazyBox};
 use std::collections::VecDeque;
-use stentor_engine::{Command, Effects, Event, FromSession, SessionKey};
-use stentor_xmpp::{Condition, Jid, Kind, MessageType, Stanza, StanzaError};
+use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, SessionKey};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Stanzas of one other sender that wait behind its first. Further ones are declined, and a sender that keeps them
 /// repeats them. Those of a client are limited by its session's window.
@@ -15,7 +15,7 @@ const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// A client of the account whose stanzas wait.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Client {
+pub(crate) struct ParkedClient {
     pub session: SessionKey,
     pub attachment: u64,
     pub is_managed: bool,
@@ -25,63 +25,64 @@ pub(crate) struct Client {
 
 /// The events of one sender, in order.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct ParkedQueue {
     /// The sender of the first stanza.
     from: Jid,
-    pub client: Option<Client>,
-    pub events: VecDeque<Event>,
+    pub client: Option<ParkedClient>,
+    pub events: VecDeque<EntityEvent>,
     bytes: usize,
 }
 
 /// The lines of an entity. Listeners limit their number, by the questions that they ask.
 #[derive(Debug, Default)]
-pub(crate) struct Parked(Vec<Line>);
+pub(crate) struct ParkedStanzas(Vec<ParkedQueue>);
 
-impl Empty for Parked {
+impl ConstEmpty for ParkedStanzas {
     const EMPTY: &'static Self = &Self(Vec::new());
 }
 
-fn stanza_of(event: &Event) -> Option<&Stanza> {
+fn stanza_of(event: &EntityEvent) -> Option<&Stanza> {
     match event {
-        Event::Relay(stanza) => Some(stanza),
-        Event::Forward(forward) => Some(&forward.stanza),
-        Event::Command(_, Command::Deliver(delivery)) => Some(&delivery.stanza),
+        EntityEvent::Relay(stanza) => Some(stanza),
+        EntityEvent::Forward(forward) => Some(&forward.stanza),
+        EntityEvent::Command(_, EntityCommand::Deliver(delivery)) => Some(&delivery.stanza),
         _ => None,
     }
 }
 
 /// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
 /// whoever has sent it. If it were declined, the whole stream would pause until its repeat.
-fn is_next_in_stream(later: &Event, earlier: &Event) -> bool {
-    matches!((later, earlier), (Event::Command(_, Command::Deliver(later)), Event::Command(_, Command::Deliver(earlier)))
+fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
+    matches!((later, earlier), (EntityEvent::Command(_, EntityCommand::Deliver(later)), EntityEvent::Command(_, EntityCommand::Deliver(earlier)))
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
 }
 
 /// True for what a room of this server tells its occupants. It must not wait behind a private message of one of them.
-fn is_of_room_itself(event: &Event, hosts: &Hosts) -> bool {
-    let Event::Relay(stanza) = event else { return false };
+fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
+    let EntityEvent::Relay(stanza) = event else { return false };
     let is_private = |from: &Jid| {
         !from.is_bare()
-            && stanza.kind() == Kind::Message
+            && stanza.kind() == StanzaKind::Message
             && matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal)
     };
-    stanza.from().is_some_and(|from| hosts.has_rooms(from.domain()) && !is_private(from))
+    stanza.from().is_some_and(|from| hosts.is_room_service(from.domain()) && !is_private(from))
 }
 
 /// Declines a stanza as a full mailbox does. Accounts and rooms repeat presence after that error.
-fn decline(event: Event, hosts: &Hosts, effects: &mut Effects) {
+fn reject(event: EntityEvent, hosts: &Hosts, effects: &mut Effects) {
     match event {
-        Event::Relay(stanza) => hosts.refuse(&stanza, Condition::ResourceConstraint, effects),
-        event => hosts.decline(event, effects),
+        EntityEvent::Relay(stanza) => hosts.reject(&stanza, StanzaCondition::ResourceConstraint, effects),
+        event => hosts.reject_unavailable(event, effects),
     }
 }
 
-impl Line {
-    fn takes(&self, event: &Event) -> bool {
-        use FromSession::{Detached, EnableManagement, Inbound, Passed, Request};
+impl ParkedQueue {
+    fn accepts(&self, event: &EntityEvent) -> bool {
+        use FromSession::{AckRequest, Detached, EnableManagement, HandledLocally, Inbound};
         match (self.client, event) {
-            (Some(client), Event::Session(session, event)) if client.session == *session => match event {
-                Inbound { .. } | Passed { .. } | EnableManagement { .. } | Request { .. } => true,
+            (Some(client), EntityEvent::Session(session, event)) if client.session == *session => match event
+            {
+                Inbound { .. } | HandledLocally { .. } | EnableManagement { .. } | AckRequest { .. } => true,
                 Detached { resumable, .. } => !(client.is_resumable && *resumable),
                 _ => false,
             },
@@ -94,7 +95,7 @@ impl Line {
     }
 }
 
-impl Parked {
+impl ParkedStanzas {
     /// The number of senders that wait.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
@@ -105,49 +106,60 @@ impl Parked {
     }
 
     /// Begins a line with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
-    pub(crate) fn begin(&mut self, stanza: &Stanza) {
-        let line = |from: &Jid| Line {
+    pub(crate) fn park(&mut self, stanza: &Stanza) {
+        let parked_queue = |from: &Jid| ParkedQueue {
             from: from.clone(),
             client: None,
-            events: [Event::Relay(stanza.clone())].into(),
+            events: [EntityEvent::Relay(stanza.clone())].into(),
             bytes: 0,
         };
-        self.0.extend(stanza.from().map(line));
+        self.0.extend(stanza.from().map(parked_queue));
     }
 
     /// Puts the stanza that has just begun a line back into the event by which it came.
-    pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> Event) {
+    pub(crate) fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> EntityEvent) {
         if let Some(line) = self.0.last_mut()
-            && let Some(Event::Relay(stanza)) = line.events.pop_front()
+            && let Some(EntityEvent::Relay(stanza)) = line.events.pop_front()
         {
             line.events.push_front(wrap(stanza));
         }
     }
 
     /// Begins a line with the stanza that has this number in a client's stream.
-    pub(crate) fn begin_for(&mut self, client: Client, first: u64, stanza: Stanza) {
+    pub(crate) fn park_for_client(&mut self, client: ParkedClient, first: u64, stanza: Stanza) {
         let Some(from) = stanza.from().cloned() else { return };
         let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
-        let events = [Event::Session(client.session, inbound)].into();
-        self.0.push(Line { from, client: Some(client), events, bytes: 0 });
+        let events = [EntityEvent::Session(client.session, inbound)].into();
+        self.0.push(ParkedQueue { from, client: Some(client), events, bytes: 0 });
     }
 
     /// Adds what a client has sent behind the stanza that waits, if one does.
-    pub(crate) fn follow(&mut self, attachment: u64, events: impl IntoIterator<Item = FromSession>) {
+    pub(crate) fn append_for_client(
+        &mut self,
+        attachment: u64,
+        events: impl IntoIterator<Item = FromSession>,
+    ) {
         for line in &mut self.0 {
             if let Some(client) = line.client.filter(|client| client.attachment == attachment) {
-                return line.events.extend(events.into_iter().map(|it| Event::Session(client.session, it)));
+                return line
+                    .events
+                    .extend(events.into_iter().map(|it| EntityEvent::Session(client.session, it)));
             }
         }
     }
 
     /// Returns the event, unless an earlier one of its sender waits.
-    pub(crate) fn pass(&mut self, event: Event, hosts: &Hosts, effects: &mut Effects) -> Option<Event> {
+    pub(crate) fn pass_or_park(
+        &mut self,
+        event: EntityEvent,
+        hosts: &Hosts,
+        effects: &mut Effects,
+    ) -> Option<EntityEvent> {
         let bytes = self.0.iter().map(|line| line.bytes).sum::<usize>();
-        let line = self.0.iter_mut().find(|line| line.takes(&event));
-        let Some(line) = line.filter(|_| !is_of_room_itself(&event, hosts)) else { return Some(event) };
+        let line = self.0.iter_mut().find(|line| line.accepts(&event));
+        let Some(line) = line.filter(|_| !is_from_local_room(&event, hosts)) else { return Some(event) };
         if line.client.is_none() && (line.events.len() > FOLLOWERS_MAX || bytes > FOLLOWERS_BYTES_MAX) {
-            decline(event, hosts, effects);
+            reject(event, hosts, effects);
         } else {
             line.bytes += stanza_of(&event).map_or(0, Stanza::size);
             line.events.push_back(event);
@@ -161,24 +173,28 @@ impl Parked {
     }
 
     /// Ends the line of this sender.
-    pub(crate) fn release(&mut self, sender: &Jid) -> Option<Line> {
-        self.0.extract_if(.., |line| line.from == *sender).next()
+    pub(crate) fn release(&mut self, sender: &Jid) -> Option<ParkedQueue> {
+        self.0.extract_if(.., |parked_queue| parked_queue.from == *sender).next()
     }
 
     /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
-    pub(crate) fn decline(&mut self, hosts: &Hosts, effects: &mut Effects) {
+    pub(crate) fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
         let lines = self.0.extract_if(.., |line| line.client.is_none());
-        lines.flat_map(|line| line.events).for_each(|event| decline(event, hosts, effects));
+        lines.flat_map(|line| line.events).for_each(|event| reject(event, hosts, effects));
     }
 }
 
-impl Verdict {
+impl FilterVerdict {
     /// True if the stanza of somebody else passes. If it has to wait, it begins a line.
-    pub(crate) fn passes(self, stanza: &Stanza, parked: &mut Seldom<Parked>) -> Result<bool, StanzaError> {
+    pub(crate) fn apply(
+        self,
+        stanza: &Stanza,
+        parked: &mut LazyBox<ParkedStanzas>,
+    ) -> Result<bool, StanzaError> {
         match self {
             Self::Pass | Self::Changed => return Ok(true),
-            Self::Refuse(error) => return Err(error),
-            Self::Wait => parked.begin(stanza),
+            Self::Reject(error) => return Err(error),
+            Self::Wait => parked.park(stanza),
         }
         Ok(false)
     }
@@ -187,17 +203,23 @@ impl Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stentor_engine::{Ask, Delivery};
+    use stentor_engine::{InboundDelivery, RequestId};
 
     #[test]
     fn next_stanza_of_a_stream_waits_in_the_line() {
         let delivery = |sender: &str, stream, number, previous| {
             let stanza = Stanza::parse(&format!("<message from='{sender}@far.example'/>")).unwrap();
-            Event::Command(Ask(0), Command::Deliver(Delivery { stream, number, previous, stanza }))
+            EntityEvent::Command(
+                RequestId(0),
+                EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza }),
+            )
         };
         let (from, events) = (Jid::parse("a@far.example").unwrap(), [delivery("a", 1, 5, None)].into());
-        let line = Line { from, client: None, events, bytes: 0 };
-        assert!(line.takes(&delivery("b", 1, 9, Some(5))));
-        assert!(!line.takes(&delivery("b", 2, 9, Some(5))) && !line.takes(&delivery("b", 1, 9, None)));
+        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0 };
+        assert!(parked_queue.accepts(&delivery("b", 1, 9, Some(5))));
+        assert!(
+            !parked_queue.accepts(&delivery("b", 2, 9, Some(5)))
+                && !parked_queue.accepts(&delivery("b", 1, 9, None))
+        );
     }
 }

@@ -1,70 +1,79 @@
 //! Reads the records and the log of an entity as pieces, a page at a time. No entity is loaded for that.
 
-use crate::archive::{IDS, Ids};
-use crate::mail::entry::{Entry, Way};
+use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
+use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::{protocol, pubsub, room, stored, user};
-use stentor_engine::{Collection, Key, LOG, LogId, OPEN, OpenRuns, Query, Record, Rows};
-use stentor_transfer::{Cursor, Message, Page, Piece};
-use stentor_xmpp::{Kind, Stanza};
+use stentor_engine::{
+    Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoredRecord, UnsettledRanges,
+};
+use stentor_transfer::{ExportCursor, ExportPage, TransferMessage, TransferRecord};
+use stentor_xmpp::{Stanza, StanzaKind};
 
 /// Records or log entries that are read at once.
-const ROWS: u32 = 100;
+const BATCH_SIZE: u32 = 100;
 /// Bytes of stored values at which a page ends early.
 const PAGE_BYTES: usize = 256 * 1024;
 
 /// Turns a record into pieces, each with its position.
-type ReadRecord = fn(&Record) -> Option<Vec<(u64, Piece)>>;
+type RecordExporter = fn(&StoredRecord) -> Option<Vec<(u64, TransferRecord)>>;
 
 /// A kind of data that an entity exports.
 #[derive(Clone, Copy)]
-pub(crate) enum Stage {
+pub(crate) enum ExportStage {
     /// The records of a collection. The function returns `None` for one that cannot be read.
-    Records(Collection, ReadRecord),
+    Records(Collection, RecordExporter),
     /// The messages in the log. The collection has the key of their ids, and the record with this name: which messages
     /// a client has taken, or up to which one a room hides addresses.
-    Log(Collection, &'static str),
+    LogExporter(Collection, &'static str),
 }
 
-fn stages(key: &Key) -> &'static [Stage] {
+fn stages(key: &EntityKey) -> &'static [ExportStage] {
     match key {
-        Key::User(_) => &user::EXPORTED,
-        Key::Room(_) => &room::EXPORTED,
-        Key::Node(_) => pubsub::node::EXPORTED,
-        Key::Service(_) | Key::Domain(_) => &[],
+        EntityKey::User(_) => &user::EXPORTED,
+        EntityKey::Room(_) => &room::EXPORTED,
+        EntityKey::Node(_) => pubsub::node::EXPORTED,
+        EntityKey::Service(_) | EntityKey::Domain(_) => &[],
     }
 }
 
 /// A stanza as text.
-pub(crate) fn stored_text(stanza: &Stanza) -> String {
+pub(crate) fn stanza_text(stanza: &Stanza) -> String {
     String::from_utf8_lossy(&stanza.to_bytes()).into_owned()
 }
 
 /// The questions to the store for the page at `cursor`.
-pub fn export_queries(key: &Key, cursor: &Cursor) -> Vec<Query> {
+pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
     let after = cursor.after.as_deref();
     match stages(key).get(cursor.stage) {
-        Some(&Stage::Records(collection, _)) => {
-            vec![Query::Records { collection, after: after.map(Into::into), limit: ROWS }]
+        Some(&ExportStage::Records(collection, _)) => {
+            vec![StoreQuery::Records { collection, after: after.map(Into::into), limit: BATCH_SIZE }]
         }
-        Some(&Stage::Log(collection, name)) => vec![
-            Query::LogAfter { after: LogId(after.and_then(|id| id.parse().ok()).unwrap_or(0)), limit: ROWS },
-            Query::Record { collection, key: IDS.into() },
-            Query::Record { collection: LOG, key: OPEN.into() },
-            Query::Record { collection, key: name.into() },
+        Some(&ExportStage::LogExporter(collection, name)) => vec![
+            StoreQuery::LogAfter {
+                after: LogId(after.and_then(|id| id.parse().ok()).unwrap_or(0)),
+                limit: BATCH_SIZE,
+            },
+            StoreQuery::Record { collection, key: ID_KEY_RECORD.into() },
+            StoreQuery::Record { collection: LOG, key: OPEN_RECORD.into() },
+            StoreQuery::Record { collection, key: name.into() },
         ],
         None => Vec::new(),
     }
 }
 
 /// The page that the answers to [`export_queries`] make. `None` if the store has failed.
-pub fn export_page(key: &Key, cursor: &Cursor, rows: &[Rows]) -> Option<Page> {
-    let (mut page, mut bytes, mut last) = (Page::default(), 0, None);
+pub fn export_page(
+    key: &EntityKey,
+    cursor: &ExportCursor,
+    query_result: &[QueryResult],
+) -> Option<ExportPage> {
+    let (mut page, mut bytes, mut last) = (ExportPage::default(), 0, None);
     let mut fits = |size: usize| {
         bytes += size;
         bytes - size < PAGE_BYTES
     };
-    let count = match (stages(key).get(cursor.stage)?, rows) {
-        (Stage::Records(collection, read), [Rows::Records(records)]) => {
+    let count = match (stages(key).get(cursor.stage)?, query_result) {
+        (ExportStage::Records(collection, read), [QueryResult::Records(records)]) => {
             for record in records.iter().take_while(|record| fits(record.value.len())) {
                 match read(record) {
                     Some(pieces) => page.pieces.extend(pieces),
@@ -74,62 +83,80 @@ pub fn export_page(key: &Key, cursor: &Cursor, rows: &[Rows]) -> Option<Page> {
             }
             records.len()
         }
-        (Stage::Log(..), [Rows::Log(rows), Rows::Record(ids), Rows::Record(open), Rows::Record(other)]) => {
-            let log = Log::of(key, ids.as_ref(), open.as_ref(), other.as_ref());
-            for row in rows.iter().take_while(|row| fits(row.value.len())) {
-                match Entry::parse(&row.value) {
+        (
+            ExportStage::LogExporter(..),
+            [
+                QueryResult::Log(query_result),
+                QueryResult::Record(ids),
+                QueryResult::Record(open),
+                QueryResult::Record(other),
+            ],
+        ) => {
+            let log = LogExporter::new(key, ids.as_ref(), open.as_ref(), other.as_ref());
+            for row in query_result.iter().take_while(|row| fits(row.value.len())) {
+                match LogEntry::parse(&row.value) {
                     Ok(entry) => page.pieces.extend(log.message(row.id, entry).map(|it| (row.id.0, it))),
                     Err(_) => page.unreadable.push(format!("log entry {}", row.id.0)),
                 }
                 last = Some(row.id.0.to_string());
             }
-            rows.len()
+            query_result.len()
         }
         _ => return None,
     };
-    page.next = match count == ROWS as usize || bytes >= PAGE_BYTES {
-        true => Some(Cursor { stage: cursor.stage, after: last }),
-        false => {
-            Some(Cursor { stage: cursor.stage + 1, after: None }).filter(|it| it.stage < stages(key).len())
-        }
+    page.next = match count == BATCH_SIZE as usize || bytes >= PAGE_BYTES {
+        true => Some(ExportCursor { stage: cursor.stage, after: last }),
+        false => Some(ExportCursor { stage: cursor.stage + 1, after: None })
+            .filter(|it| it.stage < stages(key).len()),
     };
     Some(page)
 }
 
 /// The records that say how the entries of a log are read.
-struct Log<'a> {
-    key: &'a Key,
-    ids: Ids,
-    open: Option<OpenRuns>,
-    taken: Option<OpenRuns>,
+struct LogExporter<'a> {
+    key: &'a EntityKey,
+    ids: ArchiveIdCipher,
+    open: Option<UnsettledRanges>,
+    taken: Option<UnsettledRanges>,
     hidden_until: LogId,
 }
 
-impl<'a> Log<'a> {
-    fn of(key: &'a Key, ids: Option<&Record>, open: Option<&Record>, other: Option<&Record>) -> Self {
-        let runs = |record: Option<&Record>| stored::read::<OpenRuns>(&record?.value);
-        let after = || stored::read::<serde_json::Value>(&other?.value)?.get("after")?.as_u64();
-        let ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
-        Self { key, ids, open: runs(open), taken: runs(other), hidden_until: LogId(after().unwrap_or(0)) }
+impl<'a> LogExporter<'a> {
+    fn new(
+        key: &'a EntityKey,
+        cipher: Option<&StoredRecord>,
+        open: Option<&StoredRecord>,
+        other: Option<&StoredRecord>,
+    ) -> Self {
+        let runs = |record: Option<&StoredRecord>| stored::decode::<UnsettledRanges>(&record?.value);
+        let after = || stored::decode::<serde_json::Value>(&other?.value)?.get("after")?.as_u64();
+        let cipher = cipher.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default();
+        Self {
+            key,
+            ids: cipher,
+            open: runs(open),
+            taken: runs(other),
+            hidden_until: LogId(after().unwrap_or(0)),
+        }
     }
 
     /// The message of an entry. `None` if the entry is only mail that is under way, or a second copy.
-    fn message(&self, id: LogId, entry: Entry) -> Option<Piece> {
-        let Entry { at, way, is_archived, same, alias, mut stanza, .. } = entry;
-        let is_waiting = matches!(way, Way::In(_) | Way::Own(..))
+    fn message(&self, id: LogId, entry: LogEntry) -> Option<TransferRecord> {
+        let LogEntry { at, direction, is_archived, duplicate_of, alias, mut stanza, .. } = entry;
+        let is_waiting = matches!(direction, EntryDirection::In(_) | EntryDirection::ToSelf(..))
             && self.open.as_ref().is_none_or(|open| open.contains(id))
             && !self.taken.as_ref().is_some_and(|taken| taken.contains(id));
-        let author = if let Way::Said(author) = way { Some(author) } else { None };
+        let author = if let EntryDirection::Groupchat(author) = direction { Some(author) } else { None };
         let has_id = is_archived || author.is_some();
-        if !(has_id || is_waiting) || same.is_some() || stanza.kind() != Kind::Message {
+        if !(has_id || is_waiting) || duplicate_of.is_some() || stanza.kind() != StanzaKind::Message {
             return None;
         }
         protocol::strip(&mut stanza).ok()?;
         user::strip_own(&mut stanza, self.key.jid());
-        Some(Piece::Message(Message {
-            id: has_id.then(|| alias.map_or_else(|| self.ids.text(id), Into::into)),
+        Some(TransferRecord::Message(TransferMessage {
+            id: has_id.then(|| alias.map_or_else(|| self.ids.encode(id), Into::into)),
             at,
-            xml: stored_text(&stanza),
+            xml: stanza_text(&stanza),
             is_archived,
             is_waiting,
             author: author.filter(|author| author != self.key.jid()).map(|author| author.to_string()),

@@ -1,29 +1,29 @@
 //! Imported messages, for accounts and rooms alike.
 
 use crate::archive::aliases;
-use crate::mail::entry::Entry;
-use crate::mail::first_of;
-use crate::{Archive, protocol, user};
+use crate::delivery::entry::LogEntry;
+use crate::delivery::first_id_at;
+use crate::{ArchiveRetention, protocol, user};
 use sha1::{Digest, Sha1};
 use stentor_engine::{Effects, LogId, Now};
-use stentor_transfer::Message;
-use stentor_xmpp::{BareJid, Kind, Stanza};
+use stentor_transfer::TransferMessage;
+use stentor_xmpp::{BareJid, Stanza, StanzaKind};
 
 /// The time and the stanza of a message for the log of `owner`, which keeps messages as `archive` says.
-pub(crate) fn read_message(
+pub(crate) fn parse_message(
     now: Now,
-    message: &Message,
-    (owner, archive): (&BareJid, Archive),
+    message: &TransferMessage,
+    (owner, archive): (&BareJid, ArchiveRetention),
     notes: &mut Vec<String>,
 ) -> Result<(u64, Stanza), String> {
-    let stanza = Stanza::parse(&message.xml).ok().filter(|stanza| stanza.kind() == Kind::Message);
+    let stanza = Stanza::parse(&message.xml).ok().filter(|stanza| stanza.kind() == StanzaKind::Message);
     let mut stanza = stanza.ok_or("its XML, or an address in it, is invalid")?;
     // This only fails for a request.
     let _ = protocol::strip(&mut stanza);
     user::strip_own(&mut stanza, owner);
     // A time in the future would put the ids of all later messages ahead.
     let at = if message.at == 0 { now.unix } else { message.at.min(now.unix) };
-    if message.is_archived && archive.oldest_kept(now).is_some_and(|oldest| first_of(at) < oldest) {
+    if message.is_archived && archive.oldest_retained(now).is_some_and(|oldest| first_id_at(at) < oldest) {
         notes.push("it is older than archive_days, so the server will soon delete it".to_owned());
     }
     if message.id.as_deref().is_some_and(|id| !aliases::is_valid(id)) {
@@ -38,13 +38,18 @@ pub fn alias_of(id: &str) -> Box<str> {
 }
 
 /// Appends the entry of a message under its old id. Returns the entry's size.
-pub(crate) fn append_entry(id: LogId, entry: &mut Entry, message: &Message, effects: &mut Effects) -> usize {
+pub(crate) fn append_entry(
+    id: LogId,
+    entry: &mut LogEntry,
+    message: &TransferMessage,
+    effects: &mut Effects,
+) -> usize {
     entry.alias = message.id.as_deref().map(alias_of);
     // A message that only waits leaves the log with its delivery, so nothing may lead to it.
     if let Some(alias) = entry.alias.as_deref().filter(|_| entry.is_archived || !message.is_waiting) {
         aliases::put(alias, id, effects);
     }
-    let append = entry.append(id);
+    let append = entry.to_append(id);
     let bytes = append.value.len();
     effects.append(append);
     bytes

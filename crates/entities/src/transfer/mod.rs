@@ -6,19 +6,21 @@
 //!
 //! A second run renews an entity that nobody has used here: it replaces kinds of data, and appends messages.
 
+mod dry_run;
 mod export;
 mod import;
-mod known;
 mod messages;
-mod rehearsal;
+mod previous_run;
 
-pub use crate::user::credentials_in;
-pub(crate) use export::{Stage, stored_text};
+pub use crate::user::parse_credentials;
+pub use dry_run::DryRun;
+pub(crate) use export::{ExportStage, stanza_text};
 pub use export::{export_page, export_queries};
-pub(crate) use import::{IMPORTED, Imported, Importer, Notes, Taken, answer, invalid_address};
-pub use import::{Remark, key_of, progress_in, request, written_request};
-pub use known::{archived_in, archived_query, known_in, known_query};
-pub use known::{nodes_in, nodes_queries, waiting_in, waiting_query};
+pub(crate) use import::{
+    IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, handle_request, invalid_address,
+};
+pub use import::{ImportWarning, owner_key, parse_progress, request, request_from_json};
 pub use messages::alias_of;
-pub(crate) use messages::{append_entry, read_message};
-pub use rehearsal::Rehearsal;
+pub(crate) use messages::{append_entry, parse_message};
+pub use previous_run::{archived_query, import_state_query, parse_archived, parse_import_state};
+pub use previous_run::{nodes_queries, offline_query, parse_node_records, parse_offline};

@@ -1,23 +1,23 @@
-//! What an account tells its listeners. A client is named by its index among [`Account::clients`](super::Account).
+//! What an account tells its listeners. A client is named by its index among [`AccountView::clients`](super::Account).
 
-use super::iq::Request;
-use crate::chores::reports::Report;
-use crate::mail::entry::Entry;
-use crate::webhooks::Change;
-use stentor_engine::{LogId, Outcome};
+use super::iq::IqRequest;
+use crate::admin_tasks::reports::UserReport;
+use crate::delivery::entry::LogEntry;
+use crate::webhooks::EventDraft;
+use stentor_engine::{ForwardOutcome, LogId};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Stanza};
 
 /// Something that has happened to an account.
 #[derive(Clone, Copy)]
-pub(crate) enum Fact<'a> {
+pub(crate) enum AccountFact<'a> {
     /// The account is new. An imported one is not.
     Created,
     /// The account was disabled, or enabled.
-    StandingChanged { is_disabled: bool },
+    StatusChanged { is_disabled: bool },
     /// The account's records are erased, and the listeners' state is about to be. An account of an early version does
     /// not know the services at which it has rights.
-    Leaving { knows_services: bool },
+    Removing { knows_services: bool },
     /// The account was removed, and has told everybody.
     Removed,
     /// The clients with such names have lost their access.
@@ -31,17 +31,17 @@ pub(crate) enum Fact<'a> {
     /// The client with this name has ended its stream, or was told to.
     ClientEnded(&'a str),
     /// Contacts were sent a client's first presence, or its last.
-    Shown(&'a Stanza),
+    PresenceBroadcast(&'a Stanza),
     /// This client is available, and its presence was handled.
     PresenceSent(usize),
     /// No client is available any more.
     Unavailable,
     /// All contacts are about to be asked for their presence.
-    ContactsAsked,
+    ProbingContacts,
     /// Clients are about to get presence of somebody else.
     PresenceReceived(&'a Stanza),
     /// This domain can be reached again. Its presence may have been lost.
-    DomainReturned(&'a str),
+    DomainReachable(&'a str),
     /// The roster's item of this contact is about to change.
     RosterChanging(&'a BareJid),
     /// Clients are about to get this roster push.
@@ -51,46 +51,46 @@ pub(crate) enum Fact<'a> {
     /// This contact has got the account's approval, and sees its presence.
     Approved(&'a BareJid),
     /// The addresses in this request were blocked.
-    Blocked(&'a Request<'a>),
+    Blocked(&'a IqRequest<'a>),
     /// The account has sent a message to somebody else. `id` is its entry, if it is stored.
     Sent { message: &'a Stanza, id: Option<LogId>, is_archived: bool },
     /// The inbox has stored a message, and has delivered it where possible.
-    Stored(LogId, &'a Entry),
+    Stored(LogId, &'a LogEntry),
     /// A stanza was handed to clients, and is not stored.
-    Passed(&'a Stanza),
+    DeliveredTransient(&'a Stanza),
     /// No client has got this message in time. It has this entry, if it is archived.
     Missed(&'a Stanza, Option<LogId>),
     /// A message of this room is for a client that no longer exists.
     Undeliverable { message: &'a Stanza, room: &'a str },
     /// A received stanza was decided. With `is_logged`, that has added to the log.
-    Decided { stanza: &'a Stanza, outcome: &'a Outcome, is_logged: bool },
+    Decided { stanza: &'a Stanza, outcome: &'a ForwardOutcome, is_logged: bool },
     /// A result or an error for the account itself: from one of its clients, or from anybody else.
-    Answered(Option<usize>, &'a Stanza),
+    IqResponse(Option<usize>, &'a Stanza),
     /// One of the account's nodes has stored an item.
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
     /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
     Subscription(&'a str),
     /// A listener needs the number of unread messages. [`Self::Unread`] follows with this text, unless the store fails.
-    UnreadWanted(&'a str),
+    UnreadRequested(&'a str),
     /// The answer. It has no count if the account has no list of chats.
     Unread { ticket: &'a str, count: Option<u64> },
     /// The user has reported an address.
-    Reported(&'a Report),
+    Reported(&'a UserReport),
     /// A listener has made an event of a change.
-    Announced(&'a Change<'a>),
+    EventEmitted(&'a EventDraft<'a>),
     /// A second run of an import replaces all nodes, the private storage and the vCard. They have these records.
     NodesReplaced(&'a [(String, String)]),
     /// A portion of an import has no further pieces.
-    PortionEnds,
+    ImportBatchEnd,
     /// An event was handled. With `is_gathering`, sessions of the previous user may still attach.
-    EventEnds { is_gathering: bool },
+    EventEnd { is_reattaching: bool },
     /// The account is about to be unloaded, or to move to another member.
     Retiring,
 }
 
 /// The places at which listeners judge a received stanza, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gate {
+pub(crate) enum FilterStage {
     /// The sender may be blocked.
     First,
     /// The guards have passed it. The account may not exist.

@@ -3,19 +3,19 @@
 
 use super::User;
 use super::features::FEATURES;
-use super::iq::Handler;
-use super::timer::Timer;
-use crate::chores::Order;
-use crate::mail::entry::Way;
-use crate::protocol::Internal;
-use crate::{Hosts, Profile};
+use super::iq::IqHandler;
+use super::timer::UserTimer;
+use crate::admin_tasks::AdminCommand;
+use crate::delivery::entry::EntryDirection;
+use crate::protocol::InternalElement;
+use crate::{HostProfile, Hosts};
 use std::sync::LazyLock;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{Stanza, StanzaError};
 
 /// An implemented specification.
 #[derive(Clone, Copy, Debug)]
-pub struct Feature {
+pub struct ProtocolFeature {
     /// Its number (`RFC 6121`, `XEP-0030`), its title, and for a XEP the implemented version.
     pub specification: (&'static str, &'static str, &'static str),
     /// Features that it adds to the server in service discovery (XEP-0030).
@@ -25,57 +25,57 @@ pub struct Feature {
     /// Features that it adds to each account in service discovery.
     pub account_features: &'static [&'static str],
     /// The requests that it answers: the recipient, the namespace of the payload, and the handler.
-    pub(crate) requests: &'static [(Asked, &'static str, Handler)],
+    pub(crate) requests: &'static [(IqTarget, &'static str, IqHandler)],
     /// The namespaces of the requests on which it depends, if a listener answers them. A component can take those over.
     pub(crate) namespaces: &'static [&'static str],
     /// Refuses stanzas, before anything else handles them.
-    pub(crate) guard: Option<Guard>,
+    pub(crate) guard: Option<StanzaGuard>,
     /// Changes how messages are treated.
-    pub(crate) messages: Option<OnMessage>,
+    pub(crate) messages: Option<MessageHook>,
     /// The names of its records in the collection `state`, each with the function that restores it.
-    pub(crate) records: &'static [(&'static str, Recover)],
+    pub(crate) records: &'static [(&'static str, RecoverFn)],
     /// Called when a timer has run out that the user itself does not handle.
-    pub(crate) on_timer: fn(&mut User, Now, Timer, &mut Effects),
+    pub(crate) on_timer: fn(&mut User, Now, UserTimer, &mut Effects),
     /// Called after the account was removed and its data erased. It resets the feature's state, and notifies others.
     pub(crate) on_removed: fn(&mut User, Now, &mut Effects),
     /// True if the feature has nothing under way. Only then may the user be unloaded.
     pub(crate) is_idle: fn(&User) -> bool,
     /// True if the feature is on for a host. The four fields before also apply while it is off, since the account may
     /// have data from the time when it was on.
-    pub(crate) is_on: fn(&Profile) -> bool,
+    pub(crate) is_enabled: fn(&HostProfile) -> bool,
 }
 
 /// Restores a feature's state from the value of a record.
-pub(crate) type Recover = fn(&mut User, &[u8]);
+pub(crate) type RecoverFn = fn(&mut User, &[u8]);
 
 /// Refuses a stanza that an account sends or receives. Nothing happens with it, except for the error.
-pub(crate) type Guard = fn(&User, Passing, &Stanza) -> Option<StanzaError>;
+pub(crate) type StanzaGuard = fn(&User, StanzaDirection, &Stanza) -> Option<StanzaError>;
 
 /// Decides how a message is treated that an account sends or receives.
-pub(crate) type OnMessage = fn(&User, Passing, &Stanza) -> Handling;
+pub(crate) type MessageHook = fn(&User, StanzaDirection, &Stanza) -> MessageHandling;
 
 /// The direction of a message, as the account sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Passing {
+pub(crate) enum StanzaDirection {
     /// A client of the account sent it.
     Sent,
     /// Somebody sent it to the account.
     Received,
 }
 
-impl Passing {
+impl StanzaDirection {
     /// The direction of a log entry.
-    pub(crate) fn of(way: &Way) -> Self {
-        match way {
-            Way::Out(_) | Way::Own(..) => Self::Sent,
-            Way::In(_) | Way::Said(_) => Self::Received,
+    pub(crate) fn from_entry(entry_direction: &EntryDirection) -> Self {
+        match entry_direction {
+            EntryDirection::Out(_) | EntryDirection::ToSelf(..) => Self::Sent,
+            EntryDirection::In(_) | EntryDirection::Groupchat(_) => Self::Received,
         }
     }
 }
 
 /// How a message is treated, besides its delivery. The user carries this out.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Handling {
+pub(crate) struct MessageHandling {
     /// True if the message stays in the log after it is settled.
     pub is_archived: bool,
     /// True if clients that want copies get one.
@@ -84,7 +84,7 @@ pub(crate) struct Handling {
 
 /// The recipient of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum IqTarget {
     /// The account, if one of its own clients asks.
     OwnAccount,
     /// The account, if somebody else asks.
@@ -99,11 +99,11 @@ pub(crate) enum Asked {
     Operator,
 }
 
-impl Asked {
+impl IqTarget {
     /// The recipient of a request in an account's own name, to the account or to the server.
-    pub(crate) fn by_own(request: &Stanza, hosts: &Hosts) -> Self {
+    pub(crate) fn for_own_request(request: &Stanza, hosts: &Hosts) -> Self {
         match request.to().filter(|to| to.local().is_none()) {
-            Some(to) if hosts.has_uploads(to.domain()) => Self::Uploads,
+            Some(to) if hosts.is_upload_service(to.domain()) => Self::Uploads,
             Some(to) if hosts.is_proxy(to.domain()) => Self::Proxy,
             Some(_) => Self::Server,
             None => Self::OwnAccount,
@@ -111,7 +111,7 @@ impl Asked {
     }
 }
 
-impl Feature {
+impl ProtocolFeature {
     /// A specification that takes part in nothing here. Its code is in another crate, or spread over this one.
     pub(crate) const fn named(number: &'static str, title: &'static str, version: &'static str) -> Self {
         let specification = (number, title, version);
@@ -128,36 +128,39 @@ impl Feature {
             on_timer: |_, _, _, _| {},
             on_removed: |_, _, _| {},
             is_idle: |_| true,
-            is_on: |_| true,
+            is_enabled: |_| true,
         }
     }
 }
 
 /// The few features that see each stanza. The others then cost a message nothing.
-static SEEING: LazyLock<Vec<&Feature>> = LazyLock::new(|| {
+static STANZA_FEATURES: LazyLock<Vec<&ProtocolFeature>> = LazyLock::new(|| {
     FEATURES.iter().copied().filter(|feature| feature.guard.is_some() || feature.messages.is_some()).collect()
 });
 
 impl User {
     /// Those of these features that this account's host has.
-    fn features(&self, all: &'static [&Feature]) -> impl Iterator<Item = &'static &'static Feature> {
+    fn features(
+        &self,
+        all: &'static [&ProtocolFeature],
+    ) -> impl Iterator<Item = &'static &'static ProtocolFeature> {
         let host = self.host.as_deref();
-        all.iter().filter(move |feature| host.is_some_and(feature.is_on))
+        all.iter().filter(move |feature| host.is_some_and(feature.is_enabled))
     }
 
     /// The error with which a ban or a feature refuses a stanza, if one does.
-    pub(crate) fn guarded(&self, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
-        if passing == Passing::Sent && self.hosts.crosses_ban(stanza) {
-            return Some(stentor_xmpp::Condition::Forbidden.into());
+    pub(crate) fn check_guards(&self, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
+        if direction == StanzaDirection::Sent && self.hosts.is_blocked_by_ban(stanza) {
+            return Some(stentor_xmpp::StanzaCondition::Forbidden.into());
         }
-        self.features(&SEEING).find_map(|feature| feature.guard?(self, passing, stanza))
+        self.features(&STANZA_FEATURES).find_map(|feature| feature.guard?(self, direction, stanza))
     }
 
     /// The combined decisions of all features about a message.
-    pub(crate) fn decide(&self, passing: Passing, stanza: &Stanza) -> Handling {
-        let mut all = Handling::default();
-        for decide in self.features(&SEEING).filter_map(|feature| feature.messages) {
-            let Handling { is_archived, is_copied } = decide(self, passing, stanza);
+    pub(crate) fn message_handling(&self, direction: StanzaDirection, stanza: &Stanza) -> MessageHandling {
+        let mut all = MessageHandling::default();
+        for decide in self.features(&STANZA_FEATURES).filter_map(|feature| feature.messages) {
+            let MessageHandling { is_archived, is_copied } = decide(self, direction, stanza);
             all.is_archived |= is_archived;
             all.is_copied |= is_copied;
         }
@@ -165,12 +168,12 @@ impl User {
     }
 
     /// The handler of a request with this payload.
-    pub(super) fn handler(&self, asked: Asked, namespace: &str) -> Option<Handler> {
-        if (asked, namespace) == (Asked::Operator, Order::NAMESPACE) {
-            return Some(super::chores::answer);
+    pub(super) fn handler(&self, target: IqTarget, namespace: &str) -> Option<IqHandler> {
+        if (target, namespace) == (IqTarget::Operator, AdminCommand::NAMESPACE) {
+            return Some(super::admin_tasks::handle_request);
         }
         let requests = self.features(FEATURES).flat_map(|feature| feature.requests);
-        let mut answering = requests.filter(|(whom, of, _)| *whom == asked && *of == namespace);
+        let mut answering = requests.filter(|(whom, of, _)| *whom == target && *of == namespace);
         answering.next().map(|(_, _, handler)| *handler)
     }
 }

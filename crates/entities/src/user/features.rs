@@ -1,10 +1,10 @@
 //! The features of the core, one line for each. Service discovery, the dispatch of requests and the manual's table use
 //! this list.
 
-use super::{Feature, account, contacts, messages, rooms, services};
+use super::{ProtocolFeature, account, contacts, messages, rooms, services};
 
 /// The features of users, in the order in which they see a stanza.
-pub(crate) const FEATURES: &[&Feature] = &[
+pub(crate) const FEATURES: &[&ProtocolFeature] = &[
     // First, so that a blocked sender leaves no trace.
     &contacts::BLOCKING,
     &account::GUESTS,

@@ -2,17 +2,17 @@
 //! the server itself. The list of features has the handlers ([`super::features`]).
 
 use super::User;
-use super::feature::Asked;
-use super::received::refused;
+use super::feature::IqTarget;
+use super::received::rejected;
 use super::sessions::Resource;
-use crate::protocol::{Internal, Payload};
-use crate::seldom::Empty;
-use crate::user::Due;
+use crate::lazy_box::ConstEmpty;
+use crate::protocol::{InternalElement, IqPayload};
+use crate::user::UserContinuation;
 use std::collections::VecDeque;
 use std::fmt;
-use stentor_engine::{Ask, Effects, Now, Outcome, Query, Rows};
+use stentor_engine::{Effects, ForwardOutcome, Now, QueryResult, RequestId, StoreQuery};
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, IqType, Jid, Kind, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 /// The number of requests that may wait for the store. Some clients store all their bookmarks at once. When somebody
 /// enters a room, all occupants ask for his picture at the same time.
@@ -20,11 +20,11 @@ const WAITING_MAX: usize = 1_024;
 /// Their size in bytes.
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The prefix of the ids of operators' requests.
-const OPERATOR: &str = "operator-";
+const OPERATOR_ID_PREFIX: &str = "operator-";
 
 /// Where a request comes from, and so where its answer goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum RequestOrigin {
     /// The account's own resource at this index.
     Client(usize),
     /// Anybody else: another account, another server, or a component in its own name.
@@ -37,7 +37,7 @@ pub(crate) enum Origin {
     Server,
 }
 
-impl Origin {
+impl RequestOrigin {
     /// The index of the resource, if it is one of the account's own.
     pub(crate) fn client(self) -> Option<usize> {
         match self {
@@ -49,13 +49,13 @@ impl Origin {
 
 /// A request to be answered here.
 #[derive(Debug)]
-pub(crate) struct Request<'a> {
+pub(crate) struct IqRequest<'a> {
     pub now: Now,
     /// Get or set.
     pub kind: IqType,
     /// The sender.
     pub from: &'a Jid,
-    pub origin: Origin,
+    pub origin: RequestOrigin,
     /// The domain of the recipient.
     pub to_domain: &'a str,
     /// The complete stanza.
@@ -63,86 +63,88 @@ pub(crate) struct Request<'a> {
     pub payload: Element,
 }
 
-impl Request<'_> {
+impl IqRequest<'_> {
     /// Its payload, which is an internal element.
-    pub(crate) fn decode<T: Payload>(&self) -> Result<T, Condition> {
-        T::decode(Some(&self.payload)).ok_or(Condition::BadRequest)
+    pub(crate) fn decode<T: IqPayload>(&self) -> Result<T, StanzaCondition> {
+        T::decode(Some(&self.payload)).ok_or(StanzaCondition::BadRequest)
     }
 }
 
 /// How a request is answered.
-pub(crate) type Answer = Result<Reply, StanzaError>;
+pub(crate) type HandlerResult = Result<HandlerResponse, StanzaError>;
 
 /// The answer to a request that was not refused.
-pub(crate) enum Reply {
+pub(crate) enum HandlerResponse {
     /// An empty result.
-    Done,
+    Empty,
     /// A result with this payload.
-    With(Element),
+    Payload(Element),
     /// Questions to the store, and the function that continues with the answers.
-    Ask(Vec<Query>, Next),
+    Query(Vec<StoreQuery>, IqContinuation),
     /// The request reads data before it changes them. So it waits until no other such request of this account is
     /// under way. Then this handler answers.
-    InTurn(Turn),
+    Exclusive(ExclusiveHandler),
     /// The handler answers by itself, now or later.
-    Itself,
+    Deferred,
 }
 
-/// Continues a request with the store's answers. None of them is [`Rows::Failed`].
-pub(crate) type Next = Box<dyn FnOnce(&mut User, &Request<'_>, Vec<Rows>, &mut Effects) -> Answer + Send>;
+/// Continues a request with the store's answers. None of them is [`QueryResult::Failed`].
+pub(crate) type IqContinuation =
+    Box<dyn FnOnce(&mut User, &IqRequest<'_>, Vec<QueryResult>, &mut Effects) -> HandlerResult + Send>;
 
 /// Answers a request when its turn has come.
-pub(crate) type Turn = Box<dyn FnOnce(&mut User, &Request<'_>, &mut Effects) -> Answer + Send>;
+pub(crate) type ExclusiveHandler =
+    Box<dyn FnOnce(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult + Send>;
 
-/// Lets a request wait for its turn, see [`Reply::InTurn`].
-pub(crate) fn in_turn(
-    turn: impl FnOnce(&mut User, &Request<'_>, &mut Effects) -> Answer + Send + 'static,
-) -> Answer {
-    Ok(Reply::InTurn(Box::new(turn)))
+/// Lets a request wait for its turn, see [`HandlerResponse::Exclusive`].
+pub(crate) fn exclusive(
+    handler: impl FnOnce(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    Ok(HandlerResponse::Exclusive(Box::new(handler)))
 }
 
 /// A result with this internal element.
-pub(crate) fn with(answer: &impl Internal) -> Answer {
-    Ok(Reply::With(answer.to_element()))
+pub(crate) fn respond_with(response: &impl InternalElement) -> HandlerResult {
+    Ok(HandlerResponse::Payload(response.to_element()))
 }
 
 /// Answers a request.
-pub(crate) type Handler = fn(&mut User, &Request<'_>, &mut Effects) -> Answer;
+pub(crate) type IqHandler = fn(&mut User, &IqRequest<'_>, &mut Effects) -> HandlerResult;
 
 /// Requests that wait for their turn, and those of operators.
 #[derive(Default)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingIqs {
     /// True if a request that is answered in turn is under way.
-    is_turn_taken: bool,
+    is_locked: bool,
     /// Requests that wait for their turn.
-    turns: VecDeque<(Origin, Stanza, Turn)>,
+    lock_queue: VecDeque<(RequestOrigin, Stanza, ExclusiveHandler)>,
     /// Requests of operators without an answer, each with its recipient.
-    asks: Vec<(Ask, Option<Jid>)>,
+    operator_requests: Vec<(RequestId, Option<Jid>)>,
     /// The last number that a request of a component got.
     last: u64,
 }
 
-impl Empty for Waiting {
+impl ConstEmpty for PendingIqs {
     const EMPTY: &'static Self =
-        &Self { is_turn_taken: false, turns: VecDeque::new(), asks: Vec::new(), last: 0 };
+        &Self { is_locked: false, lock_queue: VecDeque::new(), operator_requests: Vec::new(), last: 0 };
 }
 
 /// A request that waits for the store.
-pub(crate) struct Waits {
-    origin: Origin,
+pub(crate) struct SuspendedIq {
+    origin: RequestOrigin,
     stanza: Stanza,
-    next: Next,
+    next: IqContinuation,
     /// True if the answer to this request allows the next request in turn to begin.
-    has_turn: bool,
+    holds_lock: bool,
 }
 
-impl fmt::Debug for Waiting {
+impl fmt::Debug for PendingIqs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} turns", self.turns.len())
+        write!(f, "{} turns", self.lock_queue.len())
     }
 }
 
-impl Waiting {
+impl PendingIqs {
     /// A number that no other request of a component gets.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.last += 1;
@@ -150,129 +152,154 @@ impl Waiting {
     }
 
     /// Answers the open requests of operators, since the user is lost.
-    pub(crate) fn give_up(&mut self, effects: &mut Effects) {
-        for (ask, _) in self.asks.drain(..) {
-            effects.reply(ask, stentor_engine::Reply::Failed);
+    pub(crate) fn fail_all(&mut self, effects: &mut Effects) {
+        for (request_id, _) in self.operator_requests.drain(..) {
+            effects.reply(request_id, stentor_engine::CommandReply::Failed);
         }
     }
 
     /// Gives an operator's request the id by which its answer is known.
-    pub(crate) fn await_answer(&mut self, ask: Ask, request: &mut Stanza) {
-        request.set_id(Some(&format!("{OPERATOR}{}", ask.0)));
-        if self.asks.len() >= 2 * WAITING_MAX {
+    pub(crate) fn track_operator_request(&mut self, request_id: RequestId, request: &mut Stanza) {
+        request.set_id(Some(&format!("{OPERATOR_ID_PREFIX}{}", request_id.0)));
+        if self.operator_requests.len() >= 2 * WAITING_MAX {
             // Another server may never answer.
-            self.asks.remove(0);
+            self.operator_requests.remove(0);
         }
-        self.asks.push((ask, request.to().cloned()));
+        self.operator_requests.push((request_id, request.to().cloned()));
     }
 
     /// True if no operator waits for an answer.
-    pub(crate) fn has_no_ask(&self) -> bool {
-        self.asks.is_empty()
+    pub(crate) fn has_no_operator_request(&self) -> bool {
+        self.operator_requests.is_empty()
     }
 
     /// Passes a stanza to the operator whose request it answers, if there is one.
-    pub(crate) fn answer_ask(&mut self, reply: &Stanza, effects: &mut Effects) {
-        let ask = reply.id().and_then(|id| id.strip_prefix(OPERATOR)?.parse().ok()).map(Ask);
-        let is_it = |(waits, to): &(Ask, Option<Jid>)| Some(*waits) == ask && to.as_ref() == reply.from();
-        if let Some(at) = self.asks.iter().position(is_it) {
-            effects.reply(self.asks.remove(at).0, stentor_engine::Reply::Answer(reply.clone()));
+    pub(crate) fn respond_to_operator(&mut self, reply: &Stanza, effects: &mut Effects) {
+        let request_id =
+            reply.id().and_then(|id| id.strip_prefix(OPERATOR_ID_PREFIX)?.parse().ok()).map(RequestId);
+        let is_it = |(suspended, to): &(RequestId, Option<Jid>)| {
+            Some(*suspended) == request_id && to.as_ref() == reply.from()
+        };
+        if let Some(at) = self.operator_requests.iter().position(is_it) {
+            effects.reply(
+                self.operator_requests.remove(at).0,
+                stentor_engine::CommandReply::Response(reply.clone()),
+            );
         }
     }
 }
 
 impl User {
     /// Handles a request of an operator, or of a session on behalf of its client.
-    pub(crate) fn serve_operator(&mut self, now: Now, ask: Ask, mut stanza: Stanza, effects: &mut Effects) {
+    pub(crate) fn handle_operator_iq(
+        &mut self,
+        now: Now,
+        request_id: RequestId,
+        mut stanza: Stanza,
+        effects: &mut Effects,
+    ) {
         stanza.set_from(Some(self.jid.to_domain().to_jid()));
         stanza.set_to(Some(self.jid.to_jid()));
-        self.waiting.await_answer(ask, &mut stanza);
-        self.ask(now, Origin::Operator, Asked::Operator, &stanza, effects);
+        self.pending_iqs.track_operator_request(request_id, &mut stanza);
+        self.dispatch_iq(now, RequestOrigin::Operator, IqTarget::Operator, &stanza, effects);
     }
 
     /// Handles a request from somebody else, to the account or to the server. The server answers for the account.
-    pub(crate) fn serve_other(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {
-        let is_to_uploads = || stanza.to().is_some_and(|to| self.hosts.has_uploads(to.domain()));
-        let asked = match (self.jid.local(), self.roster_right(stanza)) {
+    pub(crate) fn handle_other_iq(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) -> ForwardOutcome {
+        let is_to_uploads = || stanza.to().is_some_and(|to| self.hosts.is_upload_service(to.domain()));
+        let target = match (self.jid.local(), self.roster_privilege(stanza)) {
             // Only components get here. For clients, their account answers such requests itself.
-            (None, _) if is_to_uploads() => Asked::Uploads,
-            (None, _) => Asked::Server,
-            (Some(_), Some(true)) => Asked::OwnAccount,
+            (None, _) if is_to_uploads() => IqTarget::Uploads,
+            (None, _) => IqTarget::Server,
+            (Some(_), Some(true)) => IqTarget::OwnAccount,
             // XEP-0356 4.3
-            (Some(_), Some(false)) => return refused(Condition::Forbidden),
-            (Some(_), None) => Asked::Account,
+            (Some(_), Some(false)) => return rejected(StanzaCondition::Forbidden),
+            (Some(_), None) => IqTarget::Account,
         };
-        self.ask(now, Origin::Other, asked, stanza, effects);
-        Outcome::Accepted
+        self.dispatch_iq(now, RequestOrigin::Other, target, stanza, effects);
+        ForwardOutcome::Accepted
     }
 
     /// Answers a request.
-    pub(crate) fn ask(
+    pub(crate) fn dispatch_iq(
         &mut self,
         now: Now,
-        origin: Origin,
-        asked: Asked,
+        origin: RequestOrigin,
+        target: IqTarget,
         stanza: &Stanza,
         effects: &mut Effects,
     ) {
-        let answer = match request(now, origin, stanza) {
-            Some(request) => self.answer_behind(0, asked, &request, effects),
-            None => Err(Condition::BadRequest.into()),
+        let response = match request(now, origin, stanza) {
+            Some(request) => self.dispatch_after(0, target, &request, effects),
+            None => Err(StanzaCondition::BadRequest.into()),
         };
-        self.answer_request(origin, stanza, false, answer, effects);
-        self.take_turns(now, effects);
+        self.complete_request(origin, stanza, false, response, effects);
+        self.run_exclusive_queue(now, effects);
     }
 
     /// The answer of the listeners behind this place, or else of the core.
-    pub(super) fn answer_behind(
+    pub(super) fn dispatch_after(
         &mut self,
-        place: u64,
-        asked: Asked,
-        request: &Request<'_>,
+        listener_index: u64,
+        target: IqTarget,
+        request: &IqRequest<'_>,
         effects: &mut Effects,
-    ) -> Answer {
+    ) -> HandlerResult {
         let namespace = request.payload.namespace();
-        if (asked, namespace, request.kind) == (Asked::OwnAccount, ns::ROSTER, IqType::Get) {
+        if (target, namespace, request.kind) == (IqTarget::OwnAccount, ns::ROSTER, IqType::Get) {
             // The client gets the roster's changes, whoever answers.
-            self.asks_for_roster(request, effects);
+            self.mark_interested(request, effects);
         }
-        self.ask_listeners(place, asked, request, effects).unwrap_or_else(|| {
-            self.handler(asked, namespace).ok_or(Condition::ServiceUnavailable)?(self, request, effects)
+        self.dispatch_to_listeners(listener_index, target, request, effects).unwrap_or_else(|| {
+            self.handler(target, namespace).ok_or(StanzaCondition::ServiceUnavailable)?(
+                self, request, effects,
+            )
         })
     }
 
     /// XEP-0356 4.3: whether a component may send this roster request. `None` if it is not a roster request, or not from
     /// a component of this host.
-    pub(crate) fn roster_right(&self, request: &Stanza) -> Option<bool> {
+    pub(crate) fn roster_privilege(&self, request: &Stanza) -> Option<bool> {
         self.account.as_ref().filter(|_| request.has_child("query", ns::ROSTER))?;
-        Some(self.hosts.rights(request.from()?, self.jid.domain())?.roster.allows(request.iq_type()))
+        Some(self.hosts.privileges(request.from()?, self.jid.domain())?.roster.allows(request.iq_type()))
     }
 
     /// Reads from the store for a request of the server itself, and continues with the answers.
     pub(crate) fn read_for_server(
         &mut self,
         request: &Stanza,
-        queries: Vec<Query>,
-        next: Next,
+        queries: Vec<StoreQuery>,
+        continuation: IqContinuation,
         effects: &mut Effects,
     ) {
-        self.answer_request(Origin::Server, request, false, Ok(Reply::Ask(queries, next)), effects);
+        self.complete_request(
+            RequestOrigin::Server,
+            request,
+            false,
+            Ok(HandlerResponse::Query(queries, continuation)),
+            effects,
+        );
     }
 
     /// Handles the requests that are answered in turn, until one waits for the store.
-    fn take_turns(&mut self, now: Now, effects: &mut Effects) {
-        while !self.waiting.is_turn_taken
-            && !self.waiting.turns.is_empty()
-            && let Some((origin, stanza, handler)) = self.waiting.turns.pop_front()
+    fn run_exclusive_queue(&mut self, now: Now, effects: &mut Effects) {
+        while !self.pending_iqs.is_locked
+            && !self.pending_iqs.lock_queue.is_empty()
+            && let Some((origin, stanza, handler)) = self.pending_iqs.lock_queue.pop_front()
         {
-            self.waiting.is_turn_taken = true;
-            let origin = self.origin_now(origin, &stanza);
-            let answer = match request(now, origin, &stanza) {
-                _ if self.is_removed() => Err(Condition::ServiceUnavailable.into()),
+            self.pending_iqs.is_locked = true;
+            let origin = self.current_origin(origin, &stanza);
+            let response = match request(now, origin, &stanza) {
+                _ if self.is_removed() => Err(StanzaCondition::ServiceUnavailable.into()),
                 Some(request) => handler(self, &request, effects),
-                None => Err(Condition::BadRequest.into()),
+                None => Err(StanzaCondition::BadRequest.into()),
             };
-            self.answer_request(origin, &stanza, true, answer, effects);
+            self.complete_request(origin, &stanza, true, response, effects);
         }
     }
 
@@ -282,121 +309,145 @@ impl User {
         self.account.is_none() && self.jid.local().is_some()
     }
 
-    /// Answers a request for which the handler returned [`Reply::Itself`]. The payload of the request is not needed.
-    pub(super) fn answer_later(&mut self, request: &Stanza, answer: Answer, effects: &mut Effects) {
-        self.answer_request(self.origin_now(Origin::Other, request), request, false, answer, effects);
+    /// Answers a request for which the handler returned [`HandlerResponse::Deferred`]. The payload of the request is not needed.
+    pub(super) fn respond_later(&mut self, request: &Stanza, response: HandlerResult, effects: &mut Effects) {
+        self.complete_request(
+            self.current_origin(RequestOrigin::Other, request),
+            request,
+            false,
+            response,
+            effects,
+        );
     }
 
     /// The origin of a request that has waited. Its resource may have another index now. If it has ended, nobody gets
     /// the answer.
-    fn origin_now(&self, before: Origin, stanza: &Stanza) -> Origin {
+    fn current_origin(&self, before: RequestOrigin, stanza: &Stanza) -> RequestOrigin {
         let index =
             || self.resources.iter().position(|it| stanza.from().map(Jid::as_str) == Some(it.jid.as_str()));
         match before {
-            Origin::Client(_) | Origin::Other => index().map_or(Origin::Other, Origin::Client),
-            Origin::Component | Origin::Operator | Origin::Server => before,
+            RequestOrigin::Client(_) | RequestOrigin::Other => {
+                index().map_or(RequestOrigin::Other, RequestOrigin::Client)
+            }
+            RequestOrigin::Component | RequestOrigin::Operator | RequestOrigin::Server => before,
         }
     }
 
     /// The resource that sent a request, if it is one of the account's own.
-    pub(super) fn client_of(&mut self, request: &Request<'_>) -> Option<&mut Resource> {
+    pub(super) fn client_of(&mut self, request: &IqRequest<'_>) -> Option<&mut Resource> {
         self.resources.get_mut(request.origin.client()?)
     }
 
     /// The requests that wait for the store.
-    pub(crate) fn reading(&self) -> impl Iterator<Item = &Stanza> {
-        self.questions
-            .iter()
-            .filter_map(|due| if let Due::Request(waits) = due { Some(&waits.stanza) } else { None })
+    pub(crate) fn suspended_requests(&self) -> impl Iterator<Item = &Stanza> {
+        self.queries.iter().filter_map(|continuation| {
+            if let UserContinuation::Request(suspended) = continuation {
+                Some(&suspended.stanza)
+            } else {
+                None
+            }
+        })
     }
 
     /// Continues a request with the store's answer.
-    pub(super) fn request_goes_on(&mut self, now: Now, waits: Waits, rows: Vec<Rows>, effects: &mut Effects) {
-        let Waits { origin, stanza, next, has_turn } = waits;
-        let origin = self.origin_now(origin, &stanza);
-        let is_failed = rows.iter().any(|rows| matches!(rows, Rows::Failed(_)));
-        let answer = match request(now, origin, &stanza) {
-            _ if self.is_removed() => Err(Condition::ServiceUnavailable.into()),
-            Some(request) if !is_failed => next(self, &request, rows, effects),
-            _ => Err(Condition::InternalServerError.into()),
+    pub(super) fn resume_request(
+        &mut self,
+        now: Now,
+        suspended: SuspendedIq,
+        query_result: Vec<QueryResult>,
+        effects: &mut Effects,
+    ) {
+        let SuspendedIq { origin, stanza, next, holds_lock } = suspended;
+        let origin = self.current_origin(origin, &stanza);
+        let is_failed =
+            query_result.iter().any(|query_result| matches!(query_result, QueryResult::Failed(_)));
+        let response = match request(now, origin, &stanza) {
+            _ if self.is_removed() => Err(StanzaCondition::ServiceUnavailable.into()),
+            Some(request) if !is_failed => next(self, &request, query_result, effects),
+            _ => Err(StanzaCondition::InternalServerError.into()),
         };
-        self.answer_request(origin, &stanza, has_turn, answer, effects);
-        self.take_turns(now, effects);
+        self.complete_request(origin, &stanza, holds_lock, response, effects);
+        self.run_exclusive_queue(now, effects);
     }
 
     /// True if no further request of this kind may wait. Requests of the account's own clients, of the server and of
     /// others have separate limits. So nobody else can prevent a login.
     fn is_full_for(&self, stanza: &Stanza) -> bool {
-        let sender = |asked: &Stanza| {
-            let from = asked.from().map_or("", Jid::bare);
+        let sender = |target: &Stanza| {
+            let from = target.from().map_or("", Jid::bare);
             [self.jid.as_str(), self.jid.domain()].iter().position(|known| *known == from)
         };
-        let waiting = self.reading().chain(self.waiting.turns.iter().map(|(_, stanza, _)| stanza));
-        let asks = sender(stanza);
-        let (count, bytes) = waiting
-            .filter(|other| sender(other) == asks)
+        let pending_iqs =
+            self.suspended_requests().chain(self.pending_iqs.lock_queue.iter().map(|(_, stanza, _)| stanza));
+        let operator_requests = sender(stanza);
+        let (count, bytes) = pending_iqs
+            .filter(|other| sender(other) == operator_requests)
             .fold((0, 0), |(count, bytes), other| (count + 1, bytes + other.size()));
         count >= WAITING_MAX || bytes >= WAITING_BYTES_MAX
     }
 
-    fn answer_request(
+    fn complete_request(
         &mut self,
-        origin: Origin,
+        origin: RequestOrigin,
         stanza: &Stanza,
-        has_turn: bool,
-        answer: Answer,
+        holds_lock: bool,
+        response: HandlerResult,
         effects: &mut Effects,
     ) {
-        let reply = match answer {
-            Ok(Reply::Done) => Some(stanza.result_reply(None)),
-            Ok(Reply::With(payload)) => Some(stanza.result_reply(Some(&payload))),
-            Ok(Reply::Itself) => None,
+        let reply = match response {
+            Ok(HandlerResponse::Empty) => Some(stanza.result_reply(None)),
+            Ok(HandlerResponse::Payload(payload)) => Some(stanza.result_reply(Some(&payload))),
+            Ok(HandlerResponse::Deferred) => None,
             // A request that has its turn was counted already.
-            Ok(Reply::Ask(..) | Reply::InTurn(_)) if !has_turn && self.is_full_for(stanza) => {
+            Ok(HandlerResponse::Query(..) | HandlerResponse::Exclusive(_))
+                if !holds_lock && self.is_full_for(stanza) =>
+            {
                 let text = format!("At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can wait.");
-                stanza.error_reply(StanzaError::new(Condition::ResourceConstraint).with_text(text))
+                stanza.error_reply(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text))
             }
-            Ok(Reply::InTurn(handler)) => {
-                self.waiting.turns.push_back((origin, stanza.clone(), handler));
+            Ok(HandlerResponse::Exclusive(handler)) => {
+                self.pending_iqs.lock_queue.push_back((origin, stanza.clone(), handler));
                 return;
             }
-            Ok(Reply::Ask(queries, next)) => {
-                let waits = Waits { origin, stanza: stanza.clone(), next, has_turn };
-                return self.questions.ask(Due::Request(Box::new(waits)), queries, effects);
+            Ok(HandlerResponse::Query(queries, next)) => {
+                let suspended = SuspendedIq { origin, stanza: stanza.clone(), next, holds_lock };
+                return self.queries.query(UserContinuation::Request(Box::new(suspended)), queries, effects);
             }
             Err(error) => stanza.error_reply(error),
         };
-        if has_turn {
-            self.waiting.is_turn_taken = false;
+        if holds_lock {
+            self.pending_iqs.is_locked = false;
         }
         let Some(reply) = reply else { return };
         match origin {
-            Origin::Client(index) => self.reply(index, &reply, effects),
-            Origin::Operator => self.waiting.answer_ask(&reply, effects),
-            Origin::Server
+            RequestOrigin::Client(index) => self.reply(index, &reply, effects),
+            RequestOrigin::Operator => self.pending_iqs.respond_to_operator(&reply, effects),
+            RequestOrigin::Server
                 if reply.is_error() && reply.to().is_some_and(|to| to.as_str() == self.jid.as_str()) =>
             {
-                self.tell_of_refusal(&reply, effects);
+                self.notify_rejection(&reply, effects);
             }
-            Origin::Other | Origin::Component | Origin::Server => self.route(reply, effects),
+            RequestOrigin::Other | RequestOrigin::Component | RequestOrigin::Server => {
+                self.route(reply, effects)
+            }
         }
     }
 }
 
-fn request(now: Now, origin: Origin, stanza: &Stanza) -> Option<Request<'_>> {
+fn request(now: Now, origin: RequestOrigin, stanza: &Stanza) -> Option<IqRequest<'_>> {
     let (payload, from) = (stanza.payload()?, stanza.from()?);
     let to_domain = stanza.to().unwrap_or(from).domain();
-    Some(Request { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
+    Some(IqRequest { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
 }
 
 /// True for the answer to a request that an operator has sent in the name of an account or a host.
 pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {
-    stanza.kind() == Kind::Iq
+    stanza.kind() == StanzaKind::Iq
         && matches!(stanza.iq_type(), IqType::Result | IqType::Error)
-        && stanza.id().is_some_and(|id| id.starts_with(OPERATOR))
+        && stanza.id().is_some_and(|id| id.starts_with(OPERATOR_ID_PREFIX))
 }
 
 /// Refuses a `set` for data that can only be read.
-pub(crate) fn only_get(request: &Request<'_>) -> Result<(), Condition> {
-    if request.kind == IqType::Get { Ok(()) } else { Err(Condition::NotAllowed) }
+pub(crate) fn require_get(request: &IqRequest<'_>) -> Result<(), StanzaCondition> {
+    if request.kind == IqType::Get { Ok(()) } else { Err(StanzaCondition::NotAllowed) }
 }

@@ -1,48 +1,48 @@
 //! What a listener of accounts is, and how an account calls all of them.
 
-use super::fact::{Fact, Gate};
-use super::feature::{Asked, Feature};
-use super::iq::{Answer, Request};
-use super::received::{Received, Step};
-use super::{Account, User};
+use super::fact::{AccountFact, FilterStage};
+use super::feature::{IqTarget, ProtocolFeature};
+use super::iq::{HandlerResult, IqRequest};
+use super::received::{FilterStep, ReceivedStanza};
+use super::{AccountView, User};
 use crate::Hosts;
 use crate::listeners::each_of_account as each;
-use crate::protocol::subscriptions::Subscription;
-use crate::state::{States, Verdict, is_named, timer_of};
-use crate::transfer::{Stage, Taken};
+use crate::protocol::subscriptions::RoomSubscription;
+use crate::state::{FilterVerdict, ListenerStates, matches_record_name, split_timer_token};
+use crate::transfer::{ExportStage, ImportResult};
 use std::any::TypeId;
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, Effects, Now, Outcome, Record};
-use stentor_transfer::Piece;
+use stentor_engine::{Collection, Effects, ForwardOutcome, Now, StoredRecord};
+use stentor_transfer::TransferRecord;
 use stentor_xmpp::{Jid, Stanza};
 
 /// A feature of accounts. A value of the type is its state for one account.
-pub(crate) trait Listener: Default + Send + 'static {
+pub(crate) trait AccountListener: Default + Send + 'static {
     /// Its specifications, for service discovery and the manual.
-    const FEATURES: &[Feature] = &[];
+    const FEATURES: &[ProtocolFeature] = &[];
     /// The names of its records in the collection `state`, which arrive with the account.
-    const RECORDS: &[(&str, Recover<Self>)] = &[];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[];
     /// Its own collections, for an export.
-    const EXPORTED: &[Stage] = &[];
+    const EXPORTED: &[ExportStage] = &[];
     /// True if its state stays when the account's data is erased.
     const OUTLIVES_ACCOUNT: bool = false;
 
     /// Something has happened. Mark it `#[inline]`, as `judge`: a fact that it ignores then costs no call.
-    fn hear(_: &mut Account<'_, Self>, _: Fact<'_>) {}
+    fn on_fact(_: &mut AccountView<'_, Self>, _: AccountFact<'_>) {}
 
     /// May take or refuse a received stanza. The first listener that does so counts.
-    fn judge(_: &mut Account<'_, Self>, _: Gate, _: &Stanza) -> Step {
-        Step::Continue
+    fn filter_incoming(_: &mut AccountView<'_, Self>, _: FilterStage, _: &Stanza) -> FilterStep {
+        FilterStep::Continue
     }
 
     /// May change or refuse a client's message, or let it wait. The message is no repeat, and has passed the guards.
     ///
     /// With `may_repeat`, there is no room for an error: if the message is refused, its client sends it again.
-    fn vet(_: &mut Account<'_, Self>, _: &mut Stanza, _may_repeat: bool) -> Verdict {
-        Verdict::Pass
+    fn filter_outgoing(_: &mut AccountView<'_, Self>, _: &mut Stanza, _may_repeat: bool) -> FilterVerdict {
+        FilterVerdict::Pass
     }
 
-    /// True while a stanza of this sender has to wait: after [`Verdict::Wait`], or [`Outcome::Waiting`] from `judge`.
+    /// True while a stanza of this sender has to wait: after [`FilterVerdict::Wait`], or [`ForwardOutcome::Deferred`] from `judge`.
     fn waits_for(&self, _sender: &Jid) -> bool {
         false
     }
@@ -53,38 +53,42 @@ pub(crate) trait Listener: Default + Send + 'static {
     }
 
     /// The account's subscriptions to rooms, if it keeps them.
-    fn subscriptions(&self) -> Option<&Subscriptions> {
+    fn subscriptions(&self) -> Option<&RoomSubscriptions> {
         None
     }
 
     /// May change what a client sends: a message, available presence, or an IQ to another entity.
-    fn amend(_: &mut Account<'_, Self>, _client: usize, _: &mut Stanza) {}
+    fn rewrite_outgoing(_: &mut AccountView<'_, Self>, _client: usize, _: &mut Stanza) {}
 
     /// May answer a request, in place of later listeners and the core.
-    fn answer(_: &mut Account<'_, Self>, _: Asked, _: &Request<'_>) -> Option<Answer> {
+    fn handle_iq(_: &mut AccountView<'_, Self>, _: IqTarget, _: &IqRequest<'_>) -> Option<HandlerResult> {
         None
     }
 
     /// Its timer with this number has run out.
-    fn go_on(_: &mut Account<'_, Self>, _timer: u64) {}
+    fn on_timer(_: &mut AccountView<'_, Self>, _timer: u64) {}
 
     /// May store an imported piece. The notes are for the operator.
-    fn import(_: &mut Account<'_, Self>, _: &Piece, _notes: &mut Vec<String>) -> Option<Taken> {
+    fn import(
+        _: &mut AccountView<'_, Self>,
+        _: &TransferRecord,
+        _notes: &mut Vec<String>,
+    ) -> Option<ImportResult> {
         None
     }
 
     /// The pieces in a record of `state`, if that is one of its own.
-    fn export(_: &Record) -> Vec<Piece> {
+    fn export(_: &StoredRecord) -> Vec<TransferRecord> {
         Vec::new()
     }
 
-    /// True if it wants [`Fact::Missed`] from the accounts of this domain. That costs a watch of their messages.
-    fn minds_absence(_: &Hosts, _domain: &str) -> bool {
+    /// True if it wants [`AccountFact::Missed`] from the accounts of this domain. That costs a watch of their messages.
+    fn watches_absence(_: &Hosts, _domain: &str) -> bool {
         false
     }
 
     /// The clients that it can wake.
-    fn wakeable(&self) -> Vec<Wakeable<'_>> {
+    fn wakeable(&self) -> Vec<WakeableClient<'_>> {
         Vec::new()
     }
 
@@ -100,37 +104,37 @@ pub(crate) trait Listener: Default + Send + 'static {
 }
 
 /// Subscriptions by the addresses of their rooms.
-pub(crate) type Subscriptions = BTreeMap<Box<str>, Subscription>;
+pub(crate) type RoomSubscriptions = BTreeMap<Box<str>, RoomSubscription>;
 
 /// Restores a listener's state from the value of a record.
-pub(crate) type Recover<L> = fn(&mut L, &[u8]);
+pub(crate) type ListenerRecoverFn<L> = fn(&mut L, &[u8]);
 
 /// A client that a service can wake.
-pub(crate) struct Wakeable<'a> {
+pub(crate) struct WakeableClient<'a> {
     pub client: &'a str,
     pub service: &'a str,
     /// True if the service has refused for so long that the stream does not wait for the client.
-    pub is_off: bool,
+    pub is_disabled: bool,
     /// When it was woken, in milliseconds since 1970 UTC. `None` if it has come back since.
-    pub woken: Option<u64>,
+    pub woken_at: Option<u64>,
     /// The condition, if the service's last answer was an error.
-    pub trouble: Option<&'a str>,
+    pub last_error: Option<&'a str>,
 }
 
 /// The place of a listener in the list, from 1.
-pub(super) fn place_of<Meant: Listener>() -> u64 {
-    let mut place = 0;
+pub(super) fn listener_index<Meant: AccountListener>() -> u64 {
+    let mut index = 0;
     each!(L => {
-        place += 1;
+        index += 1;
         if TypeId::of::<L>() == TypeId::of::<Meant>() {
-            return place;
+            return index;
         }
     });
-    place
+    index
 }
 
 /// The specifications of all listeners.
-pub(crate) fn features() -> Vec<&'static Feature> {
+pub(crate) fn features() -> Vec<&'static ProtocolFeature> {
     let mut all = Vec::new();
     each!(L => all.extend(L::FEATURES));
     all
@@ -138,33 +142,38 @@ pub(crate) fn features() -> Vec<&'static Feature> {
 
 impl User {
     /// Tells all listeners a fact.
-    pub(crate) fn tell(&mut self, now: Now, fact: Fact<'_>, effects: &mut Effects) {
-        each!(L => L::hear(&mut Account::new(self, now, effects), fact));
+    pub(crate) fn emit(&mut self, now: Now, fact: AccountFact<'_>, effects: &mut Effects) {
+        each!(L => L::on_fact(&mut AccountView::new(self, now, effects), fact));
     }
 
     /// Lets the listeners judge a stanza, until one decides.
-    pub(super) fn judge(&mut self, gate: Gate, received: Received<'_>, effects: &mut Effects) -> Step {
-        each!(L => if let done @ Step::Done(_) = L::judge(&mut Account::new(self, received.now, effects), gate, received.stanza) {
-            if matches!(done, Step::Done(Outcome::Waiting)) {
-                self.parked.begin(received.stanza);
+    pub(super) fn filter_incoming(
+        &mut self,
+        stage: FilterStage,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        each!(L => if let done @ FilterStep::Done(_) = L::filter_incoming(&mut AccountView::new(self, received.now, effects), stage, received.stanza) {
+            if matches!(done, FilterStep::Done(ForwardOutcome::Deferred)) {
+                self.parked.park(received.stanza);
             }
             return done;
         });
-        Step::Continue
+        FilterStep::Continue
     }
 
     /// Lets the listeners vet a message, until one stops it.
-    pub(super) fn vet(
+    pub(super) fn filter_outgoing(
         &mut self,
         now: Now,
         message: &mut Stanza,
-        may_repeat: bool,
+        may_retry: bool,
         effects: &mut Effects,
-    ) -> Verdict {
-        let mut passed = Verdict::Pass;
-        each!(L => match L::vet(&mut Account::new(self, now, effects), message, may_repeat) {
-            Verdict::Pass => {}
-            Verdict::Changed => passed = Verdict::Changed,
+    ) -> FilterVerdict {
+        let mut passed = FilterVerdict::Pass;
+        each!(L => match L::filter_outgoing(&mut AccountView::new(self, now, effects), message, may_retry) {
+            FilterVerdict::Pass => {}
+            FilterVerdict::Changed => passed = FilterVerdict::Changed,
             stopped => return stopped,
         });
         passed
@@ -176,35 +185,41 @@ impl User {
         waits
     }
 
-    pub(super) fn amend(&mut self, now: Now, client: usize, stanza: &mut Stanza, effects: &mut Effects) {
-        each!(L => L::amend(&mut Account::new(self, now, effects), client, stanza));
+    pub(super) fn rewrite_outgoing(
+        &mut self,
+        now: Now,
+        client: usize,
+        stanza: &mut Stanza,
+        effects: &mut Effects,
+    ) {
+        each!(L => L::rewrite_outgoing(&mut AccountView::new(self, now, effects), client, stanza));
     }
 
     /// The answer of the first listener behind this place that has one. Nobody listens at a domain that is not served.
-    pub(super) fn ask_listeners(
+    pub(super) fn dispatch_to_listeners(
         &mut self,
-        behind: u64,
-        asked: Asked,
-        request: &Request<'_>,
+        after_index: u64,
+        target: IqTarget,
+        request: &IqRequest<'_>,
         effects: &mut Effects,
-    ) -> Option<Answer> {
+    ) -> Option<HandlerResult> {
         self.host.as_ref()?;
-        each!(L => if place_of::<L>() > behind
-            && let Some(answer) = L::answer(&mut Account::new(self, request.now, effects), asked, request)
+        each!(L => if listener_index::<L>() > after_index
+            && let Some(handler_result) = L::handle_iq(&mut AccountView::new(self, request.now, effects), target, request)
         {
-            return Some(answer);
+            return Some(handler_result);
         });
         None
     }
 
     /// A timer has run out that is not the core's.
-    pub(super) fn wake_listener(&mut self, now: Now, token: u64, effects: &mut Effects) {
-        let (place, timer) = timer_of(token);
-        each!(L => if place == place_of::<L>() { L::go_on(&mut Account::new(self, now, effects), timer) });
+    pub(super) fn on_listener_timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        let (index, timer) = split_timer_token(token);
+        each!(L => if index == listener_index::<L>() { L::on_timer(&mut AccountView::new(self, now, effects), timer) });
     }
 
-    pub(super) fn recover_listeners(&mut self, record: &Record) {
-        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| is_named(&record.key, name)) {
+    pub(super) fn recover_listeners(&mut self, record: &StoredRecord) {
+        each!(L => if let Some((_, recover)) = L::RECORDS.iter().find(|(name, _)| matches_record_name(&record.key, name)) {
             recover(self.listeners.entry(), &record.value);
         });
     }
@@ -217,24 +232,24 @@ impl User {
     pub(super) fn import_by_listener(
         &mut self,
         now: Now,
-        piece: &Piece,
+        record: &TransferRecord,
         notes: &mut Vec<String>,
         effects: &mut Effects,
-    ) -> Taken {
-        each!(L => if let Some(taken) = L::import(&mut Account::new(self, now, effects), piece, notes) {
-            return taken;
+    ) -> ImportResult {
+        each!(L => if let Some(import_result) = L::import(&mut AccountView::new(self, now, effects), record, notes) {
+            return import_result;
         });
         Err("an account has no such data".to_owned())
     }
 
-    pub(super) fn is_absence_minded(&self) -> bool {
+    pub(super) fn is_absence_watched(&self) -> bool {
         let mut is_minded = false;
-        each!(L => is_minded |= L::minds_absence(&self.hosts, self.jid.domain()));
+        each!(L => is_minded |= L::watches_absence(&self.hosts, self.jid.domain()));
         is_minded
     }
 
-    pub(crate) fn others(&self) -> Others<'_> {
-        Others(&self.listeners)
+    pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
+        AllListeners(&self.listeners)
     }
 
     pub(super) fn are_listeners_idle(&self) -> bool {
@@ -246,11 +261,11 @@ impl User {
 
 /// The knowledge of all listeners of an account together.
 #[derive(Clone, Copy)]
-pub(crate) struct Others<'a>(&'a States);
+pub(crate) struct AllListeners<'a>(&'a ListenerStates);
 
-impl<'a> Others<'a> {
+impl<'a> AllListeners<'a> {
     /// The clients that a listener can wake.
-    pub(crate) fn wakeable(self) -> Vec<Wakeable<'a>> {
+    pub(crate) fn wakeable(self) -> Vec<WakeableClient<'a>> {
         let mut all = Vec::new();
         each!(L => all.extend(self.0.get().into_iter().flat_map(L::wakeable)));
         all
@@ -264,7 +279,7 @@ impl<'a> Others<'a> {
     }
 
     /// The account's subscriptions to rooms.
-    pub(crate) fn subscriptions(self) -> &'a Subscriptions {
+    pub(crate) fn subscriptions(self) -> &'a RoomSubscriptions {
         let mut found = None;
         each!(L => found = found.or_else(|| self.0.get().and_then(L::subscriptions)));
         found.unwrap_or(const { &BTreeMap::new() })

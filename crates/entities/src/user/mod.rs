@@ -1,18 +1,17 @@
 //! A user: an account with its roster, its log, and its connected resources.
 //!
 //! [`sent`] handles the stanzas of its sessions, and decides where each goes. A stanza that must be kept is sent by
-//! [`Mail`], others directly. [`received`] handles the stanzas of others. It decides by RFC 6121 8.5, and
+//! [`ReliableDelivery`], others directly. [`received`] handles the stanzas of others. It decides by RFC 6121 8.5, and
 //! passes them to the inbox in [`messages`] if they must be kept, or else directly to resources. [`sessions`] handles
-//! attachments. Listeners hear each [`Fact`] through an [`Account`]. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
+//! attachments. Listeners hear each [`AccountFact`] through an [`AccountView`]. Each subject has a folder, which others use only through its `mod.rs`. Each specification has a file of
 //! its own.
 
 mod account;
-mod chores;
+mod admin_tasks;
 mod contacts;
 mod fact;
 mod feature;
 mod features;
-mod foreign;
 mod iq;
 mod listener;
 mod load;
@@ -21,6 +20,7 @@ mod notices;
 mod pacing;
 mod parking;
 mod received;
+mod remote;
 mod rooms;
 mod sent;
 mod services;
@@ -29,46 +29,56 @@ mod timer;
 mod view;
 mod xep_0227_transfer;
 
-use crate::archive::{Expiry, Ids};
-use crate::mail::{Mail, Settled};
-use crate::seldom::Seldom;
-use crate::state::{Parked, Questions, States};
-use crate::{Hosts, Profile};
-use account::{Disabled, Existing, PasswordChange};
-use contacts::{Blocked, Expected, Gone, Online, Owed, Roster};
-use iq::{Waiting, Waits};
-use load::Over;
-use messages::{Inbox, Preferences, Uncopied};
-use pacing::Paced;
-use rooms::Rooms;
-use sessions::Gathering;
+use crate::archive::{ArchiveExpiry, ArchiveIdCipher};
+use crate::delivery::{ReliableDelivery, SettledEntry};
+use crate::lazy_box::LazyBox;
+use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
+use crate::{HostProfile, Hosts};
+use account::{AccountMetadata, DisabledRecord, PasswordChange};
+use contacts::{Blocklist, OnlineRecords, PendingPresenceResync, PreauthTokens, RecentUnavailable, Roster};
+use iq::{PendingIqs, SuspendedIq};
+use load::EndedStream;
+use messages::{ArchivePreferences, Inbox, UncopiedMessages};
+use pacing::BackpressureState;
+use rooms::UserRoomState;
+use sessions::ReattachState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_engine::{self as engine, Attach, Collection, Effects, Entity, Epoch, Event, FromSession, Key};
-use stentor_engine::{Now, Planted, Query, Retirement, Rows, SessionKey, StreamId, ToSession};
+use stentor_engine::{
+    self as engine, Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, SessionHandover,
+};
+use stentor_engine::{
+    InjectedBugs, Now, QueryResult, RetireReason, SessionKey, StoreQuery, StreamId, ToSession,
+};
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
-pub use account::{CREDENTIALS, DISABLED, GUEST, invitation_id, invitation_probe, invitation_uri};
-pub use account::{EXTERNAL, External, is_later, is_name_reserved, is_suspension, removed_name};
-pub(crate) use contacts::{Sharing, bare_presence, named_author};
-pub(crate) use fact::{Fact, Gate};
-pub(crate) use feature::Asked;
-pub use feature::Feature;
+pub use account::{
+    CREDENTIALS, DISABLED, GUEST_CREDENTIALS, invitation_id, invitation_probe, invitation_uri,
+};
+pub use account::{EXTERNAL, ExternalIdentity, is_later, is_name_reserved, is_suspension, removed_name};
+pub(crate) use contacts::{SharedContacts, bare_presence, named_author};
+pub(crate) use fact::{AccountFact, FilterStage};
+pub(crate) use feature::IqTarget;
+pub use feature::ProtocolFeature;
 pub(crate) use features::FEATURES;
-pub(crate) use foreign::changes_subscription;
-pub(crate) use iq::{Answer, Origin, Reply, Request, is_for_operator, only_get, with};
-pub(crate) use listener::{Listener, Recover, Subscriptions, Wakeable, features as listeners_features};
+pub(crate) use iq::{
+    HandlerResponse, HandlerResult, IqRequest, RequestOrigin, is_for_operator, require_get, respond_with,
+};
+pub(crate) use listener::{
+    AccountListener, ListenerRecoverFn, RoomSubscriptions, WakeableClient, features as listeners_features,
+};
 pub(crate) use messages::is_marker;
 pub(crate) use messages::{add_stanza_id, strip_forged, strip_own};
-pub(crate) use received::Step;
+pub(crate) use received::FilterStep;
+pub(crate) use remote::changes_subscription;
 pub(crate) use services::server_info;
-pub use services::{CallServer, CallServers, OPERATION_NODES, ROLE, STANDARD_NODES, Uploads};
-pub use sessions::RESTING;
+pub use services::{IceServer, IceServers, OPERATION_NODES, ROLE, STANDARD_NODES, UploadCleanup};
 pub(crate) use sessions::Resource;
-pub(crate) use view::{Account, after, ask, in_turn};
+pub use sessions::SUSPENDED;
+pub(crate) use view::{AccountView, and_then, exclusive, query_then};
 pub(crate) use xep_0227_transfer::EXPORTED;
-pub use xep_0227_transfer::credentials_in;
+pub use xep_0227_transfer::parse_credentials;
 
 /// Collections of a user's records, besides those of its mail.
 pub mod collection {
@@ -89,8 +99,8 @@ pub mod collection {
 }
 
 /// What continues when a question has its answer.
-enum Due {
-    Request(Box<Waits>),
+enum UserContinuation {
+    Request(Box<SuspendedIq>),
     /// The resource with this attachment catches up.
     Page(u64),
     /// Old entries are removed.
@@ -98,72 +108,72 @@ enum Due {
     /// Watched entries count as missed.
     Unacknowledged,
     /// The listener at this place goes on.
-    Listener(u64, view::Then),
+    Listener(u64, view::ListenerContinuation),
     Password(Box<PasswordChange>),
 }
 
 /// The user of a bare JID.
 #[derive(Debug)]
 pub struct User {
-    key: Key,
+    key: EntityKey,
     epoch: Epoch,
     jid: BareJid,
     hosts: Arc<Hosts>,
     /// The settings of its host. `None` if its domain is not served.
-    host: Option<Arc<Profile>>,
+    host: Option<Arc<HostProfile>>,
     /// True if its host is closed, or is not served.
     is_closed: bool,
     /// `None` if the account does not exist. Then everything is refused.
-    account: Option<Existing>,
+    account: Option<AccountMetadata>,
     /// An operator has disabled the account.
-    disabled: Option<Box<Disabled>>,
+    disabled: Option<Box<DisabledRecord>>,
     /// True if an operator has given the account a role (XEP-0133).
     has_role: bool,
     /// Set if the account was imported, or is being imported.
-    imported: Option<Box<crate::transfer::Imported>>,
+    imported: Option<Box<crate::transfer::ImportState>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
-    receipts: Option<Box<crate::submission::Latest>>,
+    receipts: Option<Box<crate::submission::RecentReceipts>>,
     roster: Roster,
     resources: Vec<Resource>,
     /// Set while sessions of the previous user are expected to attach.
-    gathering: Option<Box<Gathering>>,
+    reattach: Option<Box<ReattachState>>,
     /// Unknown sessions that were asked to attach.
-    strangers: Vec<SessionKey>,
+    unknown_sessions: Vec<SessionKey>,
     /// When it was loaded, on the monotonic clock, if the previous owner gave the slot away. Then contacts know
     /// everything that this owner sent.
-    given_at: Option<u64>,
-    online: Online,
+    handover_at: Option<u64>,
+    online: OnlineRecords,
     /// Resources that ended lately.
     ended: Vec<FullJid>,
-    owed: Owed,
-    gone: Gone,
-    expiry: Expiry,
+    pending_presence: PendingPresenceResync,
+    recent_unavailable: RecentUnavailable,
+    expiry: ArchiveExpiry,
     /// The last number given to an attachment.
-    attachments: u64,
-    mail: Mail,
-    paced: Seldom<Paced>,
-    parked: Seldom<Parked>,
+    last_attachment: u64,
+    delivery: ReliableDelivery,
+    backpressure: LazyBox<BackpressureState>,
+    parked: LazyBox<ParkedStanzas>,
     inbox: Inbox,
     /// Settled entries of received messages, which a later write removes from the log.
-    settled: Vec<Settled>,
+    settled: Vec<SettledEntry>,
     /// The key of the names that clients use for log entries.
-    ids: Ids,
+    ids: ArchiveIdCipher,
     /// The blocked addresses (XEP-0191).
-    blocked: Blocked,
+    blocklist: Blocklist,
     /// The account's choice of what is archived, if it has made one (XEP-0441).
-    preferences: Option<Box<Preferences>>,
-    uncopied: Seldom<Uncopied>,
+    preferences: Option<Box<ArchivePreferences>>,
+    uncopied: LazyBox<UncopiedMessages>,
     /// Tokens of people whom the user has invited (XEP-0379).
-    expected: Seldom<Expected>,
+    preauth_tokens: LazyBox<PreauthTokens>,
     is_settle_due: bool,
     is_sent_settle_due: bool,
     /// Streams that have ended.
-    streams: BTreeMap<StreamId, Over>,
-    questions: Questions<Due>,
+    streams: BTreeMap<StreamId, EndedStream>,
+    queries: PendingQueries<UserContinuation>,
     /// Requests that wait for their turn, or for their answer.
-    waiting: Seldom<Waiting>,
-    rooms: Rooms,
-    listeners: States,
+    pending_iqs: LazyBox<PendingIqs>,
+    rooms: UserRoomState,
+    listeners: ListenerStates,
     /// When the last resource ended, and its last status text (XEP-0012).
     last_activity: Option<(u64, Box<str>)>,
     /// The store could not be read, so the user decides nothing.
@@ -173,10 +183,10 @@ pub struct User {
 impl Entity for User {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let jid = key.jid().clone();
         let host = hosts.get(jid.domain()).cloned();
-        let mail = Mail::new(key.clone(), hosts.planted);
+        let delivery = ReliableDelivery::new(key.clone(), hosts.injected_bugs);
         let user = Self {
             is_closed: hosts.is_closed(jid.domain()),
             key,
@@ -191,32 +201,32 @@ impl Entity for User {
             receipts: None,
             roster: Roster::default(),
             resources: Vec::new(),
-            gathering: None,
-            given_at: None,
-            strangers: Vec::new(),
-            online: Online::default(),
+            reattach: None,
+            handover_at: None,
+            unknown_sessions: Vec::new(),
+            online: OnlineRecords::default(),
             ended: Vec::new(),
-            owed: Owed::default(),
-            gone: Gone::default(),
-            expiry: Expiry::default(),
-            attachments: 0,
-            mail,
-            paced: Seldom::default(),
-            parked: Seldom::default(),
+            pending_presence: PendingPresenceResync::default(),
+            recent_unavailable: RecentUnavailable::default(),
+            expiry: ArchiveExpiry::default(),
+            last_attachment: 0,
+            delivery,
+            backpressure: LazyBox::default(),
+            parked: LazyBox::default(),
             inbox: Inbox::default(),
             settled: Vec::new(),
-            ids: Ids::default(),
-            blocked: Blocked::default(),
+            ids: ArchiveIdCipher::default(),
+            blocklist: Blocklist::default(),
             preferences: None,
-            uncopied: Seldom::default(),
-            expected: Seldom::default(),
+            uncopied: LazyBox::default(),
+            preauth_tokens: LazyBox::default(),
             is_settle_due: false,
             is_sent_settle_due: false,
             streams: BTreeMap::new(),
-            questions: Questions::default(),
-            waiting: Seldom::default(),
-            rooms: Rooms::default(),
-            listeners: States::default(),
+            queries: PendingQueries::default(),
+            pending_iqs: LazyBox::default(),
+            rooms: UserRoomState::default(),
+            listeners: ListenerStates::default(),
             last_activity: None,
             is_unreadable: false,
         };
@@ -224,36 +234,36 @@ impl Entity for User {
         (user, queries)
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        self.load(now, rows, effects);
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        self.load(now, query_result, effects);
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.decline(event, effects);
+            return self.reject_unavailable(event, effects);
         }
-        if matches!(event, Event::MemberGone { .. }) {
-            self.doubt_seats(now, None, effects);
+        if matches!(event, EntityEvent::MemberLost { .. }) {
+            self.recheck_remote_rooms(now, None, effects);
         }
-        if let Some(event) = self.gather(now, event, effects) {
-            self.take_back_lost(now, effects);
-            self.take(now, event, effects);
+        if let Some(event) = self.defer_during_reattach(now, event, effects) {
+            self.notify_lost_resources(now, effects);
+            self.dispatch_event(now, event, effects);
         }
-        if !self.parked.is_empty() && self.gathering.is_none() {
+        if !self.parked.is_empty() && self.reattach.is_none() {
             self.unpark(now, effects);
         }
-        self.end_closed(now, effects);
-        self.answer_rooms(effects);
-        self.bounce_refused(now, effects);
+        self.end_sessions_if_closed(now, effects);
+        self.respond_to_room_pings(effects);
+        self.bounce_rejected(now, effects);
         self.end_overrun(now, effects);
-        self.watch_sleepers(now, effects);
-        self.tell(now, Fact::EventEnds { is_gathering: self.gathering.is_some() }, effects);
+        self.check_sleeping_clients(now, effects);
+        self.emit(now, AccountFact::EventEnd { is_reattaching: self.reattach.is_some() }, effects);
         self.watch_absence(now, effects);
-        self.settle_along(now, effects);
-        self.keep_pace(now, effects);
-        self.tend_journal(now, effects);
-        self.mail.record_lead(effects);
-        self.end_guest(now, effects);
+        self.settle_lazily(now, effects);
+        self.update_backpressure(now, effects);
+        self.maintain_journal(now, effects);
+        self.delivery.record_skew(effects);
+        self.remove_guest_if_done(now, effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -264,48 +274,48 @@ impl Entity for User {
 
     fn abandon(mut self, effects: &mut Effects) {
         for index in 0..self.resources.len() {
-            self.becomes_unavailable(Now::default(), index, None, effects);
+            self.on_unavailable(Now::default(), index, None, effects);
         }
         for session in self.resources.iter().filter_map(|resource| resource.session) {
-            effects.session(session, ToSession::End(StreamCondition::InternalServerError.into()));
+            effects.send_to_session(session, ToSession::End(StreamCondition::InternalServerError.into()));
         }
-        self.waiting.give_up(effects);
-        self.decline_parked(effects);
-        for event in self.gathering.into_iter().flat_map(|gathering| gathering.deferred) {
-            if let Event::Command(ask, _) = event {
-                effects.reply(ask, engine::Reply::Failed);
+        self.pending_iqs.fail_all(effects);
+        self.reject_parked(effects);
+        for event in self.reattach.into_iter().flat_map(|reattach| reattach.deferred) {
+            if let EntityEvent::Command(request_id, _) = event {
+                effects.reply(request_id, engine::CommandReply::Failed);
             }
         }
     }
 
-    fn hand_over(mut self, effects: &mut Effects) -> Vec<Event> {
-        self.decline_parked(effects);
-        self.left(effects)
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
+        self.reject_parked(effects);
+        self.into_takeover_events(effects)
     }
 
-    fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
-        self.release_paced(now, effects);
-        self.decline_parked(effects);
+    fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
+        self.release_backpressure(now, effects);
+        self.reject_parked(effects);
         self.confirm_all(effects);
-        self.record_told(now, effects);
-        self.tell(now, Fact::Retiring, effects);
-        self.record_resting(now, effects);
+        self.record_notified(now, effects);
+        self.emit(now, AccountFact::Retiring, effects);
+        self.store_suspended(now, effects);
         self.write_settled(now, effects);
-        self.resend_all(now, effects);
+        self.flush_resyncs(now, effects);
     }
 
     fn is_idle(&self) -> bool {
         self.resources.is_empty()
-            && self.gathering.is_none()
+            && self.reattach.is_none()
             && self.parked.is_empty()
-            && self.mail.is_quiet()
+            && self.delivery.is_idle()
             && self.online.is_empty()
-            && self.owed.is_empty()
+            && self.pending_presence.is_empty()
             && self.are_listeners_idle()
             && self.settled.is_empty()
             && self.inbox.unrecorded() == 0
             && !self.inbox.absence.is_watching
-            && self.mail.settled() == 0
+            && self.delivery.settled_count() == 0
             && FEATURES.iter().all(|feature| (feature.is_idle)(self))
     }
 
@@ -314,55 +324,63 @@ impl Entity for User {
         self.account.is_none() && (self.host.is_none() || self.jid.local().is_some())
     }
 
-    fn streams(&self) -> Vec<(Option<SessionKey>, Attach)> {
-        self.resources.iter().filter_map(|resource| resource.managed(|| self.taken_in_log())).collect()
+    fn streams(&self) -> Vec<(Option<SessionKey>, SessionHandover)> {
+        self.resources.iter().filter_map(|resource| resource.handover(|| self.delivered_in_log())).collect()
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl User {
     /// True if the host stores what its accounts send and get.
-    fn keeps(&self) -> bool {
+    fn stores_messages(&self) -> bool {
         self.host.as_ref().is_some_and(|host| host.keep)
     }
 
     /// Continues with what the store has read.
-    fn rows(&mut self, now: Now, token: u64, rows: Vec<Rows>, effects: &mut Effects) {
-        match (self.questions.answered(token), &rows[..]) {
-            (Some(Due::Request(waits)), _) => self.request_goes_on(now, *waits, rows, effects),
-            (Some(Due::Page(attachment)), [Rows::Log(rows)]) => self.page(attachment, Some(rows), effects),
-            (Some(Due::Page(attachment)), _) => self.page_failed(attachment, effects),
-            (Some(Due::Expired), _) => self.remove_expired(&rows, effects),
-            (Some(Due::Unacknowledged), _) => self.miss_unacknowledged(now, &rows, effects),
-            (Some(Due::Listener(_, then)), _) => then(self, now, rows, effects),
-            (Some(Due::Password(_)) | None, _) => {}
+    fn on_rows(&mut self, now: Now, token: u64, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        match (self.queries.complete(token), &query_result[..]) {
+            (Some(UserContinuation::Request(waits)), _) => {
+                self.resume_request(now, *waits, query_result, effects)
+            }
+            (Some(UserContinuation::Page(attachment)), [QueryResult::Log(query_result)]) => {
+                self.on_page(attachment, Some(query_result), effects)
+            }
+            (Some(UserContinuation::Page(attachment)), _) => self.on_page_failed(attachment, effects),
+            (Some(UserContinuation::Expired), _) => self.remove_expired(&query_result, effects),
+            (Some(UserContinuation::Unacknowledged), _) => self.report_missed(now, &query_result, effects),
+            (Some(UserContinuation::Listener(_, then)), _) => then(self, now, query_result, effects),
+            (Some(UserContinuation::Password(_)) | None, _) => {}
         }
     }
 
-    fn take(&mut self, now: Now, event: Event, effects: &mut Effects) {
-        let Some(event) = self.pass_parked(event, effects) else { return };
+    fn dispatch_event(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
+        let Some(event) = self.pass_or_park(event, effects) else { return };
         match event {
-            Event::Session(session, FromSession::Request { attachment }) if self.must_wait() => {
-                self.withhold_answer(session, attachment);
+            EntityEvent::Session(session, FromSession::AckRequest { attachment })
+                if self.needs_backpressure() =>
+            {
+                self.withhold_ack(session, attachment);
             }
-            Event::Session(session, event) => self.session(now, session, event, effects),
-            Event::Forward(forward) => self.forwarded(now, forward, effects),
-            Event::Confirm(confirm) => self.confirmed(now, confirm, effects),
-            Event::Relay(stanza) => {
-                self.received(now, stanza, false, effects);
+            EntityEvent::Session(session, event) => self.on_session_event(now, session, event, effects),
+            EntityEvent::Forward(forward) => self.on_forward(now, forward, effects),
+            EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
+            EntityEvent::Relay(stanza) => {
+                self.receive(now, stanza, false, effects);
             }
-            Event::Rows(token, rows) => self.rows(now, token, rows, effects),
-            Event::Timer(token) => self.timer(now, token, effects),
-            Event::Derived(token, credentials) => self.derived(now, token, credentials, effects),
-            Event::Command(ask, command) => self.command(now, ask, command, effects),
-            Event::MemberGone { member, gave } => {
-                self.doubt_stays(gave);
-                self.member_gone(now, member, gave, effects);
+            EntityEvent::Rows(token, rows) => self.on_rows(now, token, rows, effects),
+            EntityEvent::Timer(token) => self.on_timer(now, token, effects),
+            EntityEvent::KeysDerived(token, credentials) => {
+                self.on_keys_derived(now, token, credentials, effects)
             }
-            Event::TakenOver(_) | Event::Gathered | Event::Peer(_) => {}
+            EntityEvent::Command(request_id, command) => self.on_command(now, request_id, command, effects),
+            EntityEvent::MemberLost { member, was_previous_owner } => {
+                self.recheck_occupant_sessions(was_previous_owner);
+                self.on_member_lost(now, member, was_previous_owner, effects);
+            }
+            EntityEvent::TakenOver(_) | EntityEvent::ReattachComplete | EntityEvent::Peer(_) => {}
         }
     }
 }

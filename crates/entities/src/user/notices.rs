@@ -8,7 +8,7 @@ use stentor_xmpp::{MessageType, Stanza, ns};
 impl User {
     /// Tells the account's available clients of a limit that was reached, if there is no request to refuse. Without such
     /// a client, the operator is told.
-    pub(super) fn tell_of_limit(&self, text: &str, effects: &mut Effects) {
+    pub(super) fn notify_limit(&self, text: &str, effects: &mut Effects) {
         if self.resources.iter().all(|resource| resource.priority().is_none_or(|priority| priority < 0)) {
             return effects.limit_reached(text);
         }
@@ -19,9 +19,9 @@ impl User {
 
     /// A request that the server made for the account was refused, so no client waits for the error. An error with a
     /// text names a limit.
-    pub(super) fn tell_of_refusal(&self, reply: &Stanza, effects: &mut Effects) {
+    pub(super) fn notify_rejection(&self, reply: &Stanza, effects: &mut Effects) {
         if let Some(text) = reply.error().and_then(|error| error.text) {
-            self.tell_of_limit(&format!("The server could not update your account. {text}"), effects);
+            self.notify_limit(&format!("The server could not update your account. {text}"), effects);
         }
     }
 }

@@ -4,8 +4,8 @@
 //! withholds its confirmations, and its answers to `<r/>`, which confirm too.
 
 use super::User;
-use super::timer::Timer;
-use crate::seldom::Empty;
+use super::timer::UserTimer;
+use crate::lazy_box::ConstEmpty;
 use stentor_engine::{Effects, FromSession, Now, SessionKey};
 
 /// Milliseconds for which a session is held back at a time. It reads no pings and acknowledgements meanwhile, so it
@@ -15,61 +15,61 @@ const PAUSE_MAX: u64 = 3_000;
 const REQUESTS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
-pub(super) struct Paced {
+pub(super) struct BackpressureState {
     is_withholding: bool,
-    is_timed: bool,
+    is_timer_set: bool,
     /// The session and the attachment of each `<r/>` that waits.
     requests: Vec<(SessionKey, u64)>,
 }
 
-impl Empty for Paced {
-    const EMPTY: &'static Self = &Self { is_withholding: false, is_timed: false, requests: Vec::new() };
+impl ConstEmpty for BackpressureState {
+    const EMPTY: &'static Self = &Self { is_withholding: false, is_timer_set: false, requests: Vec::new() };
 }
 
 impl User {
     /// True if sessions should get no confirmation at the moment.
-    pub(super) fn must_wait(&self) -> bool {
-        self.mail.is_crowded(&self.hosts.limits) && self.paced.requests.len() < REQUESTS_MAX
+    pub(super) fn needs_backpressure(&self) -> bool {
+        self.delivery.is_congested(&self.hosts.limits) && self.backpressure.requests.len() < REQUESTS_MAX
     }
 
     /// Withholds a confirmation that is due.
     pub(super) fn withhold_confirmation(&mut self) {
-        self.paced.is_withholding = true;
+        self.backpressure.is_withholding = true;
     }
 
     /// Withholds the answer to an `<r/>`.
-    pub(super) fn withhold_answer(&mut self, session: SessionKey, attachment: u64) {
-        self.paced.requests.push((session, attachment));
+    pub(super) fn withhold_ack(&mut self, session: SessionKey, attachment: u64) {
+        self.backpressure.requests.push((session, attachment));
         self.withhold_confirmation();
     }
 
     /// Lets the sessions go on if there is room again. Called at the end of each event.
-    pub(super) fn keep_pace(&mut self, now: Now, effects: &mut Effects) {
-        if !self.paced.is_withholding {
+    pub(super) fn update_backpressure(&mut self, now: Now, effects: &mut Effects) {
+        if !self.backpressure.is_withholding {
             return;
         }
-        if !self.must_wait() {
-            self.release_paced(now, effects);
-        } else if !std::mem::replace(&mut self.paced.is_timed, true) {
-            Timer::Pace.set(PAUSE_MAX, effects);
+        if !self.needs_backpressure() {
+            self.release_backpressure(now, effects);
+        } else if !std::mem::replace(&mut self.backpressure.is_timer_set, true) {
+            UserTimer::Pace.set(PAUSE_MAX, effects);
         }
     }
 
-    /// The timer [`Timer::Pace`] has run out.
-    pub(super) fn pause_ends(&mut self, now: Now, effects: &mut Effects) {
-        self.paced.is_timed = false;
-        self.release_paced(now, effects);
+    /// The timer [`UserTimer::Pace`] has run out.
+    pub(super) fn on_pace_timer(&mut self, now: Now, effects: &mut Effects) {
+        self.backpressure.is_timer_set = false;
+        self.release_backpressure(now, effects);
     }
 
     /// Sends everything that was withheld.
-    pub(super) fn release_paced(&mut self, now: Now, effects: &mut Effects) {
-        if !self.paced.is_withholding {
+    pub(super) fn release_backpressure(&mut self, now: Now, effects: &mut Effects) {
+        if !self.backpressure.is_withholding {
             return;
         }
-        self.paced.is_withholding = false;
-        for (session, attachment) in std::mem::take(&mut self.paced.requests) {
+        self.backpressure.is_withholding = false;
+        for (session, attachment) in std::mem::take(&mut self.backpressure.requests) {
             if self.resources.iter().any(|it| (it.session, it.attachment) == (Some(session), attachment)) {
-                self.session(now, session, FromSession::Request { attachment }, effects);
+                self.on_session_event(now, session, FromSession::AckRequest { attachment }, effects);
             }
         }
         self.confirm_all(effects);
@@ -79,8 +79,8 @@ impl User {
     /// to the next user only if none is unconfirmed.
     pub(super) fn confirm_all(&mut self, effects: &mut Effects) {
         for index in 0..self.resources.len() {
-            if self.resources.get(index).is_some_and(|resource| resource.untold.0 > 0) {
-                self.tell_handled(index, true, effects);
+            if self.resources.get(index).is_some_and(|resource| resource.unconfirmed.0 > 0) {
+                self.confirm_handled(index, true, effects);
             }
         }
     }

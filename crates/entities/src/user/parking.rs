@@ -1,9 +1,9 @@
-//! Lets the stanzas of one sender [wait](crate::state::Parked) for a listener, and decides them afterwards.
+//! Lets the stanzas of one sender [wait](crate::state::ParkedStanzas) for a listener, and decides them afterwards.
 
 use super::User;
-use crate::state::Client;
-use stentor_engine::{Effects, Event, FromSession, Now};
-use stentor_xmpp::{Condition, Stanza, StanzaError};
+use crate::state::ParkedClient;
+use stentor_engine::{Effects, EntityEvent, FromSession, Now};
+use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
 
 impl User {
     /// The last stanza of this resource waits, and counts as not handled.
@@ -14,30 +14,34 @@ impl User {
             (management.is_some(), management.as_ref().is_some_and(|it| it.is_resumable));
         resource.handled = number.saturating_sub(1);
         if let Some(session) = resource.session {
-            self.parked.begin_for(Client { session, attachment, is_managed, is_resumable }, number, stanza);
+            self.parked.park_for_client(
+                ParkedClient { session, attachment, is_managed, is_resumable },
+                number,
+                stanza,
+            );
         }
     }
 
     /// Returns the event, unless it waits behind an earlier one. The end of a stream waits too, since programs send a
     /// message and leave at once.
-    pub(super) fn pass_parked(&mut self, event: Event, effects: &mut Effects) -> Option<Event> {
+    pub(super) fn pass_or_park(&mut self, event: EntityEvent, effects: &mut Effects) -> Option<EntityEvent> {
         if self.parked.is_empty() {
             return Some(event);
         }
-        if let Event::Session(session, FromSession::Detached { .. }) = &event {
+        if let EntityEvent::Session(session, FromSession::Detached { .. }) = &event {
             let leaving = self
                 .resources
                 .iter_mut()
                 .filter(|it| it.session == Some(*session) && it.management.is_none());
             leaving.for_each(|resource| resource.is_leaving = true);
         }
-        self.parked.pass(event, &self.hosts, effects)
+        self.parked.pass_or_park(event, &self.hosts, effects)
     }
 
     /// Declines the stanzas of others that wait, since the user ends or moves.
-    pub(super) fn decline_parked(&mut self, effects: &mut Effects) {
+    pub(super) fn reject_parked(&mut self, effects: &mut Effects) {
         if !self.parked.is_empty() {
-            self.parked.decline(&self.hosts, effects);
+            self.parked.reject(&self.hosts, effects);
         }
     }
 
@@ -48,20 +52,24 @@ impl User {
             else {
                 continue;
             };
-            let is_there = |it: Client| {
+            let is_there = |it: ParkedClient| {
                 self.resources.iter().any(|r| (r.session, r.attachment) == (Some(it.session), it.attachment))
             };
             match line.client.filter(|client| !is_there(*client)) {
-                None => line.events.into_iter().for_each(|event| self.take(now, event, effects)),
+                None => line.events.into_iter().for_each(|event| self.dispatch_event(now, event, effects)),
                 // The client knows that they were not handled.
                 Some(client) if client.is_managed || self.is_removed() => {}
                 Some(_) => {
-                    let error = StanzaError::new(Condition::ResourceConstraint)
+                    let error = StanzaError::new(StanzaCondition::ResourceConstraint)
                         .with_text("The stream ended before the message was checked.");
                     for event in line.events {
-                        let Event::Session(_, FromSession::Inbound { stanzas, .. }) = event else { continue };
-                        for stanza in stanzas.into_iter().filter(|it| self.stores(it)).collect::<Vec<_>>() {
-                            self.refuse_kept(
+                        let EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) = event else {
+                            continue;
+                        };
+                        for stanza in
+                            stanzas.into_iter().filter(|it| self.should_store(it)).collect::<Vec<_>>()
+                        {
+                            self.reject_reliable(
                                 now,
                                 None,
                                 &stanza.with_from(sender.clone()),

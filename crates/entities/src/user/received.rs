@@ -1,342 +1,388 @@
-//! Stanzas from other entities. Each passes through [`STEPS`] until one takes it. RFC 6121 8.5 decides what happens
+//! Stanzas from other entities. Each passes through [`FILTERS`] until one takes it. RFC 6121 8.5 decides what happens
 //! with the rest.
 
-use super::contacts::{SubscriptionType, hidden_from, unmarked};
-use super::feature::Passing;
-use super::iq::Origin;
-use super::messages::{Addressed, Available, Delivery, of_message};
-use super::sessions::Source;
-use super::{Fact, Gate, User};
-use crate::mail::Mark;
-use crate::mail::entry::{Entry, For, Way};
+use super::contacts::{SubscriptionType, hidden_from, without_directed_marker};
+use super::feature::StanzaDirection;
+use super::iq::RequestOrigin;
+use super::messages::{AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery};
+use super::sessions::StanzaSource;
+use super::{AccountFact, FilterStage, User};
+use crate::delivery::DedupKey;
+use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::stanza::xep_0334_hints;
 use bytes::Bytes;
 use std::sync::Arc;
-use stentor_engine::{Effects, Now, Outcome};
-use stentor_xmpp::{Condition, IqType, Jid, Kind, MessageType, PresenceType, Stanza, ns};
+use stentor_engine::{Effects, ForwardOutcome, Now};
+use stentor_xmpp::{IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
 /// A stanza from another entity.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Received<'a> {
+pub(crate) struct ReceivedStanza<'a> {
     pub now: Now,
     pub stanza: &'a Stanza,
     /// True if the sender keeps the stanza in an outbox, and gets the outcome.
-    pub is_kept: bool,
+    pub is_reliable: bool,
 }
 
 /// The result of one step.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum FilterStep {
     /// The next step sees the stanza.
     Continue,
     /// The stanza is decided. No later step and no client sees it.
-    Done(Outcome),
+    Done(ForwardOutcome),
 }
 
-impl Step {
+impl FilterStep {
     /// The step has accepted the stanza.
-    pub(crate) const TAKEN: Self = Self::Done(Outcome::Accepted);
+    pub(crate) const CONSUMED: Self = Self::Done(ForwardOutcome::Accepted);
 
-    /// [`Self::TAKEN`] if the condition holds. Otherwise the stanza goes on.
-    pub(crate) fn taken_if(is_taken: bool) -> Self {
-        if is_taken { Self::TAKEN } else { Self::Continue }
+    /// [`Self::CONSUMED`] if the condition holds. Otherwise the stanza goes on.
+    pub(crate) fn consumed_if(is_consumed: bool) -> Self {
+        if is_consumed { Self::CONSUMED } else { Self::Continue }
     }
 }
 
-type Take = fn(&mut User, Received<'_>, &mut Effects) -> Step;
+type InboundFilter = fn(&mut User, ReceivedStanza<'_>, &mut Effects) -> FilterStep;
 /// Classes of stanzas, with a bit for each.
-type Classes = u8;
+type StanzaClasses = u8;
 
-const MESSAGE: Classes = 1;
-const PRESENCE: Classes = 2;
-const IQ: Classes = 4;
-const ANY: Classes = MESSAGE | PRESENCE | IQ;
-/// A message of a room's log, which [`User::follow_stay`] has unwrapped. Its children are no orders to the account.
-const SAID: Classes = 8;
+const MESSAGE: StanzaClasses = 1;
+const PRESENCE: StanzaClasses = 2;
+const IQ: StanzaClasses = 4;
+const ANY: StanzaClasses = MESSAGE | PRESENCE | IQ;
+/// A message of a room's log, which [`User::handle_occupant_signal`] has unwrapped. Its children are no orders to the account.
+const ROOM_LOG: StanzaClasses = 8;
 
 /// Everything that sees a received stanza before its delivery, in order, each with the classes that it wants.
-const STEPS: &[(Classes, Take)] = &[
+const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     // These two come first, since they remove elements that no other step may store or deliver.
-    (MESSAGE, User::judge_author),
-    (ANY, User::follow_stay),
-    (ANY | SAID, User::watch_remote_rooms),
-    (MESSAGE, User::take_domain_return),
-    (ANY, |user, received, effects| user.judge(Gate::First, received, effects)),
-    (ANY | SAID, User::apply_guards),
-    (ANY, |user, received, effects| user.judge(Gate::Guarded, received, effects)),
-    (MESSAGE, User::take_removed_account),
-    (MESSAGE | SAID, User::refuse_without_account),
-    (MESSAGE | SAID, User::refuse_stranger),
-    (MESSAGE, |user, received, effects| user.judge(Gate::Admitted, received, effects)),
-    (MESSAGE, User::keep_late_error),
-    (MESSAGE, User::keep_notification),
+    (MESSAGE, User::filter_by_author),
+    (ANY, User::handle_occupant_signal),
+    (ANY | ROOM_LOG, User::watch_remote_rooms),
+    (MESSAGE, User::handle_domain_reachable),
+    (ANY, |user, received, effects| user.filter_incoming(FilterStage::First, received, effects)),
+    (ANY | ROOM_LOG, User::apply_guards),
+    (ANY, |user, received, effects| user.filter_incoming(FilterStage::Guarded, received, effects)),
+    (MESSAGE, User::handle_account_removal),
+    (MESSAGE | ROOM_LOG, User::reject_without_account),
+    (MESSAGE | ROOM_LOG, User::reject_non_contact),
+    (MESSAGE, |user, received, effects| user.filter_incoming(FilterStage::Admitted, received, effects)),
+    (MESSAGE, User::store_late_error),
+    (MESSAGE, User::store_notification),
     // Behind the mail of rooms and nodes, which a domain needs when it is opened again.
-    (ANY | SAID, User::refuse_closed),
-    (PRESENCE, User::take_presence_overflow),
-    (ANY, |user, received, effects| user.judge(Gate::Last, received, effects)),
-    (IQ, User::take_list_ping),
+    (ANY | ROOM_LOG, User::reject_if_closed),
+    (PRESENCE, User::handle_presence_overflow),
+    (ANY, |user, received, effects| user.filter_incoming(FilterStage::Last, received, effects)),
+    (IQ, User::handle_list_ping),
 ];
 
-fn class_of(stanza: &Stanza) -> Classes {
+fn class_of(stanza: &Stanza) -> StanzaClasses {
     match stanza.kind() {
-        Kind::Message => MESSAGE,
-        Kind::Presence => PRESENCE,
-        Kind::Iq => IQ,
+        StanzaKind::Message => MESSAGE,
+        StanzaKind::Presence => PRESENCE,
+        StanzaKind::Iq => IQ,
     }
 }
 
 impl User {
-    /// Decides one stanza. If `is_kept`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
+    /// Decides one stanza. If `is_reliable`, the sender keeps it in an outbox, and gets the outcome. Otherwise, a refusal
     /// is sent as an error stanza.
-    pub(crate) fn received(
+    pub(crate) fn receive(
         &mut self,
         now: Now,
         stanza: Stanza,
-        is_kept: bool,
+        is_reliable: bool,
         effects: &mut Effects,
-    ) -> Outcome {
-        self.received_by(class_of(&stanza), Received { now, stanza: &stanza, is_kept }, effects)
+    ) -> ForwardOutcome {
+        self.receive_as(class_of(&stanza), ReceivedStanza { now, stanza: &stanza, is_reliable }, effects)
     }
 
-    /// Decides a room's message of the class [`SAID`].
-    pub(crate) fn received_unwrapped(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
-        self.received_by(SAID, Received { now, stanza: &stanza, is_kept: false }, effects);
+    /// Decides a room's message of the class [`ROOM_LOG`].
+    pub(crate) fn receive_unwrapped(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
+        self.receive_as(ROOM_LOG, ReceivedStanza { now, stanza: &stanza, is_reliable: false }, effects);
     }
 
-    fn received_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        let tail = self.mail.tail();
-        let outcome = self.outcome_by(class, received, effects);
-        let decided =
-            Fact::Decided { stanza: received.stanza, outcome: &outcome, is_logged: tail != self.mail.tail() };
-        self.tell(received.now, decided, effects);
-        if let (Outcome::Refused(error), false) = (&outcome, received.is_kept) {
+    fn receive_as(
+        &mut self,
+        class: StanzaClasses,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> ForwardOutcome {
+        let tail = self.delivery.tail();
+        let outcome = self.run_filters_as(class, received, effects);
+        let decided = AccountFact::Decided {
+            stanza: received.stanza,
+            outcome: &outcome,
+            is_logged: tail != self.delivery.tail(),
+        };
+        self.emit(received.now, decided, effects);
+        if let (ForwardOutcome::Rejected(error), false) = (&outcome, received.is_reliable) {
             self.bounce(received.stanza, error.clone(), effects);
         }
         outcome
     }
 
     /// Passes a stanza through all steps, and delivers it if none takes it.
-    pub(crate) fn outcome_of(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        self.outcome_by(class_of(received.stanza), received, effects)
+    pub(crate) fn run_filters(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> ForwardOutcome {
+        self.run_filters_as(class_of(received.stanza), received, effects)
     }
 
-    fn outcome_by(&mut self, class: Classes, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        let Received { now, stanza, .. } = received;
-        for (_, take) in STEPS.iter().filter(|(wanted, _)| wanted & class != 0) {
-            if let Step::Done(outcome) = take(self, received, effects) {
+    fn run_filters_as(
+        &mut self,
+        class: StanzaClasses,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> ForwardOutcome {
+        let ReceivedStanza { now, stanza, .. } = received;
+        for (_, take) in FILTERS.iter().filter(|(wanted, _)| wanted & class != 0) {
+            if let FilterStep::Done(outcome) = take(self, received, effects) {
                 return outcome;
             }
         }
         match stanza.kind() {
-            Kind::Message => self.received_message(received, effects),
-            Kind::Presence => self.received_presence(now, stanza, effects),
-            Kind::Iq => self.received_iq(now, stanza, effects),
+            StanzaKind::Message => self.receive_message(received, effects),
+            StanzaKind::Presence => self.receive_presence(now, stanza, effects),
+            StanzaKind::Iq => self.receive_iq(now, stanza, effects),
         }
     }
 
     /// Refuses a stanza that the guard of a feature refuses.
-    fn apply_guards(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
-        let Received { stanza, is_kept, .. } = received;
-        let Some(error) = self.guarded(Passing::Received, stanza) else { return Step::Continue };
+    fn apply_guards(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
+        let ReceivedStanza { stanza, is_reliable, .. } = received;
+        let Some(error) = self.check_guards(StanzaDirection::Received, stanza) else {
+            return FilterStep::Continue;
+        };
         match stanza.kind() {
             // XEP-0191 3.3: presence from a blocked sender gets no answer.
-            Kind::Presence => Step::TAKEN,
-            Kind::Message if self.is_of_blocked_occupant(stanza, is_kept) => Step::TAKEN,
-            Kind::Message | Kind::Iq => Step::Done(Outcome::Refused(error)),
+            StanzaKind::Presence => FilterStep::CONSUMED,
+            StanzaKind::Message if self.is_from_blocked_occupant(stanza, is_reliable) => FilterStep::CONSUMED,
+            StanzaKind::Message | StanzaKind::Iq => FilterStep::Done(ForwardOutcome::Rejected(error)),
         }
     }
 
     /// RFC 6121 8.5.1: the sender gets an error, so that no message disappears silently. Table 1 ignores headlines.
-    fn refuse_without_account(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+    fn reject_without_account(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
         match received.stanza.message_type() {
-            _ if self.account.is_some() => Step::Continue,
-            MessageType::Error | MessageType::Headline => Step::TAKEN,
-            _ => Step::Done(refused(Condition::ServiceUnavailable)),
+            _ if self.account.is_some() => FilterStep::Continue,
+            MessageType::Error | MessageType::Headline => FilterStep::CONSUMED,
+            _ => FilterStep::Done(rejected(StanzaCondition::ServiceUnavailable)),
         }
     }
 
     /// The index of the resource in the stanza's address, if it exists.
-    pub(crate) fn named_resource(&self, stanza: &Stanza) -> Option<usize> {
-        self.addressed(stanza).1
+    pub(crate) fn addressed_resource(&self, stanza: &Stanza) -> Option<usize> {
+        self.address_match(stanza).1
     }
 
-    fn addressed(&self, stanza: &Stanza) -> (Addressed, Option<usize>) {
-        let Some(name) = stanza.to().and_then(|to| to.resource()) else { return (Addressed::Bare, None) };
+    fn address_match(&self, stanza: &Stanza) -> (AddressMatch, Option<usize>) {
+        let Some(name) = stanza.to().and_then(|to| to.resource()) else { return (AddressMatch::Bare, None) };
         match self.resources.iter().position(|resource| resource.name() == name) {
-            Some(index) => (Addressed::Match, Some(index)),
-            None => (Addressed::NoMatch, None),
+            Some(index) => (AddressMatch::Match, Some(index)),
+            None => (AddressMatch::NoMatch, None),
         }
     }
 
-    fn available(&self) -> Available {
+    fn availability(&self) -> AccountAvailability {
         let priorities = || self.resources.iter().filter_map(|resource| resource.priority());
         match priorities().max() {
-            None => Available::None,
-            Some(i8::MIN..=-1) => Available::Negative,
-            Some(_) => Available::NonNegative,
+            None => AccountAvailability::None,
+            Some(i8::MIN..=-1) => AccountAvailability::Negative,
+            Some(_) => AccountAvailability::NonNegative,
         }
     }
 
-    fn decided(&self, stanza: &Stanza) -> (Delivery, Option<usize>) {
-        let (addressed, index) = self.addressed(stanza);
-        (of_message(stanza.message_type(), addressed, self.available()), index)
+    fn delivery_decision(&self, stanza: &Stanza) -> (DeliveryDecision, Option<usize>) {
+        let (addressed, index) = self.address_match(stanza);
+        (decide_delivery(stanza.message_type(), addressed, self.availability()), index)
     }
 
     /// Stores a message of the account to itself. One log entry serves as outbox, delivery
     /// decision and waiting message, so nothing is forwarded or confirmed.
-    pub(crate) fn sent_to_self(
+    pub(crate) fn send_to_self(
         &mut self,
         now: Now,
-        origin: Origin,
+        origin: RequestOrigin,
         stanza: Stanza,
-        mark: Option<Mark>,
+        dedup_key: Option<DedupKey>,
         effects: &mut Effects,
     ) {
-        let (delivery, client) = (self.decided(&stanza).0, origin.client());
+        let (delivery, client) = (self.delivery_decision(&stanza).0, origin.client());
         let whom = match delivery {
-            Delivery::Named => For::Named,
-            Delivery::All | Delivery::Offline => For::Any,
-            Delivery::Ignore => return,
-            Delivery::Refuse => {
-                return self.refuse_kept(now, client, &stanza, Condition::ServiceUnavailable, effects);
+            DeliveryDecision::Named => TargetResources::Addressed,
+            DeliveryDecision::All | DeliveryDecision::Offline => TargetResources::Any,
+            DeliveryDecision::Ignore => return,
+            DeliveryDecision::Reject => {
+                return self.reject_reliable(
+                    now,
+                    client,
+                    &stanza,
+                    StanzaCondition::ServiceUnavailable,
+                    effects,
+                );
             }
         };
-        if !self.has_room_for(delivery, stanza.size()) {
-            return self.refuse_kept(now, client, &stanza, self.inbox_full(), effects);
+        if !self.has_capacity_for(delivery, stanza.size()) {
+            return self.reject_reliable(now, client, &stanza, self.inbox_full_error(), effects);
         }
-        let counted = client.and_then(|index| self.resources.get_mut(index)?.logged());
-        if let Some(mark) = mark {
+        let stream_position = client.and_then(|index| self.resources.get_mut(index)?.mark_logged());
+        if let Some(dedup_key) = dedup_key {
             // The mark is stored at once, because entries of the inbox are settled without one.
-            self.mail.accept(now, mark, effects);
+            self.delivery.record_accepted(now, dedup_key, effects);
         }
-        self.take_in(now, Entry::new(now, Way::Own(whom, counted), stanza), effects);
+        self.store_and_deliver(
+            now,
+            LogEntry::new(now, EntryDirection::ToSelf(whom, stream_position), stanza),
+            effects,
+        );
     }
 
-    fn received_message(&mut self, received: Received<'_>, effects: &mut Effects) -> Outcome {
-        let Received { now, stanza, is_kept } = received;
-        let (delivery, index) = self.decided(stanza);
+    fn receive_message(&mut self, received: ReceivedStanza<'_>, effects: &mut Effects) -> ForwardOutcome {
+        let ReceivedStanza { now, stanza, is_reliable } = received;
+        let (delivery, index) = self.delivery_decision(stanza);
         match delivery {
-            Delivery::Refuse => return refused(Condition::ServiceUnavailable),
-            Delivery::Ignore => return Outcome::Accepted,
+            DeliveryDecision::Reject => return rejected(StanzaCondition::ServiceUnavailable),
+            DeliveryDecision::Ignore => return ForwardOutcome::Accepted,
             // A text must not disappear silently. A typing notice may.
-            Delivery::Offline if !xep_0334_hints::is_kept(stanza) => {
+            DeliveryDecision::Offline if !xep_0334_hints::must_store(stanza) => {
                 let has_text = stanza.has_child("body", ns::CLIENT);
-                return if has_text { refused(Condition::ServiceUnavailable) } else { Outcome::Accepted };
+                return if has_text {
+                    rejected(StanzaCondition::ServiceUnavailable)
+                } else {
+                    ForwardOutcome::Accepted
+                };
             }
             _ => {}
         }
-        let decision = self.decide(Passing::Received, stanza);
-        if is_kept || delivery == Delivery::Offline {
-            if !self.has_room_for(delivery, stanza.size())
-                && !self.make_room_in_inbox(stanza, decision.is_archived)
+        let decision = self.message_handling(StanzaDirection::Received, stanza);
+        if is_reliable || delivery == DeliveryDecision::Offline {
+            if !self.has_capacity_for(delivery, stanza.size())
+                && !self.evict_from_inbox(stanza, decision.is_archived)
             {
                 // XEP-0160 3: if the queue is full, the message is refused before anything is written.
-                return Outcome::Refused(self.inbox_full());
+                return ForwardOutcome::Rejected(self.inbox_full_error());
             }
-            let whom = if delivery == Delivery::Named { For::Named } else { For::Any };
-            self.take_in(now, Entry::new(now, Way::In(whom), stanza.clone()), effects);
-            return Outcome::Accepted;
+            let whom = if delivery == DeliveryDecision::Named {
+                TargetResources::Addressed
+            } else {
+                TargetResources::Any
+            };
+            self.store_and_deliver(
+                now,
+                LogEntry::new(now, EntryDirection::In(whom), stanza.clone()),
+                effects,
+            );
+            return ForwardOutcome::Accepted;
         }
         let bytes = stanza.to_bytes();
-        let source =
-            if xep_0334_hints::is_kept(stanza) { Source::Memory(Arc::default()) } else { Source::Passing };
+        let source = if xep_0334_hints::must_store(stanza) {
+            StanzaSource::Memory(Arc::default())
+        } else {
+            StanzaSource::Transient
+        };
         match index {
-            Some(named) => self.pass_on(named, bytes, source, effects),
+            Some(named) => self.deliver_transient(named, bytes, source, effects),
             None => (0..self.resources.len()).for_each(|taker| {
-                if self.resources.get(taker).is_some_and(|resource| resource.takes_messages()) {
-                    self.pass_on(taker, bytes.clone(), source.clone(), effects);
+                if self.resources.get(taker).is_some_and(|resource| resource.accepts_messages()) {
+                    self.deliver_transient(taker, bytes.clone(), source.clone(), effects);
                 }
             }),
         }
         if decision.is_copied {
-            self.copy_passing(Passing::Received, stanza, effects);
+            self.send_transient_carbons(StanzaDirection::Received, stanza, effects);
         }
-        self.tell_passed(now, stanza, effects);
-        Outcome::Accepted
+        self.report_transient(now, stanza, effects);
+        ForwardOutcome::Accepted
     }
 
     /// Delivers a message that is not stored to the resource at `index`.
-    fn pass_on(&mut self, index: usize, bytes: Bytes, source: Source, effects: &mut Effects) {
+    fn deliver_transient(&mut self, index: usize, bytes: Bytes, source: StanzaSource, effects: &mut Effects) {
         if let Some(resource) = self.resources.get_mut(index) {
             resource.deliver(bytes, source, effects);
             self.check_queue(index, effects);
         }
     }
 
-    fn received_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {
+    fn receive_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> ForwardOutcome {
         let kind = stanza.presence_type();
         match SubscriptionType::from_presence(kind) {
             // RFC 6121 8.5.3.2.2.
             Some(subscription)
                 if subscription != SubscriptionType::Subscribe
-                    && self.addressed(stanza).0 == Addressed::NoMatch => {}
-            Some(subscription) => self.received_subscription(now, subscription, stanza, effects),
-            None if kind == PresenceType::Probe => self.probed(now, stanza, effects),
-            None => self.received_from_contact(now, stanza, effects),
+                    && self.address_match(stanza).0 == AddressMatch::NoMatch => {}
+            Some(subscription) => self.on_inbound_subscription(now, subscription, stanza, effects),
+            None if kind == PresenceType::Probe => self.on_probe(now, stanza, effects),
+            None => self.receive_availability(now, stanza, effects),
         }
-        Outcome::Accepted
+        ForwardOutcome::Accepted
     }
 
     /// Handles presence that says whether somebody is available.
-    pub(super) fn received_from_contact(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if !self.repeats_known_end(now, stanza) {
-            let stanza = unmarked(stanza);
+    pub(super) fn receive_availability(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if !self.check_duplicate_unavailable(now, stanza) {
+            let stanza = without_directed_marker(stanza);
             let (stanza, hidden) = hidden_from(&stanza);
-            self.tell(now, Fact::PresenceReceived(&stanza), effects);
-            self.notified(&stanza, &hidden, effects);
+            self.emit(now, AccountFact::PresenceReceived(&stanza), effects);
+            self.deliver_presence(&stanza, &hidden, effects);
         }
     }
 
     /// Why a message from this address would be refused now.
-    pub(super) fn obstacle(&self, from: &Jid) -> Option<String> {
+    pub(super) fn rejection_reason(&self, from: &Jid) -> Option<String> {
         let (own, other) = (&self.jid, from.bare());
         Some(match () {
             () if self.is_closed => format!("the domain {} is closed", own.domain()),
             () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),
             () if self.is_blocked(from) => format!("{own} has blocked {other}"),
-            () if self.is_unwanted_stranger(from) => {
+            () if self.is_unwanted_non_contact(from) => {
                 format!("{other} is no contact of {own}, and strangers are refused")
             }
-            () if self.resources.is_empty() && !self.has_room(1) => format!("the inbox of {own} is full"),
+            () if self.resources.is_empty() && !self.has_offline_capacity(1) => {
+                format!("the inbox of {own} is full")
+            }
             () => return None,
         })
     }
 
-    fn received_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Outcome {
+    fn receive_iq(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> ForwardOutcome {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
-        match self.addressed(stanza) {
+        match self.address_match(stanza) {
             // 8.5.3.1 would refuse requests from strangers. But file transfer and ad-hoc commands need their
             // delivery, and only somebody who was shown the resource knows it. Roster requests are not delivered,
             // since only the server changes rosters.
-            (Addressed::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
+            (AddressMatch::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
                 self.reply(index, stanza, effects);
-                self.tell(now, Fact::Passed(stanza), effects);
-                Outcome::Accepted
+                self.emit(now, AccountFact::DeliveredTransient(stanza), effects);
+                ForwardOutcome::Accepted
             }
             // RFC 6121 8.5.2.1.3: the server answers for the account.
-            (Addressed::Bare, _) if is_request => self.serve_other(now, stanza, effects),
+            (AddressMatch::Bare, _) if is_request => self.handle_other_iq(now, stanza, effects),
             // Only listeners and operators send requests in the account's name.
-            (Addressed::Bare, _) => {
-                if !self.waiting.has_no_ask() {
-                    self.waiting.answer_ask(stanza, effects);
+            (AddressMatch::Bare, _) => {
+                if !self.pending_iqs.has_no_operator_request() {
+                    self.pending_iqs.respond_to_operator(stanza, effects);
                 }
-                self.tell(now, Fact::Answered(None, stanza), effects);
-                Outcome::Accepted
+                self.emit(now, AccountFact::IqResponse(None, stanza), effects);
+                ForwardOutcome::Accepted
             }
-            _ if is_request => refused(Condition::ServiceUnavailable),
-            _ => Outcome::Accepted,
+            _ if is_request => rejected(StanzaCondition::ServiceUnavailable),
+            _ => ForwardOutcome::Accepted,
         }
     }
 
     /// Delivers a stanza to the resource in its address, if that still exists.
-    pub(crate) fn deliver_to_named(&mut self, stanza: Stanza, effects: &mut Effects) {
-        if let Some(index) = self.named_resource(&stanza) {
+    pub(crate) fn deliver_to_addressed(&mut self, stanza: Stanza, effects: &mut Effects) {
+        if let Some(index) = self.addressed_resource(&stanza) {
             self.reply(index, &stanza, effects);
         }
     }
 }
 
 /// A refusal with this error condition.
-pub(crate) fn refused(condition: Condition) -> Outcome {
-    Outcome::Refused(condition.into())
+pub(crate) fn rejected(condition: StanzaCondition) -> ForwardOutcome {
+    ForwardOutcome::Rejected(condition.into())
 }

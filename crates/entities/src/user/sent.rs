@@ -1,33 +1,33 @@
 //! Handles stanzas from the user's own clients, and decides where each goes.
 
 use super::contacts::SubscriptionType;
-use super::feature::Passing;
-use super::iq::Origin;
-use super::sessions::Source;
-use super::{Asked, Fact, User};
-use crate::mail::Mark;
-use crate::mail::entry::Entry;
-use crate::{Responsible, protocol};
-use stentor_engine::{Effects, Event, FromSession, Key, Now, ToSession};
-use stentor_xmpp::{Condition, IqType, Jid, Kind, PresenceType};
+use super::feature::StanzaDirection;
+use super::iq::RequestOrigin;
+use super::sessions::StanzaSource;
+use super::{AccountFact, IqTarget, User};
+use crate::delivery::DedupKey;
+use crate::delivery::entry::LogEntry;
+use crate::{RouteTarget, protocol};
+use stentor_engine::{Effects, EntityEvent, EntityKey, FromSession, Now, ToSession};
+use stentor_xmpp::{IqType, Jid, PresenceType, StanzaCondition, StanzaKind};
 use stentor_xmpp::{Stanza, StanzaError, StreamCondition, StreamError};
 
 /// Inbound stanzas that are handled without a confirmation to the session. The session's window is several times as
 /// large.
-const UNTOLD_STANZAS_MAX: u64 = 16;
+const UNCONFIRMED_STANZAS_MAX: u64 = 16;
 /// The size of these stanzas in bytes.
-const UNTOLD_BYTES_MAX: usize = 32 * 1024;
+const UNCONFIRMED_BYTES_MAX: usize = 32 * 1024;
 
 /// Where a stanza goes.
-enum Destination {
+enum StanzaDestination {
     /// This account, or this server on its behalf.
     Own,
     /// A served domain itself.
     Server,
     /// Another entity, or a resource of this account.
-    Entity(Key),
+    Entity(EntityKey),
     /// Nobody answers for the address.
-    Nobody,
+    Unroutable,
 }
 
 impl User {
@@ -43,7 +43,7 @@ impl User {
 
     /// Handles the stanzas of one read, numbered from `first`. Stanzas that a session repeats are skipped if they
     /// were handled before.
-    pub(crate) fn inbound(
+    pub(crate) fn on_inbound(
         &mut self,
         now: Now,
         index: usize,
@@ -55,8 +55,8 @@ impl User {
         if self.has_gap(index, first) {
             return self.end_at_gap(index, effects);
         }
-        self.speaks(index, effects);
-        let mut is_told = false;
+        self.on_client_activity(index, effects);
+        let mut is_immediate = false;
         let mut stanzas = stanzas.into_iter();
         for (number, stanza) in (first..).zip(&mut stanzas) {
             // A stanza may end a resource, by a conflict or the removal of the account.
@@ -66,21 +66,21 @@ impl User {
                 continue;
             }
             resource.handled = number;
-            resource.untold.0 += 1;
-            resource.untold.1 += stanza.size();
-            is_told |= stanza.kind() != Kind::Message;
-            self.sent(now, index, stanza, effects);
+            resource.unconfirmed.0 += 1;
+            resource.unconfirmed.1 += stanza.size();
+            is_immediate |= stanza.kind() != StanzaKind::Message;
+            self.on_client_stanza(now, index, stanza, effects);
             if self.is_held_back(attachment, number) {
                 let rest = FromSession::Inbound { attachment, first: number + 1, stanzas: stanzas.collect() };
-                self.parked.follow(attachment, [rest]);
-                if !is_told {
+                self.parked.append_for_client(attachment, [rest]);
+                if !is_immediate {
                     return;
                 }
                 break;
             }
         }
         if let Some(index) = self.index_of(attachment) {
-            self.tell_handled(index, is_told, effects);
+            self.confirm_handled(index, is_immediate, effects);
         }
     }
 
@@ -92,101 +92,116 @@ impl User {
     /// Ends a stream with a gap. Its client sends all stanzas from the gap on again, after it has resumed the stream.
     fn end_at_gap(&self, index: usize, effects: &mut Effects) {
         if let Some(session) = self.resources.get(index).and_then(|resource| resource.session) {
-            effects.session(session, ToSession::End(StreamCondition::ResourceConstraint.into()));
+            effects.send_to_session(session, ToSession::End(StreamCondition::ResourceConstraint.into()));
         }
     }
 
-    /// Confirms handled stanzas to the session from time to time, so that it can send more. With `is_told`, it does
+    /// Confirms handled stanzas to the session from time to time, so that it can send more. With `is_immediate`, it does
     /// so at once. This is for stanzas that are in no log: otherwise the session would hand them over to the next
     /// user, although they were handled.
-    pub(crate) fn tell_handled(&mut self, index: usize, is_told: bool, effects: &mut Effects) {
-        if !is_told && self.must_wait() {
+    pub(crate) fn confirm_handled(&mut self, index: usize, is_immediate: bool, effects: &mut Effects) {
+        if !is_immediate && self.needs_backpressure() {
             return self.withhold_confirmation();
         }
         let Some(resource) = self.resources.get_mut(index) else { return };
-        if is_told || resource.untold.0 >= UNTOLD_STANZAS_MAX || resource.untold.1 >= UNTOLD_BYTES_MAX {
-            resource.untold = (0, 0);
+        if is_immediate
+            || resource.unconfirmed.0 >= UNCONFIRMED_STANZAS_MAX
+            || resource.unconfirmed.1 >= UNCONFIRMED_BYTES_MAX
+        {
+            resource.unconfirmed = (0, 0);
             let (attachment, inbound) = (resource.attachment, resource.handled);
             if let Some(session) = resource.session {
-                effects.session(session, ToSession::Confirmed { attachment, inbound });
+                effects.send_to_session(session, ToSession::Confirmed { attachment, inbound });
             }
         }
     }
 
     /// A stanza that the session handled itself.
-    pub(crate) fn passed(&mut self, index: usize, number: u64, reply: Option<Stanza>, effects: &mut Effects) {
+    pub(crate) fn on_handled_locally(
+        &mut self,
+        index: usize,
+        number: u64,
+        reply: Option<Stanza>,
+        effects: &mut Effects,
+    ) {
         if self.has_gap(index, number) {
             return self.end_at_gap(index, effects);
         }
-        self.speaks(index, effects);
+        self.on_client_activity(index, effects);
         let Some(resource) = self.resources.get_mut(index) else { return };
         if number > resource.handled {
             resource.handled = number;
-            resource.untold.0 += 1;
+            resource.unconfirmed.0 += 1;
             reply.iter().for_each(|reply| self.reply(index, reply, effects));
-            self.tell_handled(index, true, effects);
+            self.confirm_handled(index, true, effects);
         }
     }
 
     /// Handles one stanza of the resource at `index`.
-    pub(crate) fn sent(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
+    pub(crate) fn on_client_stanza(
+        &mut self,
+        now: Now,
+        index: usize,
+        mut stanza: Stanza,
+        effects: &mut Effects,
+    ) {
         let Some(resource) = self.resources.get(index) else { return };
         // RFC 6120 8.1.2.1: the server stamps the full JID, whatever the client wrote.
         stanza.set_from(Some(resource.jid.clone().into()));
         if let Err(condition) = protocol::strip(&mut stanza) {
-            return self.refuse(index, &stanza, condition, effects);
+            return self.reject(index, &stanza, condition, effects);
         }
-        if let Some(error) = self.guarded(Passing::Sent, &stanza) {
-            self.note_uncopied(&stanza);
-            return self.refuse_message(now, index, &stanza, self.stores(&stanza), error, effects);
+        if let Some(error) = self.check_guards(StanzaDirection::Sent, &stanza) {
+            self.record_uncopied(&stanza);
+            return self.reject_message(now, index, &stanza, self.should_store(&stanza), error, effects);
         }
         match stanza.kind() {
-            Kind::Message => self.sent_message(now, index, stanza, effects),
-            Kind::Presence => self.sent_presence(now, index, stanza, effects),
-            Kind::Iq => self.sent_iq(now, index, stanza, effects),
+            StanzaKind::Message => self.on_client_message(now, index, stanza, effects),
+            StanzaKind::Presence => self.on_client_presence(now, index, stanza, effects),
+            StanzaKind::Iq => self.on_client_iq(now, index, stanza, effects),
         }
     }
 
-    fn destination(&self, to: Option<&Jid>) -> Destination {
-        let Some(to) = to else { return Destination::Own };
-        match self.hosts.responsible(to) {
-            Responsible::Server => Destination::Server,
-            Responsible::Entity(key) if to.is_bare() && key == self.key => Destination::Own,
-            Responsible::Entity(key) => Destination::Entity(key),
-            Responsible::Nobody => Destination::Nobody,
+    fn destination(&self, to: Option<&Jid>) -> StanzaDestination {
+        let Some(to) = to else { return StanzaDestination::Own };
+        match self.hosts.resolve(to) {
+            RouteTarget::Server => StanzaDestination::Server,
+            RouteTarget::Entity(key) if to.is_bare() && key == self.key => StanzaDestination::Own,
+            RouteTarget::Entity(key) => StanzaDestination::Entity(key),
+            RouteTarget::Unroutable => StanzaDestination::Unroutable,
         }
     }
 
-    fn sent_message(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
+    fn on_client_message(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
         if stanza.to().is_none() {
             // RFC 6120 10.3.1: as if sent to the sender's bare JID.
             stanza.set_to(Some(self.jid.to_jid()));
         }
-        self.amend(now, index, &mut stanza, effects);
+        self.rewrite_outgoing(now, index, &mut stanza, effects);
         // A client gets its error on the stream.
-        self.send(now, Origin::Client(index), stanza, effects).ok();
+        self.send(now, RequestOrigin::Client(index), stanza, effects).ok();
     }
 
     /// Refuses a stanza of a client. The error is stored if the stanza would have been.
-    pub(crate) fn refuse_message(
+    pub(crate) fn reject_message(
         &mut self,
         now: Now,
         index: usize,
         stanza: &Stanza,
-        is_kept: bool,
+        is_reliable: bool,
         error: StanzaError,
         effects: &mut Effects,
     ) {
-        match is_kept {
-            true => self.refuse_kept(now, Some(index), stanza, error, effects),
-            false => self.refuse(index, stanza, error, effects),
+        match is_reliable {
+            true => self.reject_reliable(now, Some(index), stanza, error, effects),
+            false => self.reject(index, stanza, error, effects),
         }
     }
 
     /// Refuses a message that would have been stored, by an error that is stored. If there is no room for the error
     /// and the stream is managed, the message counts as not handled. Its client sends it again after it has
     /// acknowledged earlier errors.
-    pub(crate) fn refuse_kept(
+    pub(crate) fn reject_reliable(
         &mut self,
         now: Now,
         client: Option<usize>,
@@ -197,19 +212,21 @@ impl User {
         if let Some(reply) = stanza.error_reply(error.into()) {
             let is_managed =
                 |index: &usize| self.resources.get(*index).is_some_and(|it| it.management.is_some());
-            if self.has_room_for_error(reply.size()) {
-                let mark = Mark::of(stanza);
-                mark.into_iter().for_each(|mark| self.mail.recover_mark(now.unix, mark));
-                self.take_in(now, Entry::answering(now, reply, mark), effects);
+            if self.has_capacity_for_error(reply.size()) {
+                let dedup_key = DedupKey::from_stanza(stanza);
+                dedup_key
+                    .into_iter()
+                    .for_each(|dedup_key| self.delivery.recover_dedup_key(now.unix, dedup_key));
+                self.store_and_deliver(now, LogEntry::error_reply(now, reply, dedup_key), effects);
             } else if let Some(index) = client.filter(is_managed) {
                 return self.hold_back(index, effects);
             } else {
-                self.deliver_to_named(reply, effects);
+                self.deliver_to_addressed(reply, effects);
             }
         }
         // This is in the same write as the error, since the client must get both or none.
         if let Some(index) = client {
-            self.note_handled(now, index, effects);
+            self.persist_handled(now, index, effects);
         }
     }
 
@@ -219,13 +236,13 @@ impl User {
     fn hold_back(&mut self, index: usize, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         resource.handled = resource.handled.saturating_sub(1);
-        resource.takes_errors = true;
+        resource.accepts_errors = true;
         if let Some(session) = resource.session {
             let text = "too many errors wait for your acknowledgement";
             let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
-            effects.session(session, ToSession::End(error));
+            effects.send_to_session(session, ToSession::End(error));
         }
-        self.begin_reading(index, effects);
+        self.begin_catch_up(index, effects);
     }
 
     /// True if the stanza with this number counts as not handled. Then no later stanza can be handled.
@@ -233,52 +250,58 @@ impl User {
         self.resources.iter().any(|r| r.attachment == attachment && r.handled < number)
     }
 
-    fn sent_presence(&mut self, now: Now, index: usize, stanza: Stanza, effects: &mut Effects) {
+    fn on_client_presence(&mut self, now: Now, index: usize, stanza: Stanza, effects: &mut Effects) {
         let kind = stanza.presence_type();
         let subscription = SubscriptionType::from_presence(kind);
         match (kind, stanza.to().is_some(), subscription) {
-            (_, true, Some(kind)) => self.sent_subscription(now, index, kind, stanza, effects),
-            (PresenceType::Available, false, _) => self.becomes_available(now, index, stanza, effects),
-            (PresenceType::Unavailable, false, _) => {
-                self.becomes_unavailable(now, index, Some(stanza), effects)
-            }
+            (_, true, Some(kind)) => self.on_outbound_subscription(now, index, kind, stanza, effects),
+            (PresenceType::Available, false, _) => self.on_available(now, index, stanza, effects),
+            (PresenceType::Unavailable, false, _) => self.on_unavailable(now, index, Some(stanza), effects),
             (PresenceType::Available | PresenceType::Unavailable, true, _) => {
-                self.sent_directed(now, index, stanza, effects);
+                self.on_directed_presence(now, index, stanza, effects);
             }
             // RFC 6121 4.3: clients should not send probes. Errors go to any address.
-            (_, true, None) => self.relay_or_refuse(index, stanza, effects),
-            (_, false, _) => self.refuse(index, &stanza, Condition::BadRequest, effects),
+            (_, true, None) => self.relay_or_reject(index, stanza, effects),
+            (_, false, _) => self.reject(index, &stanza, StanzaCondition::BadRequest, effects),
         }
     }
 
-    fn sent_iq(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
+    fn on_client_iq(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
         let is_request = matches!(stanza.iq_type(), IqType::Get | IqType::Set);
         match self.destination(stanza.to()) {
-            Destination::Own | Destination::Server if is_request => {
-                self.ask(now, Origin::Client(index), Asked::by_own(&stanza, &self.hosts), &stanza, effects)
+            StanzaDestination::Own | StanzaDestination::Server if is_request => self.dispatch_iq(
+                now,
+                RequestOrigin::Client(index),
+                IqTarget::for_own_request(&stanza, &self.hosts),
+                &stanza,
+                effects,
+            ),
+            StanzaDestination::Own => self.emit(now, AccountFact::IqResponse(Some(index), &stanza), effects),
+            StanzaDestination::Server => {}
+            StanzaDestination::Entity(target) => {
+                self.rewrite_outgoing(now, index, &mut stanza, effects);
+                effects.send(self.hosts.handler_key(&stanza, target), EntityEvent::Relay(stanza));
             }
-            Destination::Own => self.tell(now, Fact::Answered(Some(index), &stanza), effects),
-            Destination::Server => {}
-            Destination::Entity(target) => {
-                self.amend(now, index, &mut stanza, effects);
-                effects.send(self.hosts.named_in(&stanza, target), Event::Relay(stanza));
+            StanzaDestination::Unroutable => {
+                self.reject(index, &stanza, StanzaCondition::RemoteServerNotFound, effects)
             }
-            Destination::Nobody => self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects),
         }
     }
 
     /// Sends a stanza that is not stored, or refuses it.
-    pub(crate) fn relay_or_refuse(&mut self, index: usize, stanza: Stanza, effects: &mut Effects) {
+    pub(crate) fn relay_or_reject(&mut self, index: usize, stanza: Stanza, effects: &mut Effects) {
         match self.destination(stanza.to()) {
-            Destination::Own => effects.send(self.key.clone(), Event::Relay(stanza)),
-            Destination::Entity(target) => effects.send(target, Event::Relay(stanza)),
-            Destination::Server => {}
-            Destination::Nobody => self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects),
+            StanzaDestination::Own => effects.send(self.key.clone(), EntityEvent::Relay(stanza)),
+            StanzaDestination::Entity(target) => effects.send(target, EntityEvent::Relay(stanza)),
+            StanzaDestination::Server => {}
+            StanzaDestination::Unroutable => {
+                self.reject(index, &stanza, StanzaCondition::RemoteServerNotFound, effects)
+            }
         }
     }
 
     /// Answers a stanza of the resource at `index` with an error, if it may be answered.
-    pub(crate) fn refuse(
+    pub(crate) fn reject(
         &mut self,
         index: usize,
         stanza: &Stanza,
@@ -293,22 +316,22 @@ impl User {
     /// Sends an answer to the resource at `index`. It is dropped when the stream ends.
     pub(crate) fn reply(&mut self, index: usize, reply: &Stanza, effects: &mut Effects) {
         if let Some(resource) = self.resources.get_mut(index) {
-            resource.deliver(reply.to_bytes(), Source::Passing, effects);
+            resource.deliver(reply.to_bytes(), StanzaSource::Transient, effects);
         }
         self.check_queue(index, effects);
     }
 
     /// Sends a stanza to another entity. It is dropped if nobody answers for its address.
     pub(crate) fn route(&self, mut stanza: Stanza, effects: &mut Effects) {
-        if self.hides_from(&stanza) || self.hosts.crosses_ban(&stanza) {
+        if self.hides_from(&stanza) || self.hosts.is_blocked_by_ban(&stanza) {
             return;
         }
-        if let Destination::Entity(target) = self.destination(stanza.to()) {
+        if let StanzaDestination::Entity(target) = self.destination(stanza.to()) {
             let after = self.hide_from_clients(&mut stanza, &target);
-            effects.send(target, Event::Relay(stanza));
-            after.into_iter().for_each(|(target, stanza)| effects.send(target, Event::Relay(stanza)));
+            effects.send(target, EntityEvent::Relay(stanza));
+            after.into_iter().for_each(|(target, stanza)| effects.send(target, EntityEvent::Relay(stanza)));
         } else if stanza.to().is_some_and(|to| to.to_bare() == self.jid) {
-            effects.send(self.key.clone(), Event::Relay(stanza));
+            effects.send(self.key.clone(), EntityEvent::Relay(stanza));
         }
     }
 }

@@ -1,22 +1,22 @@
 //! The timers of a user.
 
 use super::{FEATURES, User};
-use crate::mail::REPEAT;
+use crate::delivery::RETRY_TIMER;
 use stentor_engine::{Effects, Now};
 
 /// The numbers of attachments have at most this many bits.
 pub(crate) const ATTACHMENT_BITS: u32 = 61;
 /// The bits of a token that say what the attachment in its other bits waits for.
-const READ_AGAIN: u64 = 1 << ATTACHMENT_BITS;
+const READ_RETRY: u64 = 1 << ATTACHMENT_BITS;
 const RESUMPTION: u64 = 1 << 62;
-const SILENCE: u64 = READ_AGAIN | RESUMPTION;
-const ARRIVAL: u64 = 1 << 63;
+const SILENCE: u64 = READ_RETRY | RESUMPTION;
+const INITIAL_PRESENCE: u64 = 1 << 63;
 
 /// The reason for a timer. A timer cannot be cancelled, so its handler checks whether there is still something to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Timer {
+pub(crate) enum UserTimer {
     /// Forwards unconfirmed messages again.
-    Repeat,
+    Retry,
     /// Lets sessions go on that were held back.
     Pace,
     /// Removes settled entries of received messages from the log.
@@ -24,9 +24,9 @@ pub(crate) enum Timer {
     /// Removes settled entries of sent messages from the log.
     SettleSent,
     /// Ends the wait for sessions that are expected to attach.
-    Gathered,
+    Reattach,
     /// Removes the records of ended resources, some time after contacts were notified.
-    Online,
+    OnlineCleanup,
     /// Exchanges presence with all contacts, since some may have been lost with the previous owner.
     ResyncAll,
     /// Exchanges presence with contacts that may have missed some.
@@ -40,29 +40,29 @@ pub(crate) enum Timer {
     /// Looks for messages that no client has acknowledged.
     Absence,
     /// Asks again for a page of the log that could not be read for this attachment.
-    ReadAgain(u64),
+    ReadRetry(u64),
     /// Ends the time in which the lost stream of this attachment can be resumed.
     Resumption(u64),
     /// Ends the wait for the first element that the client of this attachment sends.
     Silence(u64),
     /// Ends the wait for the first presence of this attachment.
-    Arrival(u64),
+    InitialPresence(u64),
 }
 
-impl Timer {
+impl UserTimer {
     /// Starts the timer. It runs out after so many milliseconds.
     pub(crate) fn set(self, after: u64, effects: &mut Effects) {
-        effects.timer(after, self.token());
+        effects.set_timer(after, self.token());
     }
 
     /// The number by which the shell knows the timer.
     pub(crate) const fn token(self) -> u64 {
         match self {
-            Self::Repeat => REPEAT,
+            Self::Retry => RETRY_TIMER,
             Self::Pace => 20,
             Self::SettleReceived => 1,
-            Self::Gathered => 2,
-            Self::Online => 3,
+            Self::Reattach => 2,
+            Self::OnlineCleanup => 3,
             Self::ResyncAll => 4,
             Self::SettleSent => 5,
             Self::Resync => 6,
@@ -70,20 +70,20 @@ impl Timer {
             Self::SelfPing => 8,
             Self::RoomCatchUp => 10,
             Self::Absence => 38,
-            Self::ReadAgain(attachment) => READ_AGAIN | attachment,
+            Self::ReadRetry(attachment) => READ_RETRY | attachment,
             Self::Resumption(attachment) => RESUMPTION | attachment,
             Self::Silence(attachment) => SILENCE | attachment,
-            Self::Arrival(attachment) => ARRIVAL | attachment,
+            Self::InitialPresence(attachment) => INITIAL_PRESENCE | attachment,
         }
     }
 
-    fn of(token: u64) -> Option<Self> {
+    fn from_token(token: u64) -> Option<Self> {
         Some(match token {
-            REPEAT => Self::Repeat,
+            RETRY_TIMER => Self::Retry,
             20 => Self::Pace,
             1 => Self::SettleReceived,
-            2 => Self::Gathered,
-            3 => Self::Online,
+            2 => Self::Reattach,
+            3 => Self::OnlineCleanup,
             4 => Self::ResyncAll,
             5 => Self::SettleSent,
             6 => Self::Resync,
@@ -91,10 +91,10 @@ impl Timer {
             8 => Self::SelfPing,
             10 => Self::RoomCatchUp,
             38 => Self::Absence,
-            ARRIVAL.. => Self::Arrival(token - ARRIVAL),
+            INITIAL_PRESENCE.. => Self::InitialPresence(token - INITIAL_PRESENCE),
             SILENCE.. => Self::Silence(token - SILENCE),
             RESUMPTION.. => Self::Resumption(token - RESUMPTION),
-            READ_AGAIN.. => Self::ReadAgain(token - READ_AGAIN),
+            READ_RETRY.. => Self::ReadRetry(token - READ_RETRY),
             _ => return None,
         })
     }
@@ -102,23 +102,25 @@ impl Timer {
 
 impl User {
     /// A timer has run out.
-    pub(super) fn timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
-        let Some(timer) = Timer::of(token) else { return self.wake_listener(now, token, effects) };
+    pub(super) fn on_timer(&mut self, now: Now, token: u64, effects: &mut Effects) {
+        let Some(timer) = UserTimer::from_token(token) else {
+            return self.on_listener_timer(now, token, effects);
+        };
         match timer {
-            Timer::Repeat => self.mail.repeat_due(now, effects),
-            Timer::Pace => self.pause_ends(now, effects),
-            Timer::SettleReceived => self.settle_received(now, effects),
-            Timer::SettleSent => self.settle_sent(now, effects),
-            Timer::Gathered => self.stop_expecting(now, effects),
-            Timer::Online => self.remove_online(now, effects),
-            Timer::ResyncAll => self.exchange_if_due(now, effects),
-            Timer::Absence => self.look_at_absence(),
-            Timer::Resync => self.resend_next(effects),
-            Timer::ReadAgain(attachment) => self.page(attachment, None, effects),
-            Timer::Resumption(attachment) => self.expired(now, attachment, effects),
-            Timer::Silence(attachment) => self.only_listens(attachment, effects),
-            Timer::Arrival(attachment) => {
-                self.index_of(attachment).into_iter().for_each(|index| self.arrived(index, effects));
+            UserTimer::Retry => self.delivery.on_retry_timer(now, effects),
+            UserTimer::Pace => self.on_pace_timer(now, effects),
+            UserTimer::SettleReceived => self.settle_received(now, effects),
+            UserTimer::SettleSent => self.settle_sent(now, effects),
+            UserTimer::Reattach => self.on_reattach_timeout(now, effects),
+            UserTimer::OnlineCleanup => self.clean_up_online(now, effects),
+            UserTimer::ResyncAll => self.resync_if_due(now, effects),
+            UserTimer::Absence => self.on_absence_timer(),
+            UserTimer::Resync => self.resync_next(effects),
+            UserTimer::ReadRetry(attachment) => self.on_page(attachment, None, effects),
+            UserTimer::Resumption(attachment) => self.on_resumption_timer(now, attachment, effects),
+            UserTimer::Silence(attachment) => self.on_silence_timeout(attachment, effects),
+            UserTimer::InitialPresence(attachment) => {
+                self.index_of(attachment).into_iter().for_each(|index| self.start_delivery(index, effects));
             }
             _ => FEATURES.iter().for_each(|feature| (feature.on_timer)(self, now, timer, effects)),
         }
@@ -132,11 +134,15 @@ mod tests {
     #[test]
     fn each_token_names_its_timer() {
         let last = (1 << ATTACHMENT_BITS) - 1;
-        let attachments =
-            [READ_AGAIN, RESUMPTION, SILENCE, ARRIVAL].into_iter().flat_map(|kind| [kind, kind | last]);
+        let attachments = [READ_RETRY, RESUMPTION, SILENCE, INITIAL_PRESENCE]
+            .into_iter()
+            .flat_map(|kind| [kind, kind | last]);
         for token in (0..100).chain(attachments) {
-            assert!(Timer::of(token).is_none_or(|timer| timer.token() == token), "{token}");
+            assert!(UserTimer::from_token(token).is_none_or(|timer| timer.token() == token), "{token}");
         }
-        assert_eq!(Timer::of(Timer::Arrival(last).token()), Some(Timer::Arrival(last)));
+        assert_eq!(
+            UserTimer::from_token(UserTimer::InitialPresence(last).token()),
+            Some(UserTimer::InitialPresence(last))
+        );
     }
 }

@@ -1,51 +1,56 @@
 //! An account as one listener sees it, and what the listener can let it do.
 
-use super::contacts::{Roster, Sharing};
-use super::fact::Fact;
-use super::feature::Asked;
-use super::iq::{self, Answer, Origin, Reply, Request};
-use super::listener::{Listener, Others, place_of};
+use super::contacts::{Roster, SharedContacts};
+use super::fact::AccountFact;
+use super::feature::IqTarget;
+use super::iq::{self, HandlerResponse, HandlerResult, IqRequest, RequestOrigin};
+use super::listener::{AccountListener, AllListeners, listener_index};
 use super::messages::Inbox;
-use super::sessions::{Notes, Resource};
-use super::{Due, User};
+use super::sessions::{ClientListenerData, Resource};
+use super::{User, UserContinuation};
 use crate::Hosts;
-use crate::archive::Ids;
-use crate::mail::Mail;
-use crate::standing::Standing;
-use crate::state::{Out, READS_MAX};
-use crate::transfer::Imported;
-use crate::webhooks::Change;
+use crate::account_status::AccountStatus;
+use crate::archive::ArchiveIdCipher;
+use crate::delivery::ReliableDelivery;
+use crate::state::{ListenerEffects, READS_MAX};
+use crate::transfer::ImportState;
+use crate::webhooks::EventDraft;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, Heard, Key, Now, Query, Rows, Switches};
+use stentor_engine::{Effects, EntityKey, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery};
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
 /// An account during one event. It dereferences to the listener's state, which takes no memory before its first change.
-pub(crate) struct Account<'a, L> {
+pub(crate) struct AccountView<'a, L> {
     pub now: Now,
-    pub out: Out<'a>,
+    pub out: ListenerEffects<'a>,
     user: &'a mut User,
-    unchanged: OnceCell<L>,
+    default_state: OnceCell<L>,
 }
 
-impl<L: Listener> Deref for Account<'_, L> {
+impl<L: AccountListener> Deref for AccountView<'_, L> {
     type Target = L;
 
     fn deref(&self) -> &L {
-        self.user.listeners.get().unwrap_or_else(|| self.unchanged.get_or_init(L::default))
+        self.user.listeners.get().unwrap_or_else(|| self.default_state.get_or_init(L::default))
     }
 }
 
-impl<L: Listener> DerefMut for Account<'_, L> {
+impl<L: AccountListener> DerefMut for AccountView<'_, L> {
     fn deref_mut(&mut self) -> &mut L {
         self.user.listeners.entry()
     }
 }
 
-impl<'a, L: Listener> Account<'a, L> {
+impl<'a, L: AccountListener> AccountView<'a, L> {
     pub(super) fn new(user: &'a mut User, now: Now, effects: &'a mut Effects) -> Self {
-        Self { now, out: Out { effects, place: place_of::<L>() }, user, unchanged: OnceCell::new() }
+        Self {
+            now,
+            out: ListenerEffects { effects, listener_index: listener_index::<L>() },
+            user,
+            default_state: OnceCell::new(),
+        }
     }
 
     pub(crate) fn jid(&self) -> &BareJid {
@@ -56,8 +61,8 @@ impl<'a, L: Listener> Account<'a, L> {
         &self.user.hosts
     }
 
-    pub(crate) fn standing(&self) -> Standing {
-        self.user.standing()
+    pub(crate) fn status(&self) -> AccountStatus {
+        self.user.status()
     }
 
     pub(crate) fn clients(&self) -> &[Resource] {
@@ -72,12 +77,12 @@ impl<'a, L: Listener> Account<'a, L> {
         &self.user.inbox
     }
 
-    pub(crate) fn mail(&self) -> &Mail {
-        &self.user.mail
+    pub(crate) fn delivery(&self) -> &ReliableDelivery {
+        &self.user.delivery
     }
 
     /// The names that clients use for log entries.
-    pub(crate) fn ids(&self) -> &Ids {
+    pub(crate) fn ids(&self) -> &ArchiveIdCipher {
         &self.user.ids
     }
 
@@ -86,13 +91,13 @@ impl<'a, L: Listener> Account<'a, L> {
         self.user.sees_presence(who)
     }
 
-    pub(crate) fn is_of_blocked(&self, stanza: &Stanza) -> bool {
-        self.user.is_of_blocked(stanza)
+    pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
+        self.user.is_from_blocked(stanza)
     }
 
     /// Why a message from this address would be refused now, in words for an operator.
-    pub(crate) fn obstacle(&self, from: &Jid) -> Option<String> {
-        self.user.obstacle(from)
+    pub(crate) fn rejection_reason(&self, from: &Jid) -> Option<String> {
+        self.user.rejection_reason(from)
     }
 
     /// True if messages with this address are archived.
@@ -101,8 +106,8 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     /// A view of all listeners, for questions such as the groups of the account.
-    pub(crate) fn others(&self) -> Others<'_> {
-        self.user.others()
+    pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
+        self.user.all_listeners()
     }
 
     /// When the account was created here, in milliseconds since 1970 UTC.
@@ -111,57 +116,61 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     /// The state to change, while the clients are read.
-    pub(crate) fn split(&mut self) -> (&mut L, &[Resource], &mut Out<'a>) {
+    pub(crate) fn split(&mut self) -> (&mut L, &[Resource], &mut ListenerEffects<'a>) {
         (self.user.listeners.entry(), &self.user.resources, &mut self.out)
     }
 
     /// The listeners' notes about a client. They do not move with it to the next user.
-    pub(crate) fn notes(&mut self, client: usize) -> Option<&mut Notes> {
-        self.user.resources.get_mut(client).map(|resource| &mut resource.notes)
+    pub(crate) fn client_data(&mut self, client: usize) -> Option<&mut ClientListenerData> {
+        self.user.resources.get_mut(client).map(|resource| &mut resource.listener_data)
     }
 
     /// Changes the marks that move with a client to the next user. Its session is told if `change` returns true.
-    pub(crate) fn mark_client(
+    pub(crate) fn update_client(
         &mut self,
         client: usize,
-        change: impl FnOnce(&mut Switches, &mut Option<Heard>) -> bool,
+        change: impl FnOnce(&mut ResourceProperties, &mut Option<RoomCursors>) -> bool,
     ) {
         if let Some(resource) = self.user.resources.get_mut(client)
-            && change(&mut resource.switches, &mut resource.heard)
+            && change(&mut resource.properties, &mut resource.room_cursors)
         {
-            resource.show(self.out.effects);
+            resource.send_snapshot(self.out.effects);
         }
     }
 
     /// The record of the import that is under way.
-    pub(crate) fn imported(&mut self) -> &mut Imported {
+    pub(crate) fn imported(&mut self) -> &mut ImportState {
         self.user.imported.get_or_insert_default()
     }
 
     /// Asks the store, and goes on with its answers. Returns false if too many such questions wait.
-    pub(crate) fn read(
+    pub(crate) fn query(
         &mut self,
-        queries: Vec<Query>,
-        then: impl FnOnce(&mut Account<'_, L>, Vec<Rows>) + Send + 'static,
+        queries: Vec<StoreQuery>,
+        then: impl FnOnce(&mut AccountView<'_, L>, Vec<QueryResult>) + Send + 'static,
     ) -> bool {
-        let (place, questions) = (self.out.place, &mut self.user.questions);
-        questions.count(|due| matches!(due, Due::Listener(of, _) if *of == place)) < READS_MAX && {
-            let then: Then =
-                Box::new(|user, now, rows, effects| then(&mut Account::new(user, now, effects), rows));
-            questions.ask(Due::Listener(place, then), queries, self.out.effects);
-            true
-        }
+        let (index, questions) = (self.out.listener_index, &mut self.user.queries);
+        questions
+            .count(|continuation| matches!(continuation, UserContinuation::Listener(of, _) if *of == index))
+            < READS_MAX
+            && {
+                let then: ListenerContinuation = Box::new(|user, now, query_result, effects| {
+                    then(&mut AccountView::new(user, now, effects), query_result)
+                });
+                questions.query(UserContinuation::Listener(index, then), queries, self.out.effects);
+                true
+            }
     }
 
     /// Sends stanzas that must not be lost.
-    pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (Key, Stanza)>) {
-        self.user.mail.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
+    pub(crate) fn post(&mut self, stanzas: impl IntoIterator<Item = (EntityKey, Stanza)>) {
+        self.user.delivery.post_all(self.now, stanzas.into_iter().collect(), self.out.effects);
     }
 
     /// Tells the listeners of an event, and sends it to each webhook that wants it.
-    pub(crate) fn announce(&mut self, change: Change<'_>) {
-        self.tell(Fact::Announced(&change));
-        self.user.mail.announce(self.now, &self.user.hosts, change, self.out.effects);
+    pub(crate) fn emit_event(&mut self, event_draft: EventDraft<'_>) {
+        self.emit(AccountFact::EventEmitted(&event_draft));
+        self.user.delivery.emit_event(self.now, &self.user.hosts, event_draft, self.out.effects);
     }
 
     /// Sends a copy of a stanza to this address, unless the account hides from it. It may be lost.
@@ -170,7 +179,7 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     /// Sends a message in the account's name.
-    pub(crate) fn send(&mut self, origin: Origin, message: Stanza) -> Result<(), StanzaError> {
+    pub(crate) fn send(&mut self, origin: RequestOrigin, message: Stanza) -> Result<(), StanzaError> {
         self.user.send(self.now, origin, message, self.out.effects)
     }
 
@@ -185,33 +194,33 @@ impl<'a, L: Listener> Account<'a, L> {
     }
 
     /// Tells the person of a limit, if there is no request to refuse.
-    pub(crate) fn tell_of_limit(&mut self, text: &str) {
-        self.user.tell_of_limit(text, self.out.effects);
+    pub(crate) fn notify_limit(&mut self, text: &str) {
+        self.user.notify_limit(text, self.out.effects);
     }
 
     /// Tells all listeners a fact of its own.
-    pub(crate) fn tell(&mut self, fact: Fact<'_>) {
-        self.user.tell(self.now, fact, self.out.effects);
+    pub(crate) fn emit(&mut self, fact: AccountFact<'_>) {
+        self.user.emit(self.now, fact, self.out.effects);
     }
 
     /// Lets the account handle a request of the server or of a component.
-    pub(crate) fn serve(&mut self, origin: Origin, asked: Asked, request: &Stanza) {
-        self.user.ask(self.now, origin, asked, request, self.out.effects);
+    pub(crate) fn handle_iq(&mut self, origin: RequestOrigin, target: IqTarget, request: &Stanza) {
+        self.user.dispatch_iq(self.now, origin, target, request, self.out.effects);
     }
 
     /// The answer that later listeners, or the core, have for a request.
-    pub(crate) fn pass(&mut self, asked: Asked, request: &Request<'_>) -> Answer {
-        self.user.answer_behind(self.out.place, asked, request, self.out.effects)
+    pub(crate) fn call_next(&mut self, target: IqTarget, request: &IqRequest<'_>) -> HandlerResult {
+        self.user.dispatch_after(self.out.listener_index, target, request, self.out.effects)
     }
 
-    /// Answers a request for which the listener has returned [`Reply::Itself`].
-    pub(crate) fn answer_later(&mut self, request: &Stanza, answer: Answer) {
-        self.user.answer_later(request, answer, self.out.effects);
+    /// Answers a request for which the listener has returned [`HandlerResponse::Deferred`].
+    pub(crate) fn respond_later(&mut self, request: &Stanza, response: HandlerResult) {
+        self.user.respond_later(request, response, self.out.effects);
     }
 
     /// Makes the roster have exactly these contacts from one source. Returns the number of those that find no room.
-    pub(crate) fn share_contacts(&mut self, sharing: Sharing<'_>) -> usize {
-        self.user.share_contacts(self.now, sharing, self.out.effects)
+    pub(crate) fn share_contacts(&mut self, contacts: SharedContacts<'_>) -> usize {
+        self.user.share_contacts(self.now, contacts, self.out.effects)
     }
 
     /// Changes the presence of each available client, and sends it again.
@@ -221,41 +230,45 @@ impl<'a, L: Listener> Account<'a, L> {
 
     /// Handles presence as if a contact had sent it.
     pub(crate) fn receive_presence(&mut self, presence: &Stanza) {
-        self.user.received_from_contact(self.now, presence, self.out.effects);
+        self.user.receive_availability(self.now, presence, self.out.effects);
     }
 }
 
 /// Continues a listener's work with the store's answers.
-pub(super) type Then = Box<dyn FnOnce(&mut User, Now, Vec<Rows>, &mut Effects) + Send>;
+pub(super) type ListenerContinuation = Box<dyn FnOnce(&mut User, Now, Vec<QueryResult>, &mut Effects) + Send>;
 
-/// The answer that asks the store, and continues the request. None of the rows is [`Rows::Failed`].
-pub(crate) fn ask<L: Listener>(
-    queries: Vec<Query>,
-    next: impl FnOnce(&mut Account<'_, L>, &Request<'_>, Vec<Rows>) -> Answer + Send + 'static,
-) -> Answer {
-    let next: iq::Next = Box::new(|user, request, rows, effects| {
-        next(&mut Account::new(user, request.now, effects), request, rows)
+/// The answer that asks the store, and continues the request. None of the rows is [`QueryResult::Failed`].
+pub(crate) fn query_then<L: AccountListener>(
+    queries: Vec<StoreQuery>,
+    next: impl FnOnce(&mut AccountView<'_, L>, &IqRequest<'_>, Vec<QueryResult>) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let next: iq::IqContinuation = Box::new(|user, request, query_result, effects| {
+        next(&mut AccountView::new(user, request.now, effects), request, query_result)
     });
-    Ok(Reply::Ask(queries, next))
+    Ok(HandlerResponse::Query(queries, next))
 }
 
 /// The answer that waits until no other such request of the account is under way.
-pub(crate) fn in_turn<L: Listener>(
-    turn: impl FnOnce(&mut Account<'_, L>, &Request<'_>) -> Answer + Send + 'static,
-) -> Answer {
-    iq::in_turn(|user, request, effects| turn(&mut Account::new(user, request.now, effects), request))
+pub(crate) fn exclusive<L: AccountListener>(
+    handler: impl FnOnce(&mut AccountView<'_, L>, &IqRequest<'_>) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    iq::exclusive(|user, request, effects| {
+        handler(&mut AccountView::new(user, request.now, effects), request)
+    })
 }
 
 /// Lets a part of a request ask the store until it is finished. Then the request goes on, with that part's error.
-pub(crate) fn after<L: Listener>(
-    account: &mut Account<'_, L>,
-    request: &Request<'_>,
-    part: Answer,
-    then: impl FnOnce(&mut Account<'_, L>, &Request<'_>, Option<StanzaError>) -> Answer + Send + 'static,
-) -> Answer {
-    let Ok(Reply::Ask(queries, next)) = part else { return then(account, request, part.err()) };
-    ask(queries, move |account, request, rows| {
+pub(crate) fn and_then<L: AccountListener>(
+    account: &mut AccountView<'_, L>,
+    request: &IqRequest<'_>,
+    part: HandlerResult,
+    then: impl FnOnce(&mut AccountView<'_, L>, &IqRequest<'_>, Option<StanzaError>) -> HandlerResult
+    + Send
+    + 'static,
+) -> HandlerResult {
+    let Ok(HandlerResponse::Query(queries, next)) = part else { return then(account, request, part.err()) };
+    query_then(queries, move |account, request, rows| {
         let part = next(account.user, request, rows, account.out.effects);
-        after(account, request, part, then)
+        and_then(account, request, part, then)
     })
 }

@@ -4,20 +4,22 @@
 //! came before. So a range of ids is a number of bytes, and neither the limit nor a batch needs a list of sizes. Each
 //! entry also has a serial number. A gap in these numbers counts the events that were dropped.
 
-use super::Event;
-use crate::protocol::{Internal, operators::ToQueue};
+use super::WebhookEvent;
+use crate::protocol::{InternalElement, operators::WebhookQueueEnvelope};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use stentor_engine::{Collection, Command, Flaw, Key, LogId, LogRow, Query, Rows};
+use stentor_engine::{
+    Collection, DecodeError, EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery,
+};
 use stentor_xmpp::{IqType, Stanza};
 
-/// The collection and the name of the only record, [`State`].
+/// The collection and the name of the only record, [`WebhookQueueState`].
 pub(super) const STATE: (Collection, &str) = (Collection("webhook"), "state");
 
 /// The record of a queue. Times are milliseconds since 1970 UTC.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub struct WebhookQueueState {
     pub(super) v: u8,
     /// The bytes of all entries so far.
     pub(super) bytes: u64,
@@ -35,30 +37,30 @@ pub struct State {
     pub(super) orphaned_at: Option<u64>,
 }
 
-impl State {
+impl WebhookQueueState {
     /// The question for it.
-    pub(super) fn query() -> Query {
-        Query::Record { collection: STATE.0, key: STATE.1.into() }
+    pub(super) fn query() -> StoreQuery {
+        StoreQuery::Record { collection: STATE.0, key: STATE.1.into() }
     }
 }
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Queued {
+pub struct QueuedEvent {
     pub(super) v: u8,
     /// Its serial number, from 1.
     pub serial: u64,
     /// When the queue got it.
     pub at: u64,
     /// The event.
-    pub event: Event,
+    pub event: WebhookEvent,
 }
 
 /// A request to a queue.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Request {
-    /// The answer is `Reply::Done` once the queue has something to send, or `Reply::NotFound` after some seconds.
+pub enum WebhookQueueRequest {
+    /// The answer is `HandlerResponse::Empty` once the queue has something to send, or `HandlerResponse::NotFound` after some seconds.
     Wait,
     /// The receiver has accepted all events up to the one with this id and serial number.
     Settle(u64, u64),
@@ -66,53 +68,53 @@ pub enum Request {
     Fail(String),
 }
 
-impl Request {
+impl WebhookQueueRequest {
     /// The command that carries it.
-    pub fn command(&self) -> Command {
+    pub fn command(&self) -> EntityCommand {
         let mut request = Stanza::iq(IqType::Set, "queue");
-        request.push(&ToQueue { request: Some(self.clone()) }.to_element());
-        Command::Request(request)
+        request.push(&WebhookQueueEnvelope { request: Some(self.clone()) }.to_element());
+        EntityCommand::Request(request)
     }
 
-    pub(super) fn of(request: &Stanza) -> Option<Self> {
-        ToQueue::within(request)?.request
+    pub(super) fn from_stanza(request: &Stanza) -> Option<Self> {
+        WebhookQueueEnvelope::from_stanza(request)?.request
     }
 }
 
 /// The beginning of a queue, as the store has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct QueueHead {
     /// Its record.
-    pub state: State,
+    pub state: WebhookQueueState,
     /// The id of the oldest entry, and that entry if it can be read.
-    oldest: Option<(LogId, Option<Queued>)>,
+    oldest: Option<(LogId, Option<QueuedEvent>)>,
 }
 
 /// The oldest events of a queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub struct WebhookBatch {
     /// The events in order. If some were dropped, the first one counts them.
-    pub events: Vec<Event>,
+    pub events: Vec<WebhookEvent>,
     /// The number of entries that it was made of.
     pub entries: u32,
     /// The id and the serial number of the last one.
     pub last: (u64, u64),
 }
 
-impl Head {
+impl QueueHead {
     /// The questions to the store.
-    pub fn queries() -> Vec<Query> {
-        vec![Query::LogAfter { after: LogId(0), limit: 1 }, State::query()]
+    pub fn queries() -> Vec<StoreQuery> {
+        vec![StoreQuery::LogAfter { after: LogId(0), limit: 1 }, WebhookQueueState::query()]
     }
 
     /// Reads the answers. `None` if the store has failed, or the record cannot be read.
-    pub fn read(rows: &[Rows]) -> Option<Self> {
-        let (log, state) = log_and_state(rows)?;
-        Some(Self { state, oldest: log.first().map(|row| (row.id, stored::checked(&row.value).ok())) })
+    pub fn from_rows(query_result: &[QueryResult]) -> Option<Self> {
+        let (log, state) = log_and_state(query_result)?;
+        Some(Self { state, oldest: log.first().map(|row| (row.id, stored::decode_checked(&row.value).ok())) })
     }
 
     /// The serial number of the last event that is not in the log any more.
-    pub fn passed(&self) -> u64 {
+    pub fn last_removed_serial(&self) -> u64 {
         match &self.oldest {
             Some((_, Some(oldest))) => oldest.serial.saturating_sub(1),
             Some((_, None)) => self.state.settled,
@@ -123,8 +125,8 @@ impl Head {
     }
 
     /// The number of events that wait.
-    pub fn events(&self) -> u64 {
-        self.state.count.saturating_sub(self.passed())
+    pub fn event_count(&self) -> u64 {
+        self.state.count.saturating_sub(self.last_removed_serial())
     }
 
     /// Their size in bytes.
@@ -133,8 +135,8 @@ impl Head {
     }
 
     /// The number of dropped events of which the receiver does not know yet.
-    pub fn dropped(&self) -> u64 {
-        self.passed().saturating_sub(self.state.settled)
+    pub fn dropped_count(&self) -> u64 {
+        self.last_removed_serial().saturating_sub(self.state.settled)
     }
 
     /// When the oldest event came, in milliseconds since 1970 UTC.
@@ -143,67 +145,69 @@ impl Head {
     }
 
     /// The serial number of the newest event.
-    pub fn last(&self) -> u64 {
+    pub fn last_serial(&self) -> u64 {
         self.state.count
     }
 
-    /// The questions for [`Batch::read`]: so many events at most, which begin in the first `bytes` of the queue.
-    pub fn batch_queries(&self, events: u32, bytes: u64) -> Vec<Query> {
+    /// The questions for [`WebhookBatch::from_rows`]: so many events at most, which begin in the first `bytes` of the queue.
+    pub fn batch_queries(&self, events: u32, bytes: u64) -> Vec<StoreQuery> {
         let first = self.oldest.as_ref().map_or(self.state.removed + 1, |(id, _)| id.0);
         let (after, before) = (LogId(first.saturating_sub(1)), LogId(first + bytes));
         vec![
-            Query::LogBetween { contact: None, after, before, is_backward: false, limit: events },
-            State::query(),
+            StoreQuery::LogBetween { contact: None, after, before, is_backward: false, limit: events },
+            WebhookQueueState::query(),
         ]
     }
 }
 
-impl Batch {
+impl WebhookBatch {
     /// The entries in the store's answers that fit in `bytes`, and at least one. An entry that cannot be read counts
     /// as dropped. `None` if the store has failed, or there is nothing to send.
-    pub fn read(queue: &Key, rows: &[Rows], bytes: u64, now: u64) -> Option<Self> {
-        let (rows, state) = log_and_state(rows)?;
-        let start = rows.first().map_or(0, |row| row.id.0);
+    pub fn from_rows(queue: &EntityKey, query_result: &[QueryResult], bytes: u64, now: u64) -> Option<Self> {
+        let (query_result, state) = log_and_state(query_result)?;
+        let start = query_result.first().map_or(0, |row| row.id.0);
         let fits = |row: &&LogRow| row.id.0 == start || row.id.0 - start + row.value.len() as u64 <= bytes;
         let mut batch = Self { events: Vec::new(), entries: 0, last: (state.removed, state.settled) };
-        for row in rows.iter().take_while(fits) {
+        for row in query_result.iter().take_while(fits) {
             batch.entries += 1;
             batch.last.0 = row.id.0;
-            match stored::checked(&row.value) {
-                Ok(Queued { serial, at, event, .. }) => {
+            match stored::decode_checked(&row.value) {
+                Ok(QueuedEvent { serial, at, event, .. }) => {
                     batch.drop_until(queue, serial.saturating_sub(1), at);
                     batch.events.push(event);
                     batch.last.1 = serial;
                 }
-                Err(Flaw::Damaged) => batch.drop_until(queue, state.count.min(batch.last.1 + 1), now),
-                Err(Flaw::Newer) => return None,
+                Err(DecodeError::Corrupt) => batch.drop_until(queue, state.count.min(batch.last.1 + 1), now),
+                Err(DecodeError::NewerVersion) => return None,
             }
         }
-        if rows.is_empty() && state.removed >= state.bytes {
+        if query_result.is_empty() && state.removed >= state.bytes {
             batch.drop_until(queue, state.count, now);
         }
         (!batch.events.is_empty()).then_some(batch)
     }
 
     /// Adds an event that counts those up to this serial number, if the batch has not reached it.
-    fn drop_until(&mut self, queue: &Key, serial: u64, at: u64) {
+    fn drop_until(&mut self, queue: &EntityKey, serial: u64, at: u64) {
         if let count @ 1.. = serial.saturating_sub(self.last.1) {
             let identity = format!("{} {} {count}", queue.jid(), self.last.1);
-            self.events.push(Event::new("webhook.dropped", &identity, at, json!({ "count": count })));
+            self.events.push(WebhookEvent::new("webhook.dropped", &identity, at, json!({ "count": count })));
             self.last.1 = serial;
         }
     }
 
     /// The request for the time when the receiver has accepted the batch.
-    pub fn settle(&self) -> Request {
-        Request::Settle(self.last.0, self.last.1)
+    pub fn settle_request(&self) -> WebhookQueueRequest {
+        WebhookQueueRequest::Settle(self.last.0, self.last.1)
     }
 }
 
 /// The answers about a log and about the record. The record is read last, so it covers every entry that was read,
 /// and every settled one that was not.
-fn log_and_state(rows: &[Rows]) -> Option<(&[LogRow], State)> {
-    let [Rows::Log(log), Rows::Record(record)] = rows else { return None };
-    let state = record.as_ref().map_or_else(|| Ok(State::default()), |it| stored::checked(&it.value));
+fn log_and_state(query_result: &[QueryResult]) -> Option<(&[LogRow], WebhookQueueState)> {
+    let [QueryResult::Log(log), QueryResult::Record(record)] = query_result else { return None };
+    let state = record
+        .as_ref()
+        .map_or_else(|| Ok(WebhookQueueState::default()), |it| stored::decode_checked(&it.value));
     Some((log, state.ok()?))
 }

@@ -1,14 +1,14 @@
 //! The kinds of events, their JSON, and the stanza that carries one to a queue.
 
-use super::webhook_of;
-use crate::chores::cut;
+use super::webhook_name;
+use crate::admin_tasks::truncate_text;
 use crate::protocol;
-use crate::protocol::{Internal, operators::Announced};
+use crate::protocol::{InternalElement, operators::WebhookEventEnvelope};
 use crate::stanza::xep_0203_delay::timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
 /// Bytes of the text in one event, as JSON. Many web frameworks refuse a body of more than 100 kB, and an event that
@@ -19,7 +19,7 @@ const ID_BYTES_MAX: usize = 1_024;
 
 /// The kind of an event that entities make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum WebhookEventKind {
     /// An account has a message that no connected client has taken.
     MessageOffline,
     /// An account has stored a message from somebody else.
@@ -52,7 +52,7 @@ pub enum Kind {
     ScriptAction,
 }
 
-impl Kind {
+impl WebhookEventKind {
     /// All kinds, with their names in settings and events.
     pub const NAMED: &[(&str, Self)] = &[
         ("message.offline", Self::MessageOffline),
@@ -84,7 +84,7 @@ impl Kind {
 
 /// An event as its receiver gets it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Event {
+pub struct WebhookEvent {
     /// 32 hexadecimal digits. A repeat has the same.
     pub id: String,
     /// The name of its kind.
@@ -98,7 +98,7 @@ pub struct Event {
     pub data: Value,
 }
 
-impl Event {
+impl WebhookEvent {
     /// An event at a time in milliseconds since 1970 UTC. Its id is a hash, which shows nothing of `identity`.
     pub fn new(kind: &str, identity: &str, at: u64, data: Value) -> Self {
         let hash = Sha256::new().chain_update(kind).chain_update([0]).chain_update(identity).finalize();
@@ -107,33 +107,33 @@ impl Event {
     }
 
     /// The message that carries it to a queue.
-    pub(crate) fn into_stanza(self, queue: &Key) -> Stanza {
+    pub(crate) fn into_stanza(self, queue: &EntityKey) -> Stanza {
         let message = Stanza::message(MessageType::Normal).with_to(queue.jid());
-        message.with(&Announced { event: Some(self) }.to_element())
+        message.with(&WebhookEventEnvelope { event: Some(self) }.to_element())
     }
 
     /// The event in such a message.
-    pub(super) fn of(message: &Stanza) -> Option<Self> {
-        Announced::within(message)?.event
+    pub(super) fn from_stanza(message: &Stanza) -> Option<Self> {
+        WebhookEventEnvelope::from_stanza(message)?.event
     }
 }
 
 /// The queue for which a stanza carries an event. No client can send that element.
-pub(crate) fn addressed_queue(stanza: &Stanza) -> Option<Key> {
-    let queue = stanza.to().filter(|_| Announced::is_in(stanza))?.to_bare();
-    webhook_of(&queue).is_some().then_some(Key::Service(queue))
+pub(crate) fn target_queue(stanza: &Stanza) -> Option<EntityKey> {
+    let queue = stanza.to().filter(|_| WebhookEventEnvelope::is_in(stanza))?.to_bare();
+    webhook_name(&queue).is_some().then_some(EntityKey::Service(queue))
 }
 
 /// What a person has written. Only webhooks that ask for text get it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Text<'a> {
+pub(crate) enum EventText<'a> {
     /// A message: its `body`, and the whole stanza as `xml`.
     Message(&'a Stanza),
     /// One field, with its name.
     Field(&'static str, &'a str),
 }
 
-impl Text<'_> {
+impl EventText<'_> {
     /// Adds it to the data of an event, or says that it is too long.
     pub(crate) fn add_to(self, data: &mut Value) {
         let mut text = match self {
@@ -143,7 +143,7 @@ impl Text<'_> {
                 // This only fails for a request.
                 let _ = protocol::strip(&mut message);
                 let xml = message.to_bytes();
-                json!({ "body": message.text_of("body"), "xml": String::from_utf8_lossy(&xml) })
+                json!({ "body": message.child_text("body"), "xml": String::from_utf8_lossy(&xml) })
             }
         };
         if text.to_string().len() > TEXT_BYTES_MAX {
@@ -157,25 +157,25 @@ impl Text<'_> {
 
 /// A change of which a source makes an event.
 #[derive(Debug)]
-pub(crate) struct Change<'a> {
-    pub kind: Kind,
+pub(crate) struct EventDraft<'a> {
+    pub kind: WebhookEventKind,
     /// The fields that every webhook gets.
     pub data: Value,
-    pub text: Option<Text<'a>>,
+    pub text: Option<EventText<'a>>,
     /// Identifies a change that its source may see twice. Both events then have the same id.
     pub identity: Option<String>,
     /// The name of the only queues that get it, whichever kinds they want.
     pub receiver: Option<String>,
 }
 
-impl<'a> Change<'a> {
+impl<'a> EventDraft<'a> {
     /// A change that its source sees once, without text.
-    pub(crate) fn new(kind: Kind, data: Value) -> Self {
+    pub(crate) fn new(kind: WebhookEventKind, data: Value) -> Self {
         Self { kind, data, text: None, identity: None, receiver: None }
     }
 
     /// The same change with text.
-    pub(crate) fn with(self, text: Text<'a>) -> Self {
+    pub(crate) fn with_text(self, text: EventText<'a>) -> Self {
         Self { text: Some(text), ..self }
     }
 }
@@ -184,8 +184,8 @@ impl<'a> Change<'a> {
 pub(crate) fn message_data(message: &Stanza, archive_id: Option<&str>, more: Value) -> Value {
     let mut data = json!({
         "from": message.from().map(Jid::as_str),
-        "message_id": message.id().map(|id| cut(id, ID_BYTES_MAX)),
-        "archive_id": archive_id.map(|id| cut(id, ID_BYTES_MAX)),
+        "message_id": message.id().map(|id| truncate_text(id, ID_BYTES_MAX)),
+        "archive_id": archive_id.map(|id| truncate_text(id, ID_BYTES_MAX)),
     });
     if let (Value::Object(data), Value::Object(more)) = (&mut data, more) {
         data.extend(more);

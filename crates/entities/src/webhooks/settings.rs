@@ -1,14 +1,14 @@
 //! The settings of a webhook that entities need, and the addresses of its queues.
 
-use super::Kind;
+use super::WebhookEventKind;
 use crate::Hosts;
-use crate::scripts::Hook;
+use crate::scripts::ScriptHook;
 use std::collections::BTreeSet;
-use stentor_engine::{FormatLevel, Key, Planted};
+use stentor_engine::{EntityKey, FormatLevel, InjectedBugs};
 use stentor_xmpp::BareJid;
 
 /// The queues of one webhook. Another number would reorder the events that wait, so it never changes.
-pub const QUEUES: u16 = 8;
+pub const QUEUE_COUNT: u16 = 8;
 /// The beginning and the end of a queue's address. No stanza reaches a service with such a localpart.
 const ADDRESS: (&str, &str) = ("+webhook.", "@stentor.invalid");
 
@@ -18,7 +18,7 @@ pub struct Webhook {
     /// Its name: lower-case letters, digits and `-`.
     pub name: String,
     /// The kinds of events that it gets.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<WebhookEventKind>,
     /// The hosts whose events it gets. If it is empty, all.
     pub domains: BTreeSet<String>,
     /// True if its events have what people wrote.
@@ -28,20 +28,20 @@ pub struct Webhook {
 }
 
 /// The key of a webhook's queue with this number. `None` if no address can have the name.
-pub fn queue_key(webhook: &str, number: u16) -> Option<Key> {
-    BareJid::parse(&format!("{}{webhook}.{number}{}", ADDRESS.0, ADDRESS.1)).ok().map(Key::Service)
+pub fn queue_key(webhook: &str, number: u16) -> Option<EntityKey> {
+    BareJid::parse(&format!("{}{webhook}.{number}{}", ADDRESS.0, ADDRESS.1)).ok().map(EntityKey::Service)
 }
 
 /// The name of the webhook whose queue has this address.
-pub(crate) fn webhook_of(queue: &BareJid) -> Option<&str> {
+pub(crate) fn webhook_name(queue: &BareJid) -> Option<&str> {
     let numbered = queue.as_str().strip_prefix(ADDRESS.0)?.strip_suffix(ADDRESS.1)?;
     Some(numbered.rsplit_once('.')?.0)
 }
 
 impl Webhook {
     /// The queue for the events of this source.
-    pub(crate) fn queue_for(&self, source: &Key) -> Option<Key> {
-        queue_key(&self.name, source.slot().number() % QUEUES)
+    pub(crate) fn queue_for(&self, source: &EntityKey) -> Option<EntityKey> {
+        queue_key(&self.name, source.slot().number() % QUEUE_COUNT)
     }
 }
 
@@ -52,17 +52,23 @@ impl Hosts {
     }
 
     /// The webhooks that get events of this kind from a source at this domain.
-    pub(crate) fn webhooks_for(&self, kind: Kind, domain: &str) -> impl Iterator<Item = &Webhook> {
+    pub(crate) fn webhooks_for(
+        &self,
+        kind: WebhookEventKind,
+        domain: &str,
+    ) -> impl Iterator<Item = &Webhook> {
         self.webhooks.iter().filter(move |webhook| {
-            (self.level >= FormatLevel::V2 || self.planted.is_on(Planted::IGNORE_THE_LEVEL))
+            (self.level >= FormatLevel::V2 || self.injected_bugs.is_enabled(InjectedBugs::IGNORE_THE_LEVEL))
                 && webhook.kinds.contains(&kind)
                 && (webhook.domains.is_empty() || webhook.domains.contains(self.host_of_source(domain)))
         })
     }
 
     /// True if there is such a webhook, or a script that wants such events.
-    pub(crate) fn has_webhook(&self, kind: Kind, domain: &str) -> bool {
+    pub(crate) fn has_webhook(&self, kind: WebhookEventKind, domain: &str) -> bool {
         self.webhooks_for(kind, domain).next().is_some()
-            || self.scripts_for(Hook::Event, domain).any(|script| script.declared.events.contains(&kind))
+            || self
+                .scripts_for(ScriptHook::Event, domain)
+                .any(|script| script.manifest.events.contains(&kind))
     }
 }

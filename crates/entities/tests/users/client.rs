@@ -1,78 +1,78 @@
 //! A client of a scene, with its session.
 
-use stentor_engine::{Asking, Attachment, FromSession, Key, SessionKey, StreamId, ToSession};
+use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamId, ToSession};
 
 /// A client's end of a stream.
-pub(crate) struct Client {
-    pub key: Key,
+pub(crate) struct TestClient {
+    pub key: EntityKey,
     pub session: SessionKey,
     pub attachment: Option<Attachment>,
     /// The client's question that has no answer yet.
-    pub asking: Option<Asking>,
+    pub pending_request: Option<AttachRequest>,
     pub stream: StreamId,
-    pub got: Vec<String>,
+    pub received: Vec<String>,
     /// True if the stream has ended.
-    pub is_over: bool,
+    pub is_closed: bool,
 }
 
-impl Client {
+impl TestClient {
     /// Handles a message from the user. Returns the session's answer.
-    pub(crate) fn told(&mut self, message: ToSession) -> Option<FromSession> {
+    pub(crate) fn handle(&mut self, message: ToSession) -> Option<FromSession> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        self.asking.take_if(|asking| asking.is_answered_by(&message));
+        self.pending_request.take_if(|pending_request| pending_request.is_answered_by(&message));
         match message {
             ToSession::Bound { attachment, jid } => {
                 self.attachment = Some(Attachment::bound(attachment, jid))
             }
-            ToSession::BindRefused(error) => {
-                self.got.push(format!("no resource: {}", error.condition.name()))
+            ToSession::BindRejected(error) => {
+                self.received.push(format!("no resource: {}", error.condition.name()))
             }
             ToSession::Resumed(resumed) => {
                 let attached = Attachment::resumed(&resumed);
                 let (h, acknowledged) = (attached.handled(), resumed.acknowledged);
-                self.got.push(format!("resumed, handled {h}, acknowledged {acknowledged}"));
-                self.got.extend(resumed.again.iter().map(|copy| text(&copy.stanza)));
+                self.received.push(format!("resumed, handled {h}, acknowledged {acknowledged}"));
+                self.received.extend(resumed.resend.iter().map(|copy| text(&copy.stanza)));
                 self.attachment = Some(attached);
             }
             ToSession::ResumeFailed { handled } => {
                 let handled = handled.map_or("unknown".to_owned(), |h| h.to_string());
-                self.got.push(format!("not resumed, handled {handled}"));
+                self.received.push(format!("not resumed, handled {handled}"));
             }
-            ToSession::Answer { inbound, .. } => {
-                self.got.push(format!("handled {inbound}"));
+            ToSession::AckResponse { inbound, .. } => {
+                self.received.push(format!("handled {inbound}"));
                 self.attached().confirmed(inbound);
             }
             ToSession::Outbound { attachment, stanza, entry, waiting } => {
                 assert_eq!(attachment, self.attached().number());
-                self.attached().sent(&stanza, entry, waiting);
-                self.got.push(text(&stanza));
+                self.attached().on_sent(&stanza, entry, waiting);
+                self.received.push(text(&stanza));
             }
             ToSession::End(error) => {
-                self.is_over = true;
-                self.got.push(format!("end: {}", error.condition.name()));
+                self.is_closed = true;
+                self.received.push(format!("end: {}", error.condition.name()));
             }
-            ToSession::Reattach if self.is_over => {}
-            ToSession::Reattach if self.asking.is_some() => {
-                return self.asking.as_ref().map(|asking| asking.event(None));
+            ToSession::Reattach if self.is_closed => {}
+            ToSession::Reattach if self.pending_request.is_some() => {
+                return self.pending_request.as_ref().map(|pending_request| pending_request.to_event(None));
             }
             ToSession::Reattach => {
                 let attach = self.attached().attach(None);
                 if attach.is_none() {
-                    self.got.push("lost".to_owned());
+                    self.received.push("lost".to_owned());
                 }
                 let attachment = self.attached().number();
                 return attach.or(Some(FromSession::Detached { attachment, resumable: true }));
             }
             ToSession::Attached { attachment, inbound } => {
-                self.attached().attached(attachment, inbound);
-                return self.attached().asks_to_enable();
+                self.attached().on_attached(attachment, inbound);
+                return self.attached().pending_enable_request();
             }
             ToSession::Snapshot { attachment, snapshot } => {
                 assert_eq!(attachment, self.attached().number());
-                self.attached().note(snapshot);
+                self.attached().set_snapshot(snapshot);
             }
             ToSession::Confirmed { inbound, .. } => self.attached().confirmed(inbound),
-            ToSession::ManagementEnabled { resumable, .. } => self.attached().enabled(resumable),
+            ToSession::ManagementEnabled { resumable, .. } => self.attached().on_enabled(resumable),
         }
         None
     }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
 mod accounts;
-mod chores;
+mod admin_tasks;
 mod client;
 mod contacts;
 mod counting;
@@ -20,4 +20,4 @@ mod services;
 mod sessions;
 mod webhooks;
 
-use scene::{Scene, error};
+use scene::{Scenario, error};

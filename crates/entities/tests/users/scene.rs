@@ -2,48 +2,49 @@
 //!
 //! A write is durable immediately. Events are delivered in order. Time passes only when a test says so.
 
+mod admin_commands;
 mod alone;
-mod answers;
 mod costs;
 mod hosts;
+mod idle;
 mod moving;
-mod orders;
 mod others;
 mod pins;
-mod resting;
+mod responses;
 mod stored;
 mod webhooks;
 
-pub(crate) use answers::{error, error_saying};
+pub(crate) use responses::{error, error_with_text};
 pub(crate) use webhooks::webhook;
 
-use crate::client::{Client, matches};
+use crate::client::{TestClient, matches};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, Ask, Asking, Attachment, Batch, Command, Epoch, Event, Flaw, FromSession, Key, MemberId,
-    Now, Output, PeerLink, PeerOrder, Reply, Rows, Sent, SessionKey, Shell, StreamId, ToSession,
+    AbuseReport, AttachRequest, Attachment, CommandReply, DecodeError, EntityCommand, EntityEvent, EntityKey,
+    Epoch, FromSession, MemberId, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult, RequestId,
+    SessionKey, Shell, ShellOutput, StreamId, ToSession, WriteBatch,
 };
-use stentor_entities::{Archive, Hosts, Resident, UserLimits};
-use stentor_store::Memory;
-use stentor_xmpp::{BareJid, Counter, FullJid, Stanza};
+use stentor_entities::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
+use stentor_store::MemoryStore;
+use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
 /// The time at which a scene starts: 2023-11-14T22:13:20Z.
 const START: u64 = 1_700_000_000_000;
 
 /// Users, their store and their clients.
-pub(crate) struct Scene {
+pub(crate) struct Scenario {
     hosts: Arc<Hosts>,
-    pub(crate) memory: Memory,
-    shells: BTreeMap<Key, Shell<Resident>>,
-    events: VecDeque<(Key, Event)>,
-    timers: Vec<(u64, Key, u64)>,
-    clients: BTreeMap<String, Client>,
-    replies: Vec<Reply>,
+    pub(crate) memory: MemoryStore,
+    shells: BTreeMap<EntityKey, Shell<AnyEntity>>,
+    events: VecDeque<(EntityKey, EntityEvent)>,
+    timers: Vec<(u64, EntityKey, u64)>,
+    clients: BTreeMap<String, TestClient>,
+    replies: Vec<CommandReply>,
     /// The orders for connections to other servers.
-    orders: Vec<PeerOrder>,
+    peer_commands: Vec<PeerCommand>,
     /// The open connection to another server, and how many stanzas that server has acknowledged.
-    peer: Option<(Key, PeerLink, u64)>,
+    peer: Option<(EntityKey, PeerConnectionId, u64)>,
     /// The reports of users to the operator.
     pub(crate) reports: Vec<AbuseReport>,
     /// The requests that entities have passed to the server.
@@ -53,57 +54,57 @@ pub(crate) struct Scene {
     /// The limits that entities have reported to the operator.
     pub(crate) limits_reached: Vec<String>,
     /// Why entities could not read stored values.
-    pub(crate) unreadable: Vec<Flaw>,
+    pub(crate) unreadable: Vec<DecodeError>,
     /// Messages to sessions of components and other servers.
     to_components: Vec<ToSession>,
     /// True if messages between entities are lost.
     pub(crate) loses_forwards: bool,
     /// The same for those to this entity.
-    pub(crate) is_deaf: Option<Key>,
+    pub(crate) unreachable: Option<EntityKey>,
     /// An entity that gets no relayed stanzas, and those that it has not got.
-    pub(crate) cut_off: Option<(Key, Vec<Stanza>)>,
+    pub(crate) cut_off: Option<(EntityKey, Vec<Stanza>)>,
     /// If set, events for nodes of services wait here.
-    pub(crate) delayed: Option<Vec<(Key, Event)>>,
+    pub(crate) delayed: Option<Vec<(EntityKey, EntityEvent)>>,
     /// The entity whose next commit the store refuses.
-    refuses: Option<Key>,
+    rejects_commit: Option<EntityKey>,
     /// Epochs of users that have moved. All others have epoch 1.
-    epochs: BTreeMap<Key, Epoch>,
+    epochs: BTreeMap<EntityKey, Epoch>,
     serial: u64,
     batches: u64,
     pub(crate) now: Now,
-    pins: pins::Pins,
+    golden: pins::GoldenRecorder,
 }
 
-impl Scene {
+impl Scenario {
     /// A scene with three hosts. `memory.example` keeps no messages, and has an upload service.
     pub(crate) fn new() -> Self {
-        Self::with(UserLimits::default())
+        Self::with_limits(UserLimits::default())
     }
 
-    /// Like [`Scene::new`], with archives.
+    /// Like [`Scenario::new`], with archives.
     pub(crate) fn archiving() -> Self {
-        Self::of(UserLimits::default(), Archive::Forever)
+        Self::with_archive(UserLimits::default(), ArchiveRetention::Forever)
     }
 
-    /// Like [`Scene::new`], with archives that keep messages for this many days.
+    /// Like [`Scenario::new`], with archives that keep messages for this many days.
     pub(crate) fn archiving_for(days: u32) -> Self {
-        Self::of(UserLimits::default(), Archive::Days(days))
+        Self::with_archive(UserLimits::default(), ArchiveRetention::Days(days))
     }
 
-    pub(crate) fn with(limits: UserLimits) -> Self {
-        Self::of(limits, Archive::Off)
+    pub(crate) fn with_limits(limits: UserLimits) -> Self {
+        Self::with_archive(limits, ArchiveRetention::Off)
     }
 
-    fn of(limits: UserLimits, archive: Archive) -> Self {
+    fn with_archive(limits: UserLimits, archive: ArchiveRetention) -> Self {
         Self {
             hosts: Arc::new(hosts::hosts(limits, archive)),
-            memory: Memory::new(),
+            memory: MemoryStore::new(),
             shells: BTreeMap::new(),
             events: VecDeque::new(),
             timers: Vec::new(),
             clients: BTreeMap::new(),
             replies: Vec::new(),
-            orders: Vec::new(),
+            peer_commands: Vec::new(),
             peer: None,
             reports: Vec::new(),
             calls: Vec::new(),
@@ -112,24 +113,24 @@ impl Scene {
             unreadable: Vec::new(),
             to_components: Vec::new(),
             loses_forwards: false,
-            is_deaf: None,
+            unreachable: None,
             cut_off: None,
             delayed: None,
-            refuses: None,
+            rejects_commit: None,
             epochs: BTreeMap::new(),
             serial: 0,
             batches: 0,
             now: Now { monotonic: 1_000, unix: START },
-            pins: pins::Pins::default(),
+            golden: pins::GoldenRecorder::default(),
         }
     }
 
     /// A scene in which these accounts exist. A client of each is connected and available, and has asked for the
     /// roster.
     pub(crate) fn online(clients: &[&str]) -> Self {
-        let mut scene = Self::new();
-        scene.come_online(clients);
-        scene
+        let mut scenario = Self::new();
+        scenario.come_online(clients);
+        scenario
     }
 
     pub(crate) fn come_online(&mut self, clients: &[&str]) {
@@ -146,26 +147,26 @@ impl Scene {
     }
 
     pub(crate) fn account(&mut self, jid: &str) {
-        let reply = self.command(jid, Command::CreateAccount("{}".into()));
-        assert_eq!(reply, Reply::Done, "{jid} is made");
+        let reply = self.command(jid, EntityCommand::CreateAccount("{}".into()));
+        assert_eq!(reply, CommandReply::Done, "{jid} is made");
     }
 
     /// Puts each account on the other's roster, with subscriptions in both directions.
     pub(crate) fn befriends(&mut self, one: &str, other: &str) {
         for (one, other) in [(one, other), (other, one)] {
-            let contact = Command::AddContact { jid: bare(other), name: String::new() };
-            assert_eq!(self.command(one, contact), Reply::Done);
+            let contact = EntityCommand::AddContact { jid: bare(other), name: String::new() };
+            assert_eq!(self.command(one, contact), CommandReply::Done);
         }
         self.clear();
     }
 
-    pub(crate) fn command(&mut self, jid: &str, command: Command) -> Reply {
+    pub(crate) fn command(&mut self, jid: &str, command: EntityCommand) -> CommandReply {
         self.commands(key(jid), command)
     }
 
     /// The same for an entity of any kind.
-    pub(crate) fn commands(&mut self, key: Key, command: Command) -> Reply {
-        self.give(key, Event::Command(Ask(1), command));
+    pub(crate) fn commands(&mut self, key: EntityKey, command: EntityCommand) -> CommandReply {
+        self.dispatch(key, EntityEvent::Command(RequestId(1), command));
         self.replies.pop().expect("a reply")
     }
 
@@ -175,20 +176,20 @@ impl Scene {
         let session = self.session();
         // The client's previous stream, which it may still resume.
         let stream = self.clients.get(jid).map_or(StreamId(0), |before| before.stream);
-        let asking = Asking::Bind(full.resource().into());
-        let bind = asking.event(None);
-        let asking = Some(asking);
-        let client = Client {
+        let pending_request = AttachRequest::Bind(full.resource().into());
+        let bind = pending_request.to_event(None);
+        let pending_request = Some(pending_request);
+        let client = TestClient {
             key: key(jid),
             session,
             attachment: None,
-            asking,
+            pending_request,
             stream,
-            got: Vec::new(),
-            is_over: false,
+            received: Vec::new(),
+            is_closed: false,
         };
         self.clients.insert(jid.to_owned(), client);
-        self.give(key(jid), Event::Session(session, bind));
+        self.dispatch(key(jid), EntityEvent::Session(session, bind));
     }
 
     fn session(&mut self) -> SessionKey {
@@ -197,11 +198,11 @@ impl Scene {
     }
 
     /// Enables stream management.
-    pub(crate) fn enables(&mut self, client: &str, resume: bool) {
+    pub(crate) fn enables_sm(&mut self, client: &str, resume: bool) {
         self.serial += 1;
         let stream = StreamId(u128::from(self.serial));
         self.clients.get_mut(client).unwrap().stream = stream;
-        self.tell(client, |attachment| attachment.enable(stream, resume, None).unwrap());
+        self.send_session_event(client, |attachment| attachment.enable(stream, resume, None).unwrap());
     }
 
     pub(crate) fn sends(&mut self, client: &str, xml: &str) {
@@ -212,7 +213,7 @@ impl Scene {
     pub(crate) fn sends_together(&mut self, client: &str, stanzas: &[String]) {
         let parse = |xml: &String| Stanza::parse(xml).unwrap_or_else(|error| panic!("{xml}: {error}"));
         let stanzas = stanzas.iter().map(parse).collect();
-        self.tell(client, |attachment| attachment.receive(stanzas));
+        self.send_session_event(client, |attachment| attachment.receive(stanzas));
     }
 
     /// Sends a stanza that is lost before it reaches the user.
@@ -223,25 +224,30 @@ impl Scene {
 
     /// Acknowledges all stanzas up to `h`.
     pub(crate) fn acks(&mut self, client: &str, h: u32) {
-        self.tell(client, |attachment| {
+        self.send_session_event(client, |attachment| {
             // A session would reject a count that is too high. The user must reject it too.
-            attachment.acknowledged(Counter(h)).ok();
-            FromSession::Acknowledged { attachment: attachment.number(), h: Counter(h) }
+            attachment.on_ack(StanzaCounter(h)).ok();
+            FromSession::Acknowledged { attachment: attachment.number(), h: StanzaCounter(h) }
         });
     }
 
     /// Asks for an acknowledgement.
-    pub(crate) fn asks(&mut self, client: &str) {
-        self.tell(client, |attachment| FromSession::Request { attachment: attachment.number() });
+    pub(crate) fn requests_ack(&mut self, client: &str) {
+        self.send_session_event(client, |attachment| FromSession::AckRequest {
+            attachment: attachment.number(),
+        });
     }
 
     /// Reports that all stanzas up to this number were written to the client.
     pub(crate) fn flushes(&mut self, client: &str, outbound: u64) {
-        self.tell(client, |attachment| FromSession::Flushed { attachment: attachment.number(), outbound });
+        self.send_session_event(client, |attachment| FromSession::Flushed {
+            attachment: attachment.number(),
+            outbound,
+        });
     }
 
     /// The client's connection is lost.
-    pub(crate) fn drops(&mut self, client: &str) {
+    pub(crate) fn loses_connection(&mut self, client: &str) {
         self.detaches(client, true);
     }
 
@@ -251,7 +257,10 @@ impl Scene {
     }
 
     fn detaches(&mut self, client: &str, resumable: bool) {
-        self.tell(client, |attachment| FromSession::Detached { attachment: attachment.number(), resumable });
+        self.send_session_event(client, |attachment| FromSession::Detached {
+            attachment: attachment.number(),
+            resumable,
+        });
         self.clients.get_mut(client).unwrap().attachment = None;
     }
 
@@ -261,11 +270,11 @@ impl Scene {
         let (key, stream) = {
             let client = self.clients.get_mut(client).unwrap();
             client.session = session;
-            client.is_over = false;
+            client.is_closed = false;
             (client.key.clone(), client.stream)
         };
-        let resume = FromSession::Resume { stream, h: Counter(h), peer: None };
-        self.give(key, Event::Session(session, resume));
+        let resume = FromSession::Resume { stream, h: StanzaCounter(h), peer: None };
+        self.dispatch(key, EntityEvent::Session(session, resume));
     }
 
     /// The client's session, and the state that it would hand over if its user were lost now.
@@ -274,36 +283,36 @@ impl Scene {
         (client.session, client.attached().attach(None).unwrap())
     }
 
-    fn tell(&mut self, client: &str, event: impl FnOnce(&mut Attachment) -> FromSession) {
+    fn send_session_event(&mut self, client: &str, event: impl FnOnce(&mut Attachment) -> FromSession) {
         let name = client;
         let client = self.clients.get_mut(client).unwrap_or_else(|| panic!("{name} is not connected"));
         let attachment = client.attachment.as_mut().unwrap_or_else(|| panic!("{name} has no resource"));
         let (key, session, event) = (client.key.clone(), client.session, event(attachment));
-        self.give(key, Event::Session(session, event));
+        self.dispatch(key, EntityEvent::Session(session, event));
     }
 
     /// The process crashes and starts again. Only the store is left.
     pub(crate) fn restarts(&mut self) {
         self.shells.clear();
         self.timers.clear();
-        self.passes(1);
+        self.advance_time(1);
     }
 
     /// The user is lost, and is loaded again.
     pub(crate) fn reloads(&mut self, jid: &str) {
         let mut out = Vec::new();
         self.shells.get_mut(&key(jid)).unwrap().reload(&self.hosts, &mut out);
-        self.carry_out(&key(jid), out);
+        self.apply_outputs(&key(jid), out);
         self.run();
     }
 
     /// Makes the store refuse the next commit of this account. The user is then lost.
-    pub(crate) fn refuses(&mut self, jid: &str) {
-        self.refuses = Some(key(jid));
+    pub(crate) fn rejects_commit(&mut self, jid: &str) {
+        self.rejects_commit = Some(key(jid));
     }
 
     /// Lets time pass, and runs the timers that are due.
-    pub(crate) fn passes(&mut self, seconds: u64) {
+    pub(crate) fn advance_time(&mut self, seconds: u64) {
         let end = self.now.monotonic + seconds * 1_000;
         loop {
             let due = self.timers.iter().filter(|(at, ..)| *at <= end).min_by_key(|(at, ..)| *at);
@@ -312,7 +321,7 @@ impl Scene {
             self.timers.remove(place);
             self.now.unix += at - self.now.monotonic;
             self.now.monotonic = at;
-            self.give(key, Event::Timer(token));
+            self.dispatch(key, EntityEvent::Timer(token));
         }
         self.now.unix += end - self.now.monotonic;
         self.now.monotonic = end;
@@ -321,7 +330,7 @@ impl Scene {
     /// Checks everything that the client got since the last check: stanzas as text, and events of its stream. `…`
     /// stands for any text.
     #[track_caller]
-    pub(crate) fn gets(&mut self, client: &str, expected: &[&str]) {
+    pub(crate) fn assert_received(&mut self, client: &str, expected: &[&str]) {
         let got = self.take(client);
         let is_met = got.len() == expected.len() && got.iter().zip(expected).all(|(g, e)| matches(g, e));
         assert!(is_met, "{client} got\n  {}\nexpected\n  {}", got.join("\n  "), expected.join("\n  "));
@@ -329,16 +338,16 @@ impl Scene {
 
     /// Returns everything that the client got since the last check.
     pub(crate) fn take(&mut self, client: &str) -> Vec<String> {
-        std::mem::take(&mut self.clients.get_mut(client).unwrap().got)
+        std::mem::take(&mut self.clients.get_mut(client).unwrap().received)
     }
 
     /// Discards everything that the clients got.
     pub(crate) fn clear(&mut self) {
-        self.clients.values_mut().for_each(|client| client.got.clear());
+        self.clients.values_mut().for_each(|client| client.received.clear());
     }
 
     /// Delivers an event, and all events that follow from it.
-    pub(crate) fn give(&mut self, key: Key, event: Event) {
+    pub(crate) fn dispatch(&mut self, key: EntityKey, event: EntityEvent) {
         self.events.push_back((key, event));
         self.run();
     }
@@ -354,76 +363,82 @@ impl Scene {
                 .entry(key.clone())
                 .or_insert_with(|| Shell::new(key.clone(), epoch, &hosts, &mut out));
             shell.handle(now, event, &mut out);
-            self.carry_out(&key, out);
+            self.apply_outputs(&key, out);
         }
     }
 
-    fn carry_out(&mut self, key: &Key, out: Vec<Output>) {
-        let mut out: VecDeque<Output> = out.into();
+    fn apply_outputs(&mut self, key: &EntityKey, out: Vec<ShellOutput>) {
+        let mut out: VecDeque<ShellOutput> = out.into();
         while let Some(output) = out.pop_front() {
             let mut more = Vec::new();
-            self.pins.note(key, &output);
+            self.golden.record(key, &output);
             match output {
-                Output::Write(_) if self.refuses.as_ref() == Some(key) => {
-                    self.refuses = None;
+                ShellOutput::Write(_) if self.rejects_commit.as_ref() == Some(key) => {
+                    self.rejects_commit = None;
                     self.shells.get_mut(key).unwrap().reload(&self.hosts, &mut more);
                 }
-                Output::Write(set) => {
+                ShellOutput::Write(set) => {
                     let ticket = set.ticket;
                     self.batches += 1;
-                    let refused = self.memory.commit(&Batch { number: self.batches, sets: vec![set] });
+                    let refused = self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] });
                     assert!(refused.is_empty(), "{refused:?}");
-                    self.shells.get_mut(key).unwrap().committed(ticket, &mut more);
+                    self.shells.get_mut(key).unwrap().on_committed(ticket, &mut more);
                 }
-                Output::Load(queries) => {
+                ShellOutput::Load(queries) => {
                     let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();
-                    self.shells.get_mut(key).unwrap().loaded(self.now, rows, &mut more);
+                    self.shells.get_mut(key).unwrap().on_loaded(self.now, rows, &mut more);
                 }
-                Output::Timer(after, token) => {
+                ShellOutput::Timer(after, token) => {
                     self.timers.push((self.now.monotonic + after, key.clone(), token));
                 }
-                Output::Sent(sent) => self.deliver(key, sent),
+                ShellOutput::Send(sent) => self.deliver(key, sent),
             }
             out.extend(more);
         }
     }
 
-    fn deliver(&mut self, key: &Key, sent: Sent) {
-        match sent {
-            Sent::Event(to, Event::Forward(_))
-                if self.loses_forwards || self.is_deaf.as_ref() == Some(&to) => {}
-            Sent::Event(to, Event::Relay(stanza)) if self.cut_off.as_ref().is_some_and(|it| it.0 == to) => {
+    fn deliver(&mut self, key: &EntityKey, effect: OutgoingEffect) {
+        match effect {
+            OutgoingEffect::Event(to, EntityEvent::Forward(_))
+                if self.loses_forwards || self.unreachable.as_ref() == Some(&to) => {}
+            OutgoingEffect::Event(to, EntityEvent::Relay(stanza))
+                if self.cut_off.as_ref().is_some_and(|it| it.0 == to) =>
+            {
                 self.cut_off.iter_mut().for_each(|(_, lost)| lost.push(stanza.clone()));
             }
-            Sent::Event(to, event) => match &mut self.delayed {
-                Some(delayed) if matches!(to, Key::Node(_)) => delayed.push((to, event)),
+            OutgoingEffect::Event(to, event) => match &mut self.delayed {
+                Some(delayed) if matches!(to, EntityKey::Node(_)) => delayed.push((to, event)),
                 _ => self.events.push_back((to, event)),
             },
-            Sent::Broadcast(broadcast) => broadcast.for_each(|stanza| {
+            OutgoingEffect::Broadcast(broadcast) => broadcast.for_each(|stanza| {
                 let to = stanza.to().and_then(|to| self.hosts.entity_of(to)).unwrap();
-                self.deliver(key, Sent::Event(to, Event::Relay(stanza)));
+                self.deliver(key, OutgoingEffect::Event(to, EntityEvent::Relay(stanza)));
             }),
-            Sent::Session(session, message) => {
+            OutgoingEffect::Session(session, message) => {
                 let client = self.clients.values_mut().find(|client| client.session == session);
                 let Some(client) = client else { return self.to_components.push(message) };
-                if let Some(event) = client.told(message) {
-                    self.events.push_back((client.key.clone(), Event::Session(session, event)));
+                if let Some(event) = client.handle(message) {
+                    self.events.push_back((client.key.clone(), EntityEvent::Session(session, event)));
                 }
             }
-            Sent::Reply(_, reply) => self.replies.push(reply),
-            Sent::Peer(order) => self.orders.push(order),
-            Sent::Unreadable(value) => self.unreadable.push(value.flaw),
-            Sent::LimitReached(text) => self.limits_reached.push(text),
-            Sent::Reported(report) => self.reports.push(report),
-            Sent::Query(token, queries) => {
-                let rows: Vec<Rows> = queries.iter().map(|query| self.memory.query(key, query)).collect();
-                let count = |rows: &Rows| if let Rows::Records(records) = rows { records.len() } else { 1 };
-                self.records_read += rows.iter().map(count).sum::<usize>();
-                self.events.push_back((key.clone(), Event::Rows(token, rows)));
+            OutgoingEffect::Reply(_, reply) => self.replies.push(reply),
+            OutgoingEffect::Peer(order) => self.peer_commands.push(order),
+            OutgoingEffect::Unreadable(value) => self.unreadable.push(value.error),
+            OutgoingEffect::LimitReached(text) => self.limits_reached.push(text),
+            OutgoingEffect::AbuseReport(report) => self.reports.push(report),
+            OutgoingEffect::Query(token, queries) => {
+                let query_result: Vec<QueryResult> =
+                    queries.iter().map(|query| self.memory.query(key, query)).collect();
+                let count = |query_result: &QueryResult| {
+                    if let QueryResult::Records(records) = query_result { records.len() } else { 1 }
+                };
+                self.records_read += query_result.iter().map(count).sum::<usize>();
+                self.events.push_back((key.clone(), EntityEvent::Rows(token, query_result)));
             }
-            Sent::Call(request) => self.calls.push(request),
-            Sent::Derive(token, _) => {
-                self.events.push_back((key.clone(), Event::Derived(token, Ok("{\"new\":1}".into()))));
+            OutgoingEffect::Call(request) => self.calls.push(request),
+            OutgoingEffect::DeriveKeys(token, _) => {
+                self.events
+                    .push_back((key.clone(), EntityEvent::KeysDerived(token, Ok("{\"new\":1}".into()))));
             }
         }
     }
@@ -433,6 +448,6 @@ pub(crate) fn bare(jid: &str) -> BareJid {
     BareJid::parse(jid.split('/').next().unwrap()).unwrap()
 }
 
-pub(crate) fn key(jid: &str) -> Key {
-    Key::User(bare(jid))
+pub(crate) fn key(jid: &str) -> EntityKey {
+    EntityKey::User(bare(jid))
 }

@@ -4,12 +4,12 @@ use std::fmt::Write as _;
 
 use actix_web::http::header::USER_AGENT;
 
-use super::Frame;
+use super::PageLayout;
 
 /// A system, the words by which its browsers identify it, and its apps.
-type System = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
+type PlatformApps = (&'static str, &'static [&'static str], &'static [(&'static str, &'static str)]);
 
-const SYSTEMS: &[System] = &[
+const PLATFORMS: &[PlatformApps] = &[
     (
         "Android",
         &["Android"],
@@ -32,11 +32,15 @@ const SYSTEMS: &[System] = &[
 ];
 
 /// The apps of all systems as an HTML list. The visitor's own system comes first.
-pub(super) fn list(frame: &Frame<'_>) -> String {
-    let agent =
-        frame.request.headers().get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
-    let own = SYSTEMS.iter().find(|system| system.1.iter().any(|name| agent.contains(name)));
-    let others = SYSTEMS.iter().filter(|system| own.is_none_or(|own| own.0 != system.0));
+pub(super) fn list(page_layout: &PageLayout<'_>) -> String {
+    let agent = page_layout
+        .request
+        .headers()
+        .get(USER_AGENT)
+        .and_then(|agent| agent.to_str().ok())
+        .unwrap_or_default();
+    let own = PLATFORMS.iter().find(|system| system.1.iter().any(|name| agent.contains(name)));
+    let others = PLATFORMS.iter().filter(|system| own.is_none_or(|own| own.0 != system.0));
     let mut list = "<ul>".to_owned();
     for (system, _, apps) in own.into_iter().chain(others) {
         let links: Vec<_> = apps
@@ -46,7 +50,7 @@ pub(super) fn list(frame: &Frame<'_>) -> String {
         let _ = write!(
             list,
             "<li><bdi>{system}</bdi>: {}</li>",
-            links.join(&format!(" {} ", frame.language.text("or")))
+            links.join(&format!(" {} ", page_layout.language.text("or")))
         );
     }
     list + "</ul>"

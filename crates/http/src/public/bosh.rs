@@ -8,17 +8,17 @@ use std::pin::Pin;
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::routes::{OPTIONS, open, preflight};
-use super::{Site, Visit};
+use super::routes::{OPTIONS, cors_response, preflight};
+use super::{ConnectionPurpose, PublicSite};
 use crate::limits::BOSH_BYTES_MAX;
 
 /// The future answer to a request.
-pub type Answering = Pin<Box<dyn Future<Output = String>>>;
+pub type BoshResponseFuture = Pin<Box<dyn Future<Output = String>>>;
 
 /// Answers BOSH requests. The function gets the client's address and the request's body.
-pub struct BoshRequests(pub Box<dyn Fn(IpAddr, Vec<u8>) -> Answering + Send + Sync>);
+pub struct BoshHandler(pub Box<dyn Fn(IpAddr, Vec<u8>) -> BoshResponseFuture + Send + Sync>);
 
-impl fmt::Debug for BoshRequests {
+impl fmt::Debug for BoshHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("BoshRequests")
     }
@@ -34,11 +34,11 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
     );
 }
 
-async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<Site>) -> HttpResponse {
+async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<PublicSite>) -> HttpResponse {
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
     let answer = (site.bosh.0)(address, body.to_vec()).await;
-    let mut response = open(StatusCode::OK);
-    if request.app_data() == Some(&Visit::Pages) {
+    let mut response = cors_response(StatusCode::OK);
+    if request.app_data() == Some(&ConnectionPurpose::Pages) {
         // The connection would keep a place of files and pages as long as the session. The next one counts as BOSH.
         response.force_close();
     }
@@ -48,5 +48,5 @@ async fn post(request: HttpRequest, body: web::Bytes, site: web::Data<Site>) -> 
 
 async fn page() -> HttpResponse {
     let text = "XMPP clients connect here, by BOSH (XEP-0124). This page is all that a browser sees; /chat is a chat for browsers.\n";
-    open(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
+    cors_response(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
 }

@@ -11,13 +11,13 @@ use actix_web::http::header::{
 };
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 
-use super::site::Domain;
-use super::{Frame, Site};
+use super::site::SiteDomain;
+use super::{PageLayout, PublicSite};
 
 const PAGE: &str = include_str!("chat/index.html");
-const START: &str = include_str!("chat/start.js");
+const START_SCRIPT: &str = include_str!("chat/start.js");
 /// The chat is only available if this file exists.
-const PROGRAM: &str = "converse.min.js";
+const CONVERSE_SCRIPT: &str = "converse.min.js";
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/chat").route(web::get().to(redirect)).route(web::head().to(redirect)))
@@ -27,16 +27,19 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
         .service(web::resource("/chat/{file:.*}").route(web::get().to(file)).route(web::head().to(file)));
 }
 
-fn is_installed(site: &Site) -> bool {
-    site.chat.join(PROGRAM).is_file()
+fn is_installed(site: &PublicSite) -> bool {
+    site.chat.join(CONVERSE_SCRIPT).is_file()
 }
 
 /// A button for another page, which opens the chat. Empty if there is no chat. `root` is the way from that page to `/`.
-pub(super) fn button(frame: &Frame<'_>, root: &str) -> String {
-    if !is_installed(frame.site) {
+pub(super) fn button(page_layout: &PageLayout<'_>, root: &str) -> String {
+    if !is_installed(page_layout.site) {
         return String::new();
     }
-    format!("<p><a id=\"chat\" class=\"button\" href=\"{root}chat/\">{}</a></p>", frame.language.text("chat"))
+    format!(
+        "<p><a id=\"chat\" class=\"button\" href=\"{root}chat/\">{}</a></p>",
+        page_layout.language.text("chat")
+    )
 }
 
 /// Redirects to the path with a final slash, because the page's files are relative to it. A relative address also
@@ -45,16 +48,16 @@ async fn redirect() -> HttpResponse {
     HttpResponse::build(StatusCode::PERMANENT_REDIRECT).insert_header((LOCATION, "chat/")).finish()
 }
 
-async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
+async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
     if !is_installed(&site) {
         let text = "The chat for browsers is not installed: its folder lacks the files of Converse.js. docs/web.md says how to get \
                     them.\n";
-        return answer(StatusCode::NOT_FOUND).content_type("text/plain; charset=utf-8").body(text);
+        return response_builder(StatusCode::NOT_FOUND).content_type("text/plain; charset=utf-8").body(text);
     }
     let Some(domain) = site.domain(request.connection_info().host()) else {
-        return answer(StatusCode::NOT_FOUND).finish();
+        return response_builder(StatusCode::NOT_FOUND).finish();
     };
-    answer(StatusCode::OK)
+    response_builder(StatusCode::OK)
         .insert_header((CONTENT_SECURITY_POLICY, policy(&domain)))
         .insert_header((REFERRER_POLICY, "no-referrer"))
         .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
@@ -64,8 +67,8 @@ async fn page(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
 
 /// Scripts may only come from this server, and not from the page itself. The page may load nothing from another
 /// site, not even a picture that a contact has sent: that site would learn the reader's address.
-fn policy(domain: &Domain) -> String {
-    let (url, websocket) = (&domain.url, domain.websocket());
+fn policy(domain: &SiteDomain) -> String {
+    let (url, websocket) = (&domain.url, domain.websocket_url());
     format!(
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; font-src 'self'; \
          img-src 'self' data: blob: {url}/; media-src 'self' blob: {url}/; \
@@ -75,18 +78,20 @@ fn policy(domain: &Domain) -> String {
 }
 
 async fn start() -> HttpResponse {
-    answer(StatusCode::OK).content_type("text/javascript; charset=utf-8").body(START)
+    response_builder(StatusCode::OK).content_type("text/javascript; charset=utf-8").body(START_SCRIPT)
 }
 
-async fn settings(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
+async fn settings(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
     let info = request.connection_info();
-    let Some(domain) = site.domain(info.host()) else { return answer(StatusCode::NOT_FOUND).finish() };
+    let Some(domain) = site.domain(info.host()) else {
+        return response_builder(StatusCode::NOT_FOUND).finish();
+    };
     let settings =
-        serde_json::json!({ "domain": domain.name, "url": domain.url, "websocket": domain.websocket() });
-    answer(StatusCode::OK).content_type("application/json").body(settings.to_string())
+        serde_json::json!({ "domain": domain.name, "url": domain.url, "websocket": domain.websocket_url() });
+    response_builder(StatusCode::OK).content_type("application/json").body(settings.to_string())
 }
 
-async fn file(request: HttpRequest, path: web::Path<String>, site: web::Data<Site>) -> HttpResponse {
+async fn file(request: HttpRequest, path: web::Path<String>, site: web::Data<PublicSite>) -> HttpResponse {
     let is_plain = path.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
     let file = Some(site.chat.join(&*path)).filter(|path| is_plain && path.is_file());
     match file.and_then(|path| NamedFile::open(path).ok()) {
@@ -96,15 +101,15 @@ async fn file(request: HttpRequest, path: web::Path<String>, site: web::Data<Sit
             answer.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, nosniff);
             answer
         }
-        None => answer(StatusCode::NOT_FOUND).finish(),
+        None => response_builder(StatusCode::NOT_FOUND).finish(),
     }
 }
 
-fn answer(status: StatusCode) -> HttpResponseBuilder {
-    let mut answer = HttpResponse::build(status);
-    answer
+fn response_builder(status: StatusCode) -> HttpResponseBuilder {
+    let mut response_builder = HttpResponse::build(status);
+    response_builder
         .insert_header((CACHE_CONTROL, "no-cache"))
         .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"))
         .insert_header((HeaderName::from_static("cross-origin-opener-policy"), "same-origin"));
-    answer
+    response_builder
 }

@@ -4,15 +4,15 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 
 use super::page::escaped;
-use super::{Frame, Site, apps, chat};
+use super::{PageLayout, PublicSite, apps, chat};
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/").route(web::get().to(home)).route(web::head().to(home)));
 }
 
-async fn home(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
-    let frame = Frame::new(&request, &site);
-    let (Some(domain), words) = (frame.domain(), frame.language) else {
+async fn home(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse {
+    let page_layout = PageLayout::new(&request, &site);
+    let (Some(domain), words) = (page_layout.domain(), page_layout.language) else {
         return HttpResponse::NotFound().finish();
     };
     let [heading, new, ask] = ["apps", "home-new", "home-ask"].map(|id| words.text(id));
@@ -23,9 +23,9 @@ async fn home(request: HttpRequest, site: web::Data<Site>) -> HttpResponse {
     let account: String = account.collect();
     let content = format!(
         "{}{account}<h2>{heading}</h2><p>{}</p>{}<h2>{new}</h2><p>{ask}</p>",
-        chat::button(&frame, ""),
-        words.with("home-apps", &escaped(&format!("name@{domain}"))),
-        apps::list(&frame),
+        chat::button(&page_layout, ""),
+        words.format("home-apps", &escaped(&format!("name@{domain}"))),
+        apps::list(&page_layout),
     );
-    frame.page(StatusCode::OK, &words.with("home-title", &domain), &content)
+    page_layout.page(StatusCode::OK, &words.format("home-title", &domain), &content)
 }

@@ -3,43 +3,48 @@
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::Site;
-use super::routes::{OPTIONS, open, preflight};
-use super::site::Domain;
+use super::PublicSite;
+use super::routes::{OPTIONS, cors_response, preflight};
+use super::site::SiteDomain;
 
 /// The ways to connect to a domain, one in each line: relation and address.
-fn links(domain: &Domain) -> Vec<(&'static str, String)> {
+fn links(domain: &SiteDomain) -> Vec<(&'static str, String)> {
     vec![
-        ("urn:xmpp:alt-connections:websocket", domain.websocket()),
+        ("urn:xmpp:alt-connections:websocket", domain.websocket_url()),
         ("urn:xmpp:alt-connections:xbosh", format!("{}/bosh", domain.url)),
     ]
 }
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     for (path, write) in [
-        ("/.well-known/host-meta", xrd as fn(&Domain) -> (&'static str, String)),
+        ("/.well-known/host-meta", xrd as fn(&SiteDomain) -> (&'static str, String)),
         ("/.well-known/host-meta.json", jrd),
     ] {
-        let answer =
-            move |request: HttpRequest, site: web::Data<Site>| async move { answer(&request, &site, write) };
+        let answer = move |request: HttpRequest, site: web::Data<PublicSite>| async move {
+            respond(&request, &site, write)
+        };
         let resource = web::resource(path).route(web::get().to(answer)).route(web::head().to(answer));
         app.service(resource.route(web::method(OPTIONS).to(|| async { preflight("GET, HEAD") })));
     }
 }
 
-fn answer(request: &HttpRequest, site: &Site, write: fn(&Domain) -> (&'static str, String)) -> HttpResponse {
+fn respond(
+    request: &HttpRequest,
+    site: &PublicSite,
+    write: fn(&SiteDomain) -> (&'static str, String),
+) -> HttpResponse {
     match site.domain(request.connection_info().host()) {
         Some(domain) => {
             let (media_type, text) = write(&domain);
             // The client opens a WebSocket next, which needs the first request of a connection.
-            open(StatusCode::OK).force_close().content_type(media_type).body(text)
+            cors_response(StatusCode::OK).force_close().content_type(media_type).body(text)
         }
-        None => open(StatusCode::NOT_FOUND).finish(),
+        None => cors_response(StatusCode::NOT_FOUND).finish(),
     }
 }
 
 /// The XML format (RFC 6415 3). The addresses have no characters that need an escape.
-fn xrd(domain: &Domain) -> (&'static str, String) {
+fn xrd(domain: &SiteDomain) -> (&'static str, String) {
     let links = links(domain).into_iter().map(|(rel, href)| format!("<Link rel='{rel}' href='{href}'/>"));
     let links: String = links.collect();
     let text = format!(
@@ -49,7 +54,7 @@ fn xrd(domain: &Domain) -> (&'static str, String) {
 }
 
 /// The JSON format (RFC 6415 appendix A).
-fn jrd(domain: &Domain) -> (&'static str, String) {
+fn jrd(domain: &SiteDomain) -> (&'static str, String) {
     let links = links(domain).into_iter().map(|(rel, href)| format!(r#"{{"rel":"{rel}","href":"{href}"}}"#));
     let links: Vec<String> = links.collect();
     ("application/json", format!(r#"{{"links":[{}]}}"#, links.join(",")))

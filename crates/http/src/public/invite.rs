@@ -16,9 +16,9 @@ use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
 use super::page::escaped;
-use super::{Frame, Language, Site, apps, chat};
-use crate::browser::is_from_another_site;
-use crate::limits::{FORM_BYTES_MAX, FORM_TIME};
+use super::{PageLanguage, PageLayout, PublicSite, apps, chat};
+use crate::browser::is_cross_site;
+use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
 
 const SCRIPT: &str = include_str!("invite/form.js");
 /// The way from the page to `/`. A relative address also works behind a proxy.
@@ -26,21 +26,21 @@ const ROOT: &str = "../../";
 
 /// A valid invitation.
 #[derive(Clone, Debug)]
-pub struct Invited {
+pub struct InvitationDetails {
     /// The address that opens it in an app (XEP-0147).
     pub uri: String,
     /// The user who invites, if it is not the server.
-    pub by: Option<String>,
+    pub inviter: Option<String>,
     /// The localpart of the account, unless the guest may choose it.
     pub name: Option<String>,
     /// The characters that the password needs.
     pub password_length_min: usize,
     /// The page's own address as a QR code: `<svg>`.
-    pub code: String,
+    pub qr_code: String,
 }
 
 /// A guest's request for an account.
-pub struct Guest {
+pub struct SignupRequest {
     /// The address of the browser.
     pub address: IpAddr,
     /// The domain of the account.
@@ -55,30 +55,30 @@ pub struct Guest {
 
 /// The reason why a guest got no account, or a person no new password.
 #[derive(Clone, Debug)]
-pub enum GuestError {
+pub enum AccountLinkError {
     /// The link is unknown, was used, or has expired.
     Invalid,
     /// The guest must choose something else. The text says what, in plain words.
-    Refused(String),
+    Rejected(String),
     /// A limit is reached. The guest can try again soon.
     Busy,
     /// The server could not do it.
-    Fault,
+    Internal,
 }
 
-/// A future answer of [`Invitations`] or [`Resets`](super::Resets).
-pub type Asking<'a, T> = Pin<Box<dyn Future<Output = Result<T, GuestError>> + 'a>>;
+/// A future answer of [`InvitationBackend`] or [`PasswordResetBackend`](super::PasswordResetBackend).
+pub type AccountLinkFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, AccountLinkError>> + 'a>>;
 
 /// The invitations of all hosts.
-pub trait Invitations: Send + Sync {
+pub trait InvitationBackend: Send + Sync {
     /// Finds a valid invitation.
-    fn find<'a>(&'a self, host: &'a str, token: &'a str) -> Asking<'a, Invited>;
+    fn find<'a>(&'a self, host: &'a str, token: &'a str) -> AccountLinkFuture<'a, InvitationDetails>;
 
     /// Creates the guest's account, and uses the invitation up. Returns the account's address.
-    fn accept(&self, guest: Guest) -> Asking<'_, String>;
+    fn accept(&self, signup_request: SignupRequest) -> AccountLinkFuture<'_, String>;
 }
 
-impl fmt::Debug for dyn Invitations {
+impl fmt::Debug for dyn InvitationBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Invitations")
     }
@@ -86,7 +86,7 @@ impl fmt::Debug for dyn Invitations {
 
 /// The fields of the form.
 #[derive(Deserialize)]
-struct Fields {
+struct SignupForm {
     username: String,
     password: String,
     repeated: String,
@@ -112,12 +112,14 @@ async fn script() -> HttpResponse {
 async fn show(
     request: HttpRequest,
     path: web::Path<(String, String)>,
-    site: web::Data<Site>,
+    site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let ((host, token), frame) = (path.into_inner(), Frame::new(&request, &site));
+    let ((host, token), page_layout) = (path.into_inner(), PageLayout::new(&request, &site));
     match find(&site, &host, &token).await {
-        Ok(invited) => Offer { frame: &frame, host: &host, invited }.page(StatusCode::OK, "", ""),
-        Err(error) => unavailable(&frame, &error),
+        Ok(invitation) => {
+            InvitationPage { frame: &page_layout, host: &host, invitation }.render(StatusCode::OK, "", "")
+        }
+        Err(error) => unavailable(&page_layout, &error),
     }
 }
 
@@ -125,91 +127,94 @@ async fn submit(
     request: HttpRequest,
     path: web::Path<(String, String)>,
     body: web::Payload,
-    site: web::Data<Site>,
+    site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let frame = Frame::new(&request, &site);
-    let words = frame.language;
-    if is_from_another_site(&request) {
+    let page_layout = PageLayout::new(&request, &site);
+    let words = page_layout.language;
+    if is_cross_site(&request) {
         let content = format!("<p>{}</p>", words.text("foreign"));
-        return frame.page(StatusCode::FORBIDDEN, &words.text("invite-nothing"), &content);
+        return page_layout.page(StatusCode::FORBIDDEN, &words.text("invite-nothing"), &content);
     }
-    let fields =
-        timeout(FORM_TIME, web::Form::<Fields>::from_request(&request, &mut body.into_inner())).await;
+    let signup_form =
+        timeout(FORM_TIMEOUT, web::Form::<SignupForm>::from_request(&request, &mut body.into_inner())).await;
     let (host, token) = path.into_inner();
-    let offer = match find(&site, &host, &token).await {
-        Ok(invited) => Offer { frame: &frame, host: &host, invited },
-        Err(error) => return unavailable(&frame, &error),
+    let page = match find(&site, &host, &token).await {
+        Ok(invitation) => InvitationPage { frame: &page_layout, host: &host, invitation },
+        Err(error) => return unavailable(&page_layout, &error),
     };
-    let Ok(Ok(web::Form(Fields { username, password, repeated }))) = fields else {
-        return offer.page(StatusCode::BAD_REQUEST, "", &words.text("incomplete"));
+    let Ok(Ok(web::Form(SignupForm { username, password, repeated }))) = signup_form else {
+        return page.render(StatusCode::BAD_REQUEST, "", &words.text("incomplete"));
     };
     // The keyboards of phones add a space after a word.
     let username = username.trim();
     if password != repeated {
-        return offer.page(StatusCode::BAD_REQUEST, username, &words.text("passwords-differ"));
+        return page.render(StatusCode::BAD_REQUEST, username, &words.text("passwords-differ"));
     }
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    let guest = Guest { address, host: host.clone(), token, username: username.to_owned(), password };
+    let signup_request =
+        SignupRequest { address, host: host.clone(), token, username: username.to_owned(), password };
     // A task of its own goes on if the browser disconnects. Otherwise, the invitation could outlive its use.
     let own = site.clone();
-    let accepted = actix_web::rt::spawn(async move { own.invitations.accept(guest).await }).await;
-    match accepted.unwrap_or(Err(GuestError::Fault)) {
-        Ok(account) => welcome(&frame, &account),
-        Err(GuestError::Invalid) => unavailable(&frame, &GuestError::Invalid),
+    let accepted = actix_web::rt::spawn(async move { own.invitations.accept(signup_request).await }).await;
+    match accepted.unwrap_or(Err(AccountLinkError::Internal)) {
+        Ok(account) => welcome(&page_layout, &account),
+        Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
         Err(error) => {
-            offer.page(error.status(), username, &error.text(words, offer.invited.password_length_min))
+            page.render(error.status(), username, &error.text(words, page.invitation.password_length_min))
         }
     }
 }
 
-async fn find(site: &Site, host: &str, token: &str) -> Result<Invited, GuestError> {
+async fn find(site: &PublicSite, host: &str, token: &str) -> Result<InvitationDetails, AccountLinkError> {
     if site.domains.find(host).is_none_or(|domain| domain.name != host) {
-        return Err(GuestError::Invalid);
+        return Err(AccountLinkError::Invalid);
     }
     site.invitations.find(host, token).await
 }
 
-impl GuestError {
+impl AccountLinkError {
     pub(super) fn status(&self) -> StatusCode {
         match self {
             Self::Invalid => StatusCode::NOT_FOUND,
-            Self::Refused(_) => StatusCode::BAD_REQUEST,
+            Self::Rejected(_) => StatusCode::BAD_REQUEST,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
-            Self::Fault => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Internal => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
-    pub(super) fn text(&self, words: &Language, length_min: usize) -> String {
+    pub(super) fn text(&self, words: &PageLanguage, length_min: usize) -> String {
         match self {
             Self::Invalid => words.text("expired"),
-            Self::Refused(text) => words.refusal(text, length_min),
+            Self::Rejected(text) => words.translate_rejection(text, length_min),
             Self::Busy => words.text("busy"),
-            Self::Fault => words.text("fault"),
+            Self::Internal => words.text("fault"),
         }
     }
 }
 
 /// The page of a valid invitation.
-struct Offer<'a> {
-    frame: &'a Frame<'a>,
+struct InvitationPage<'a> {
+    frame: &'a PageLayout<'a>,
     host: &'a str,
-    invited: Invited,
+    invitation: InvitationDetails,
 }
 
-impl Offer<'_> {
+impl InvitationPage<'_> {
     /// `username` is what the guest has typed, and `problem` what was wrong. A password is never sent back.
-    fn page(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
-        let Invited { uri, by, name, password_length_min, code } = &self.invited;
+    fn render(&self, status: StatusCode, username: &str, problem: &str) -> HttpResponse {
+        let InvitationDetails { uri, inviter, name, password_length_min, qr_code } = &self.invitation;
         let (words, host) = (self.frame.language, escaped(self.host));
-        let title = match by {
-            Some(by) => words.with("invite-by", by),
-            None => words.with("invite-to", self.host),
+        let title = match inviter {
+            Some(inviter) => words.format("invite-by", inviter),
+            None => words.format("invite-to", self.host),
         };
         let (username, readonly, hint) = match name.as_deref().map(escaped) {
-            Some(name) => (name.clone(), " readonly", words.with("invite-fixed", &format!("{name}@{host}"))),
-            None => (escaped(username), "", words.with("invite-free", &format!("@{host}"))),
+            Some(name) => {
+                (name.clone(), " readonly", words.format("invite-fixed", &format!("{name}@{host}")))
+            }
+            None => (escaped(username), "", words.format("invite-free", &format!("@{host}"))),
         };
-        let terms = self.frame.terms().map(|link| format!("<p>{}</p>", words.with("invite-terms", &link)));
+        let terms = self.frame.terms().map(|link| format!("<p>{}</p>", words.format("invite-terms", &link)));
         let [heading, silent, name, password, again, create] =
             ["invite-form", "silent", "invite-username", "password", "password-again", "invite-create"]
                 .map(|id| words.text(id));
@@ -228,10 +233,10 @@ impl Offer<'_> {
              type=\"password\" required autocomplete=\"new-password\">{terms}\
              <p><button class=\"button\">{create}</button></p></form>\
              <h2>{app}</h2><p>{install}</p>{apps}<p>{then}</p>\
-             <p><a class=\"button second\" href=\"{uri}\">{open}</a></p><p>{scan}</p>{code}\
+             <p><a class=\"button second\" href=\"{uri}\">{open}</a></p><p>{scan}</p>{qr_code}\
              <script type=\"module\" src=\"../form.js\"></script>",
             problem = escaped(problem),
-            length = words.with("length", &password_length_min.to_string()),
+            length = words.format("length", &password_length_min.to_string()),
             terms = terms.unwrap_or_default(),
             apps = apps::list(self.frame),
             uri = escaped(uri),
@@ -241,21 +246,26 @@ impl Offer<'_> {
 }
 
 /// The page after the account was created.
-fn welcome(frame: &Frame<'_>, account: &str) -> HttpResponse {
-    let (words, address) = (frame.language, format!("<strong id=\"address\">{}</strong>", escaped(account)));
+fn welcome(page_layout: &PageLayout<'_>, account: &str) -> HttpResponse {
+    let (words, address) =
+        (page_layout.language, format!("<strong id=\"address\">{}</strong>", escaped(account)));
     let content = format!(
         "<p>{}</p>{}<h2>{}</h2>{}",
-        words.with("invite-address", &address),
-        chat::button(frame, ROOT),
+        words.format("invite-address", &address),
+        chat::button(page_layout, ROOT),
         words.text("apps"),
-        apps::list(frame),
+        apps::list(page_layout),
     );
-    frame.page(StatusCode::OK, &words.text("invite-ready"), &content)
+    page_layout.page(StatusCode::OK, &words.text("invite-ready"), &content)
 }
 
 /// The page without an invitation. A guest who opens the link a second time finds the chat there.
-fn unavailable(frame: &Frame<'_>, error: &GuestError) -> HttpResponse {
-    let title = if matches!(error, GuestError::Invalid) { "invite-invalid" } else { "invite-later" };
-    let content = format!("<p>{}</p>{}", escaped(&error.text(frame.language, 0)), chat::button(frame, ROOT));
-    frame.page(error.status(), &frame.language.text(title), &content)
+fn unavailable(page_layout: &PageLayout<'_>, error: &AccountLinkError) -> HttpResponse {
+    let title = if matches!(error, AccountLinkError::Invalid) { "invite-invalid" } else { "invite-later" };
+    let content = format!(
+        "<p>{}</p>{}",
+        escaped(&error.text(page_layout.language, 0)),
+        chat::button(page_layout, ROOT)
+    );
+    page_layout.page(error.status(), &page_layout.language.text(title), &content)
 }

@@ -19,18 +19,18 @@ const FILES: [(&str, &str); 6] = [
     ("ar", include_str!("languages/ar.ftl")),
 ];
 
-static LANGUAGES: LazyLock<[Language; FILES.len()]> = LazyLock::new(|| FILES.map(Language::new));
+static LANGUAGES: LazyLock<[PageLanguage; FILES.len()]> = LazyLock::new(|| FILES.map(PageLanguage::new));
 
 /// The messages in one language.
-pub struct Language {
+pub struct PageLanguage {
     /// Its tag (BCP 47).
     pub(super) code: &'static str,
     /// True if it is written from right to left.
-    pub(super) is_from_right: bool,
+    pub(super) is_right_to_left: bool,
     messages: BTreeMap<&'static str, Pattern<&'static str>>,
 }
 
-impl Language {
+impl PageLanguage {
     fn new((code, file): (&'static str, &'static str)) -> Self {
         let message = |entry: Entry<&'static str>| match entry {
             Entry::Message(message) => Some((message.id.name, message.value?)),
@@ -39,7 +39,7 @@ impl Language {
         let entries = parse_runtime(file).unwrap_or_else(|(readable, _)| readable).body;
         Self {
             code,
-            is_from_right: code == "ar",
+            is_right_to_left: code == "ar",
             messages: entries.into_iter().filter_map(message).collect(),
         }
     }
@@ -50,7 +50,7 @@ impl Language {
     }
 
     /// The language that the browser likes best, or else English.
-    pub(super) fn of(request: &HttpRequest) -> &'static Self {
+    pub(super) fn from_request(request: &HttpRequest) -> &'static Self {
         let liked = AcceptLanguage::parse(request).map(|header| header.ranked()).unwrap_or_default();
         let mut tags = liked.iter().filter_map(|liked| Some(liked.item()?.primary_language()));
         tags.find_map(|tag| LANGUAGES.iter().find(|it| it.code.eq_ignore_ascii_case(tag)))
@@ -59,13 +59,14 @@ impl Language {
 
     /// A message.
     pub fn text(&self, id: &str) -> String {
-        self.with(id, "")
+        self.format(id, "")
     }
 
     /// A message with a value for its variable. It is HTML if the value is.
-    pub fn with(&self, id: &str, value: &str) -> String {
+    pub fn format(&self, id: &str, value: &str) -> String {
         // Invisible marks keep an address in its own direction.
-        let variable = if self.is_from_right { format!("\u{2068}{value}\u{2069}") } else { value.to_owned() };
+        let variable =
+            if self.is_right_to_left { format!("\u{2068}{value}\u{2069}") } else { value.to_owned() };
         let parts =
             self.messages.get(id).into_iter().flat_map(|message| &message.elements).map(|part| match part {
                 PatternElement::TextElement { value } => *value,
@@ -75,8 +76,8 @@ impl Language {
     }
 
     /// Translates a refusal that the server has given in English. One without a message stays as it is.
-    pub(super) fn refusal(&self, english: &str, length_min: usize) -> String {
-        let text = |language: &Self, id: &str| language.with(id, &length_min.to_string());
+    pub(super) fn translate_rejection(&self, english: &str, length_min: usize) -> String {
+        let text = |language: &Self, id: &str| language.format(id, &length_min.to_string());
         let mut refusals = self.messages.keys().filter(|id| id.starts_with("refused-"));
         refusals
             .find(|id| text(Self::english(), id) == english)
@@ -119,7 +120,7 @@ mod tests {
             let request = TestRequest::default()
                 .insert_header(("accept-language", header.as_bytes()))
                 .to_http_request();
-            assert_eq!(Language::of(&request).code, expected, "{header}");
+            assert_eq!(PageLanguage::from_request(&request).code, expected, "{header}");
         }
     }
 }

@@ -18,17 +18,17 @@ mod upload;
 mod uploads;
 mod ws;
 
-pub use bosh::{Answering, BoshRequests};
-pub use invite::{Asking, Guest, GuestError, Invitations, Invited};
-pub use language::Language;
-pub use page::{Frame, Operator};
-pub use reset::{ResetLink, Resets};
-pub use site::{Domain, Domains, Pages, Site};
+pub use bosh::{BoshHandler, BoshResponseFuture};
+pub use invite::{AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, SignupRequest};
+pub use language::PageLanguage;
+pub use page::{OperatorBranding, PageLayout};
+pub use reset::{PasswordResetBackend, PasswordResetRequest};
+pub use site::{ExtraRoutes, PublicSite, SiteDomain, SiteDomainSource};
 pub use uploads::{
-    AccessKey, Bucket, BucketError, ReadKey, RemovedAccounts, Share, Shares, SlotCheck, UploadPlace,
-    UploadSettings, check_bucket,
+    AccessKeyReader, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadLocation, UploadQuota,
+    UploadQuotaSource, UploadSettings, UploadSlotCheck, check_bucket,
 };
-pub use uploads::{File as UploadedFile, Files, FilesError, Holding, Ranking};
+pub use uploads::{AccountFileUsage, UploadAdmin, UploadAdminError, UploadedFile, UsageRanking};
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -43,23 +43,24 @@ use actix_web::{App, web};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
-use uploads::Uploads;
+use uploads::UploadManager;
 
 use crate::limits::{
-    FILE_JOBS_MAX, IDLE, LINGER, PUBLIC_ARRIVING_MAX, REMOVED_ACCOUNTS_MAX, REQUEST_TIME, STALL_TIME,
+    FILE_JOBS_MAX, IDLE_TIMEOUT, LINGER_TIMEOUT, PUBLIC_QUEUE_MAX, REMOVED_ACCOUNTS_MAX,
+    REQUEST_HEAD_TIMEOUT, STALL_TIMEOUT,
 };
 
 /// The bytes of a connection, after TLS.
-pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
+pub trait HttpIo: AsyncRead + AsyncWrite + Unpin {}
 
-impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
+impl<C: AsyncRead + AsyncWrite + Unpin> HttpIo for C {}
 
 /// A connection on its way to another thread. The function is called on that thread.
-pub type Arriving = Box<dyn FnOnce() -> io::Result<Box<dyn Connection>> + Send>;
+pub type ConnectionFactory = Box<dyn FnOnce() -> io::Result<Box<dyn HttpIo>> + Send>;
 
 /// The use of a connection. It decides whether the connection stays open after an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visit {
+pub enum ConnectionPurpose {
     /// It comes from a proxy. It ends after its answer, because the next request may open a stream.
     Proxied,
     /// It began with a request of BOSH.
@@ -69,81 +70,88 @@ pub enum Visit {
 }
 
 /// A connection that was handed over.
-struct Visitor {
-    arriving: Arriving,
+struct QueuedConnection {
+    connect: ConnectionFactory,
     address: IpAddr,
-    visit: Visit,
+    purpose: ConnectionPurpose,
 }
 
 /// The public HTTP server. It has a thread of its own, and ends when this is dropped.
 #[derive(Clone)]
-pub struct PublicServer {
-    visitors: mpsc::Sender<Visitor>,
+pub struct PublicHttpServer {
+    connections: mpsc::Sender<QueuedConnection>,
     removed: mpsc::Sender<String>,
-    files: Files,
+    files: UploadAdmin,
 }
 
-impl PublicServer {
+impl PublicHttpServer {
     /// Starts the server for this site.
     ///
     /// # Errors
     /// The thread could not be started.
-    pub fn start(site: Site) -> io::Result<Self> {
-        let (visitors, waiting) = mpsc::channel(PUBLIC_ARRIVING_MAX);
+    pub fn start(site: PublicSite) -> io::Result<Self> {
+        let (connections, waiting) = mpsc::channel(PUBLIC_QUEUE_MAX);
         let (removed, accounts) = mpsc::channel(REMOVED_ACCOUNTS_MAX);
-        let (files, jobs) = mpsc::channel(FILE_JOBS_MAX);
+        let (upload_admin, jobs) = mpsc::channel(FILE_JOBS_MAX);
         let (tell, told) = sync_channel(1);
         thread::Builder::new().name("web".to_owned()).spawn(move || {
             System::new().block_on(async {
-                let uploads = site.uploads.clone().map(|settings| Uploads::start(settings, accounts, jobs));
+                let upload_manager =
+                    site.uploads.clone().map(|settings| UploadManager::start(settings, accounts, jobs));
                 // The caller waits for this.
                 let _ = tell.send(());
-                serve(site, uploads, waiting).await;
+                serve(site, upload_manager, waiting).await;
             });
         })?;
         told.recv().map_err(|_| io::Error::other("the thread of the public port ended at once"))?;
-        Ok(Self { visitors, removed, files: Files(files) })
+        Ok(Self { connections, removed, files: UploadAdmin(upload_admin) })
     }
 
     /// The uploaded files, for operators.
-    pub fn files(&self) -> Files {
+    pub fn files(&self) -> UploadAdmin {
         self.files.clone()
     }
 
     /// Deletes the files of an account that was removed. This does not wait for it.
-    pub fn account_removed(&self, account: &str) {
+    pub fn on_account_removed(&self, account: &str) {
         // Without room in the queue, the next cleaning deletes them.
         let _ = self.removed.try_send(account.to_owned());
     }
 
     /// Accepts a connection of the client with this address. If too many wait, it is closed.
-    pub fn take(&self, address: IpAddr, visit: Visit, arriving: Arriving) {
-        if self.visitors.try_send(Visitor { arriving, address, visit }).is_err() {
+    pub fn accept(&self, address: IpAddr, purpose: ConnectionPurpose, connect: ConnectionFactory) {
+        if self.connections.try_send(QueuedConnection { connect, address, purpose }).is_err() {
             tracing::warn!(%address, "too many requests at the public HTTP port; closed a connection");
         }
     }
 }
 
-async fn serve(site: Site, uploads: Option<web::Data<Uploads>>, mut waiting: mpsc::Receiver<Visitor>) {
+async fn serve(
+    site: PublicSite,
+    upload_manager: Option<web::Data<UploadManager>>,
+    mut waiting: mpsc::Receiver<QueuedConnection>,
+) {
     let site = web::Data::new(site);
-    let of = |visit| service(site.clone(), uploads.clone(), visit);
-    let (Ok(proxied), Ok(bosh), Ok(pages)) =
-        (of(Visit::Proxied).await, of(Visit::Bosh).await, of(Visit::Pages).await)
-    else {
+    let of = |purpose| service(site.clone(), upload_manager.clone(), purpose);
+    let (Ok(proxied), Ok(bosh), Ok(pages)) = (
+        of(ConnectionPurpose::Proxied).await,
+        of(ConnectionPurpose::Bosh).await,
+        of(ConnectionPurpose::Pages).await,
+    ) else {
         return tracing::error!("could not start the public HTTP port");
     };
-    while let Some(Visitor { arriving, address, visit }) = waiting.recv().await {
-        let connection = match arriving() {
+    while let Some(QueuedConnection { connect, address, purpose }) = waiting.recv().await {
+        let connection = match connect() {
             Ok(connection) => connection,
             Err(error) => {
                 tracing::warn!(%error, "could not move a connection to another thread");
                 continue;
             }
         };
-        let service = match visit {
-            Visit::Proxied => &proxied,
-            Visit::Bosh => &bosh,
-            Visit::Pages => &pages,
+        let service = match purpose {
+            ConnectionPurpose::Proxied => &proxied,
+            ConnectionPurpose::Bosh => &bosh,
+            ConnectionPurpose::Pages => &pages,
         };
         let (connection, progress) = stall::watch(connection);
         let served = service.call((connection, Some(SocketAddr::new(address, 0))));
@@ -152,7 +160,7 @@ async fn serve(site: Site, uploads: Option<web::Data<Uploads>>, mut waiting: mps
                 served = served => if let Err(error) = served {
                     tracing::debug!(%address, ?error, "a connection of HTTP failed");
                 },
-                () = progress.stalled(STALL_TIME) => tracing::debug!(%address, "closed a silent connection of HTTP"),
+                () = progress.stalled(STALL_TIMEOUT) => tracing::debug!(%address, "closed a silent connection of HTTP"),
             }
         });
     }
@@ -160,29 +168,32 @@ async fn serve(site: Site, uploads: Option<web::Data<Uploads>>, mut waiting: mps
 
 /// The service that answers the requests of a connection.
 async fn service(
-    site: web::Data<Site>,
-    uploads: Option<web::Data<Uploads>>,
-    visit: Visit,
+    site: web::Data<PublicSite>,
+    upload_manager: Option<web::Data<UploadManager>>,
+    purpose: ConnectionPurpose,
 ) -> Result<
-    impl Service<
-        (Box<dyn Connection>, Option<SocketAddr>),
-        Response = (),
-        Error: std::fmt::Debug,
-        Future: 'static,
-    >,
+    impl Service<(Box<dyn HttpIo>, Option<SocketAddr>), Response = (), Error: std::fmt::Debug, Future: 'static>,
     (),
 > {
-    let keep_alive = if visit == Visit::Proxied { KeepAlive::Disabled } else { KeepAlive::Timeout(IDLE) };
+    let keep_alive = if purpose == ConnectionPurpose::Proxied {
+        KeepAlive::Disabled
+    } else {
+        KeepAlive::Timeout(IDLE_TIMEOUT)
+    };
     let account = |app: &mut web::ServiceConfig| site.account.iter().for_each(|pages| pages.0(app));
-    let mut app = App::new().app_data(site.clone()).app_data(visit).configure(account).configure(routes::all);
-    if let Some(uploads) = uploads {
-        app = app.app_data(uploads);
+    let mut app = App::new()
+        .app_data(site.clone())
+        .app_data(purpose)
+        .configure(account)
+        .configure(routes::configure_all);
+    if let Some(upload_manager) = upload_manager {
+        app = app.app_data(upload_manager);
     }
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
     let service = HttpService::build()
         .keep_alive(keep_alive)
-        .client_request_timeout(REQUEST_TIME)
-        .client_disconnect_timeout(LINGER)
+        .client_request_timeout(REQUEST_HEAD_TIMEOUT)
+        .client_disconnect_timeout(LINGER_TIMEOUT)
         .h1(map_config(app, |()| AppConfig::default()));
     service.new_service(()).await
 }

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 
-use super::{Language, Site};
+use super::{PageLanguage, PublicSite};
 use crate::browser::{STYLE, html};
 
 /// The style is part of each page, so the policy names it by its hash.
@@ -23,7 +23,7 @@ static POLICY: LazyLock<String> = LazyLock::new(|| {
 
 /// How the operator appears on the pages.
 #[derive(Clone, Debug, Default)]
-pub struct Operator {
+pub struct OperatorBranding {
     /// The name.
     pub name: Option<String>,
     /// The logo: its media type, and its bytes.
@@ -33,17 +33,17 @@ pub struct Operator {
 }
 
 /// Makes the pages for one request.
-pub struct Frame<'a> {
+pub struct PageLayout<'a> {
     /// The browser's language.
-    pub language: &'static Language,
+    pub language: &'static PageLanguage,
     pub(super) request: &'a HttpRequest,
-    pub(super) site: &'a Site,
+    pub(super) site: &'a PublicSite,
 }
 
-impl<'a> Frame<'a> {
+impl<'a> PageLayout<'a> {
     /// The frame for a request to this site.
-    pub fn new(request: &'a HttpRequest, site: &'a web::Data<Site>) -> Self {
-        Self { language: Language::of(request), request, site }
+    pub fn new(request: &'a HttpRequest, site: &'a web::Data<PublicSite>) -> Self {
+        Self { language: PageLanguage::from_request(request), request, site }
     }
 
     /// The domain to which the request has come.
@@ -59,13 +59,14 @@ impl<'a> Frame<'a> {
 
     /// A whole page. `title` is plain text, and also the heading. `content` is HTML.
     pub fn page(&self, status: StatusCode, title: &str, content: &str) -> HttpResponse {
-        let (title, Operator { name, logo, .. }) = (escaped(title), &self.site.operator);
+        let (title, OperatorBranding { name, logo, .. }) = (escaped(title), &self.site.operator);
         let logo = logo.iter().map(|(kind, bytes)| {
             format!("<img src=\"data:{kind};base64,{}\" alt=\"\">", STANDARD.encode(bytes))
         });
         let brand: String = logo.chain(name.as_deref().map(escaped)).collect();
         let terms = self.terms().map(|link| format!("<footer>{link}</footer>")).unwrap_or_default();
-        let (code, direction) = (self.language.code, if self.language.is_from_right { "rtl" } else { "ltr" });
+        let (code, direction) =
+            (self.language.code, if self.language.is_right_to_left { "rtl" } else { "ltr" });
         let text = format!(
             "<!doctype html><html lang=\"{code}\" dir=\"{direction}\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" \
              content=\"width=device-width, initial-scale=1\"><meta name=\"robots\" content=\"noindex\">\

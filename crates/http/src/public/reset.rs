@@ -10,15 +10,15 @@ use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
 use super::page::escaped;
-use super::{Asking, Frame, GuestError, Site, chat};
-use crate::browser::is_from_another_site;
-use crate::limits::{FORM_BYTES_MAX, FORM_TIME};
+use super::{AccountLinkError, AccountLinkFuture, PageLayout, PublicSite, chat};
+use crate::browser::is_cross_site;
+use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
 
 /// The way from the page to `/`. A relative address also works behind a proxy.
 const ROOT: &str = "../../";
 
 /// A link to reset a password, as somebody has opened it.
-pub struct ResetLink {
+pub struct PasswordResetRequest {
     /// The address of the browser.
     pub address: IpAddr,
     /// The address of the account.
@@ -28,15 +28,15 @@ pub struct ResetLink {
 }
 
 /// The links to reset passwords.
-pub trait Resets: Send + Sync {
+pub trait PasswordResetBackend: Send + Sync {
     /// Checks that the link is valid. Returns the characters that the password needs.
-    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, usize>;
+    fn check<'a>(&'a self, link: &'a PasswordResetRequest) -> AccountLinkFuture<'a, usize>;
 
     /// Sets the password, and uses the link up.
-    fn reset<'a>(&'a self, link: &'a ResetLink, password: String) -> Asking<'a, ()>;
+    fn reset<'a>(&'a self, link: &'a PasswordResetRequest, password: String) -> AccountLinkFuture<'a, ()>;
 }
 
-impl fmt::Debug for dyn Resets {
+impl fmt::Debug for dyn PasswordResetBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Resets")
     }
@@ -44,7 +44,7 @@ impl fmt::Debug for dyn Resets {
 
 /// The fields of the form.
 #[derive(Deserialize)]
-struct Fields {
+struct PasswordResetForm {
     password: String,
     repeated: String,
 }
@@ -58,21 +58,21 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(reset);
 }
 
-fn link(request: &HttpRequest, path: web::Path<(String, String)>) -> ResetLink {
+fn link(request: &HttpRequest, path: web::Path<(String, String)>) -> PasswordResetRequest {
     let (account, token) = path.into_inner();
     let address = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    ResetLink { address, account, token }
+    PasswordResetRequest { address, account, token }
 }
 
 async fn show(
     request: HttpRequest,
     path: web::Path<(String, String)>,
-    site: web::Data<Site>,
+    site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let (link, frame) = (link(&request, path), Frame::new(&request, &site));
+    let (link, page_layout) = (link(&request, path), PageLayout::new(&request, &site));
     match site.resets.check(&link).await {
-        Ok(length_min) => form(&frame, StatusCode::OK, &link, length_min, ""),
-        Err(error) => unavailable(&frame, &error),
+        Ok(length_min) => form(&page_layout, StatusCode::OK, &link, length_min, ""),
+        Err(error) => unavailable(&page_layout, &error),
     }
 }
 
@@ -80,23 +80,24 @@ async fn submit(
     request: HttpRequest,
     path: web::Path<(String, String)>,
     body: web::Payload,
-    site: web::Data<Site>,
+    site: web::Data<PublicSite>,
 ) -> HttpResponse {
-    let frame = Frame::new(&request, &site);
-    let words = frame.language;
-    if is_from_another_site(&request) {
+    let page_layout = PageLayout::new(&request, &site);
+    let words = page_layout.language;
+    if is_cross_site(&request) {
         let content = format!("<p>{}</p>", words.text("foreign"));
-        return frame.page(StatusCode::FORBIDDEN, &words.text("reset-nothing"), &content);
+        return page_layout.page(StatusCode::FORBIDDEN, &words.text("reset-nothing"), &content);
     }
     let fields =
-        timeout(FORM_TIME, web::Form::<Fields>::from_request(&request, &mut body.into_inner())).await;
+        timeout(FORM_TIMEOUT, web::Form::<PasswordResetForm>::from_request(&request, &mut body.into_inner()))
+            .await;
     let link = link(&request, path);
     let length_min = match site.resets.check(&link).await {
         Ok(length_min) => length_min,
-        Err(error) => return unavailable(&frame, &error),
+        Err(error) => return unavailable(&page_layout, &error),
     };
-    let again = |status, problem: String| form(&frame, status, &link, length_min, &problem);
-    let Ok(Ok(web::Form(Fields { password, repeated }))) = fields else {
+    let again = |status, problem: String| form(&page_layout, status, &link, length_min, &problem);
+    let Ok(Ok(web::Form(PasswordResetForm { password, repeated }))) = fields else {
         return again(StatusCode::BAD_REQUEST, words.text("incomplete"));
     };
     if password != repeated {
@@ -104,20 +105,20 @@ async fn submit(
     }
     match site.resets.reset(&link, password).await {
         Ok(()) => {
-            let done = words.with("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
-            let content = format!("<p>{done}</p>{}", chat::button(&frame, ROOT));
-            frame.page(StatusCode::OK, &words.text("password-changed"), &content)
+            let done = words.format("reset-done", &format!("<strong>{}</strong>", escaped(&link.account)));
+            let content = format!("<p>{done}</p>{}", chat::button(&page_layout, ROOT));
+            page_layout.page(StatusCode::OK, &words.text("password-changed"), &content)
         }
-        Err(GuestError::Invalid) => unavailable(&frame, &GuestError::Invalid),
+        Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
         Err(error) => again(error.status(), error.text(words, length_min)),
     }
 }
 
 /// The field with the address tells a password manager whose password this is.
 fn form(
-    frame: &Frame<'_>,
+    page_layout: &PageLayout<'_>,
     status: StatusCode,
-    link: &ResetLink,
+    link: &PasswordResetRequest,
     length_min: usize,
     problem: &str,
 ) -> HttpResponse {
@@ -129,7 +130,7 @@ fn form(
         "change-password-hint",
         "change-password",
     ];
-    let [title, address, password, again, hint, change] = ids.map(|id| frame.language.text(id));
+    let [title, address, password, again, hint, change] = ids.map(|id| page_layout.language.text(id));
     let content = format!(
         "<form method=\"post\"><p id=\"problem\" role=\"alert\">{problem}</p>\
          <label for=\"account\">{address}</label><input id=\"account\" value=\"{account}\" readonly dir=\"auto\" \
@@ -142,13 +143,13 @@ fn form(
          <p><button class=\"button\">{change}</button></p></form>",
         problem = escaped(problem),
         account = escaped(&link.account),
-        length = frame.language.with("length", &length_min.to_string()),
+        length = page_layout.language.format("length", &length_min.to_string()),
     );
-    frame.page(status, &title, &content)
+    page_layout.page(status, &title, &content)
 }
 
-fn unavailable(frame: &Frame<'_>, error: &GuestError) -> HttpResponse {
-    let title = if matches!(error, GuestError::Invalid) { "reset-invalid" } else { "reset-later" };
-    let content = format!("<p>{}</p>", escaped(&error.text(frame.language, 0)));
-    frame.page(error.status(), &frame.language.text(title), &content)
+fn unavailable(page_layout: &PageLayout<'_>, error: &AccountLinkError) -> HttpResponse {
+    let title = if matches!(error, AccountLinkError::Invalid) { "reset-invalid" } else { "reset-later" };
+    let content = format!("<p>{}</p>", escaped(&error.text(page_layout.language, 0)));
+    page_layout.page(error.status(), &page_layout.language.text(title), &content)
 }

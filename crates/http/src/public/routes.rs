@@ -20,16 +20,16 @@ const ROUTES: &[fn(&mut web::ServiceConfig)] = &[
     reset::routes,
     home::routes,
     // Last, because it takes any path of its form.
-    upload::old_routes,
+    upload::legacy_routes,
 ];
 
-pub(super) fn all(app: &mut web::ServiceConfig) {
+pub(super) fn configure_all(app: &mut web::ServiceConfig) {
     ROUTES.iter().for_each(|routes| routes(app));
 }
 
 /// An answer that pages of all origins may read. Browsers then send no cookies, so such pages see only what
 /// everybody sees.
-pub(super) fn open(status: StatusCode) -> HttpResponseBuilder {
+pub(super) fn cors_response(status: StatusCode) -> HttpResponseBuilder {
     let mut answer = HttpResponse::build(status);
     answer
         .insert_header((ACCESS_CONTROL_ALLOW_ORIGIN, "*"))
@@ -40,7 +40,7 @@ pub(super) fn open(status: StatusCode) -> HttpResponseBuilder {
 /// The answer to a browser that asks whether a page of another origin may send a request (Fetch standard,
 /// CORS-preflight).
 pub(super) fn preflight(methods: &'static str) -> HttpResponse {
-    open(StatusCode::NO_CONTENT)
+    cors_response(StatusCode::NO_CONTENT)
         .insert_header((ACCESS_CONTROL_ALLOW_METHODS, methods))
         .insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type"))
         .insert_header((ACCESS_CONTROL_MAX_AGE, "86400"))

@@ -5,23 +5,23 @@ use std::path::PathBuf;
 
 use actix_web::web;
 
-use super::{BoshRequests, Invitations, Operator, Resets, UploadSettings};
+use super::{BoshHandler, InvitationBackend, OperatorBranding, PasswordResetBackend, UploadSettings};
 
 /// The content of the public port.
 #[derive(Debug)]
-pub struct Site {
+pub struct PublicSite {
     /// Finds the domains of this server.
-    pub domains: Box<dyn Domains>,
+    pub domains: Box<dyn SiteDomainSource>,
     /// Answers BOSH requests.
-    pub bosh: BoshRequests,
+    pub bosh: BoshHandler,
     /// Finds invitations, and creates their accounts.
-    pub invitations: Box<dyn Invitations>,
+    pub invitations: Box<dyn InvitationBackend>,
     /// Checks and uses the links to reset passwords.
-    pub resets: Box<dyn Resets>,
+    pub resets: Box<dyn PasswordResetBackend>,
     /// The page on which users manage their accounts, if it is on.
-    pub account: Option<Pages>,
+    pub account: Option<ExtraRoutes>,
     /// How the operator appears on the pages.
-    pub operator: Operator,
+    pub operator: OperatorBranding,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
     /// The uploaded files of users. `None`: uploads are disabled.
@@ -29,44 +29,44 @@ pub struct Site {
 }
 
 /// Adds the routes of pages that another crate makes.
-pub struct Pages(pub Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>);
+pub struct ExtraRoutes(pub Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>);
 
-impl fmt::Debug for Pages {
+impl fmt::Debug for ExtraRoutes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Pages")
     }
 }
 
 /// The domains of this server. They can change while it runs.
-pub trait Domains: fmt::Debug + Send + Sync {
+pub trait SiteDomainSource: fmt::Debug + Send + Sync {
     /// The domain with this name, in any spelling.
-    fn find(&self, name: &str) -> Option<Domain>;
+    fn find(&self, name: &str) -> Option<SiteDomain>;
 
     /// The domain for requests with an unknown name.
-    fn first(&self) -> Option<Domain>;
+    fn first(&self) -> Option<SiteDomain>;
 }
 
 /// A domain of this server.
 #[derive(Clone, Debug)]
-pub struct Domain {
+pub struct SiteDomain {
     /// Its name.
     pub name: String,
     /// The address by which its users reach the port: `https://example.org:5443`.
     pub url: String,
 }
 
-impl Site {
+impl PublicSite {
     /// The domain of a request, from its `Host` header. An unknown name gets the first domain.
-    pub(super) fn domain(&self, host: &str) -> Option<Domain> {
+    pub(super) fn domain(&self, host: &str) -> Option<SiteDomain> {
         let name = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
         let name = name.map_or(host, |(name, _)| name);
         self.domains.find(name).or_else(|| self.domains.first())
     }
 }
 
-impl Domain {
+impl SiteDomain {
     /// The address for streams.
-    pub(super) fn websocket(&self) -> String {
+    pub(super) fn websocket_url(&self) -> String {
         format!("{}/ws", self.url.replacen("https://", "wss://", 1))
     }
 }

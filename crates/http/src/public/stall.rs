@@ -11,19 +11,19 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
 
-use super::Connection;
+use super::HttpIo;
 
 /// The time at which a connection last read or wrote a byte.
 #[derive(Clone)]
-pub(super) struct Progress(Rc<Cell<Instant>>);
+pub(super) struct ActivityTracker(Rc<Cell<Instant>>);
 
 /// The same connection, and its progress.
-pub(super) fn watch(connection: Box<dyn Connection>) -> (Box<dyn Connection>, Progress) {
-    let progress = Progress(Rc::new(Cell::new(Instant::now())));
-    (Box::new(Watched { connection, progress: progress.clone() }), progress)
+pub(super) fn watch(http_io: Box<dyn HttpIo>) -> (Box<dyn HttpIo>, ActivityTracker) {
+    let tracker = ActivityTracker(Rc::new(Cell::new(Instant::now())));
+    (Box::new(TrackedConnection { connection: http_io, progress: tracker.clone() }), tracker)
 }
 
-impl Progress {
+impl ActivityTracker {
     /// Resolves once no byte has moved for this time.
     pub(super) async fn stalled(self, time: Duration) {
         while self.0.get().elapsed() < time {
@@ -31,19 +31,19 @@ impl Progress {
         }
     }
 
-    fn note(&self, bytes: usize) {
+    fn record(&self, bytes: usize) {
         if bytes > 0 {
             self.0.set(Instant::now());
         }
     }
 }
 
-struct Watched {
-    connection: Box<dyn Connection>,
-    progress: Progress,
+struct TrackedConnection {
+    connection: Box<dyn HttpIo>,
+    progress: ActivityTracker,
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for TrackedConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -51,19 +51,19 @@ impl AsyncRead for Watched {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.connection).poll_read(context, buffer))?;
-        self.progress.note(buffer.filled().len() - before);
+        self.progress.record(buffer.filled().len() - before);
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for TrackedConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.connection).poll_write(context, bytes))?;
-        self.progress.note(written);
+        self.progress.record(written);
         Poll::Ready(Ok(written))
     }
 

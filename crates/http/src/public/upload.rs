@@ -8,12 +8,12 @@ use actix_web::http::header::{
 };
 use actix_web::{HttpMessage as _, HttpRequest, HttpResponse, guard, web};
 
-use super::routes::{OPTIONS, open, preflight};
-use super::uploads::{Refusal, Uploads};
+use super::routes::{OPTIONS, cors_response, preflight};
+use super::uploads::{UploadError, UploadManager};
 
 /// The types that browsers may display, by the ending of the file name. None of them can contain scripts. All other
 /// files are downloaded.
-const SHOWN: &[(&str, &str)] = &[
+const INLINE_TYPES: &[(&str, &str)] = &[
     ("3gp", "video/3gpp"),
     ("aac", "audio/aac"),
     ("amr", "audio/amr"),
@@ -43,7 +43,7 @@ const SHOWN: &[(&str, &str)] = &[
 ];
 
 /// Types that browsers download, but apps must know to offer a program for the file.
-const SAVED: &[(&str, &str)] =
+const DOWNLOAD_TYPES: &[(&str, &str)] =
     &[("pdf", "application/pdf"), ("vcf", "text/vcard"), ("zip", "application/zip")];
 
 /// XEP-0363 9.1: no file can run scripts, even if one of the types above should allow them.
@@ -63,37 +63,39 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 
 /// The addresses that imported files had at their old server. All end in a random part and the file's name, and no
 /// route of this server has such a part. So this comes after all other routes.
-pub(super) fn old_routes(app: &mut web::ServiceConfig) {
+pub(super) fn legacy_routes(app: &mut web::ServiceConfig) {
     let resource = web::resource("/{path:.+}/{name:[A-Za-z0-9_-]{8,}}/{file}")
         .guard(guard::Any(guard::Get()).or(guard::Head()));
     app.service(resource.to(
         |request: HttpRequest,
          path: web::Path<(String, String, String)>,
-         uploads: Option<web::Data<Uploads>>| {
+         upload_manager: Option<web::Data<UploadManager>>| {
             let (_, name, file) = path.into_inner();
-            get(request, web::Path::from((name, file)), uploads)
+            get(request, web::Path::from((name, file)), upload_manager)
         },
     ));
 }
 
 #[derive(serde::Deserialize)]
-struct Ticket {
+struct UploadQuery {
     slot: String,
 }
 
 async fn put(
     request: HttpRequest,
     path: web::Path<(String, String)>,
-    ticket: Option<web::Query<Ticket>>,
-    uploads: Option<web::Data<Uploads>>,
+    upload_query: Option<web::Query<UploadQuery>>,
+    upload_manager: Option<web::Data<UploadManager>>,
     body: web::Payload,
 ) -> HttpResponse {
     let (name, _) = path.into_inner();
-    let Some(uploads) = uploads else {
-        return refuse(StatusCode::NOT_FOUND, "There are no uploads here.");
+    let Some(upload_manager) = upload_manager else {
+        return reject(StatusCode::NOT_FOUND, "There are no uploads here.");
     };
-    let Some(slot) = ticket.and_then(|ticket| uploads.check(&ticket.slot, &name)) else {
-        return refuse(StatusCode::FORBIDDEN, "This slot was not given here, or too long ago.");
+    let Some(slot) =
+        upload_query.and_then(|upload_query| upload_manager.verify_ticket(&upload_query.slot, &name))
+    else {
+        return reject(StatusCode::FORBIDDEN, "This slot was not given here, or too long ago.");
     };
     // XEP-0363 7: "MUST reject the file upload if the Content-Length does not match the size of the slot request".
     let length =
@@ -101,42 +103,42 @@ async fn put(
     // A file that is sent in chunks has no such header. Its bytes are counted, as those of all files.
     let is_chunked = length.is_none() && request.chunked().unwrap_or(false);
     if length != Some(slot.bytes) && !is_chunked {
-        return refuse(
+        return reject(
             StatusCode::BAD_REQUEST,
             "Content-Length is not the size that the slot was asked for.",
         );
     }
     // As a task of its own, the upload cleans up after itself even if its connection ends.
-    let stored = actix_web::rt::spawn(async move { uploads.store(slot, name, body).await });
-    match stored.await.unwrap_or(Err(Refusal::BrokenOff)) {
-        Ok(()) => open(StatusCode::CREATED).finish(),
-        Err(refusal) => refused(&refusal, "could not store an upload"),
+    let stored = actix_web::rt::spawn(async move { upload_manager.store(slot, name, body).await });
+    match stored.await.unwrap_or(Err(UploadError::Interrupted)) {
+        Ok(()) => cors_response(StatusCode::CREATED).finish(),
+        Err(error) => error_response(&error, "could not store an upload"),
     }
 }
 
 async fn get(
     request: HttpRequest,
     path: web::Path<(String, String)>,
-    uploads: Option<web::Data<Uploads>>,
+    upload_manager: Option<web::Data<UploadManager>>,
 ) -> HttpResponse {
     let (name, file) = path.into_inner();
-    let served = match &uploads {
-        Some(uploads) => uploads.serve(&name, &request).await,
-        None => Err(Refusal::Missing),
+    let served = match &upload_manager {
+        Some(upload_manager) => upload_manager.serve(&name, &request).await,
+        None => Err(UploadError::NotFound),
     };
     let mut answer = match served {
         Ok(answer) => answer,
-        Err(refusal) => return refused(&refusal, "could not read an uploaded file"),
+        Err(error) => return error_response(&error, "could not read an uploaded file"),
     };
     let ending = file.rsplit_once('.').map(|(_, ending)| ending.to_ascii_lowercase()).unwrap_or_default();
     let among =
         |types: &[(&str, &'static str)]| types.iter().find(|(known, _)| *known == ending).map(|it| it.1);
-    let (media_type, disposition) = match among(SHOWN) {
+    let (media_type, disposition) = match among(INLINE_TYPES) {
         Some(media_type) => (media_type, "inline"),
-        None => (among(SAVED).unwrap_or("application/octet-stream"), "attachment"),
+        None => (among(DOWNLOAD_TYPES).unwrap_or("application/octet-stream"), "attachment"),
     };
     let headers = answer.headers_mut();
-    for (name, value) in open(StatusCode::OK).finish().headers() {
+    for (name, value) in cors_response(StatusCode::OK).finish().headers() {
         headers.insert(name.clone(), value.clone());
     }
     for (name, value) in [
@@ -153,14 +155,14 @@ async fn get(
 }
 
 /// The answer to a request that failed. Faults of the server are logged.
-fn refused(refusal: &Refusal, event: &'static str) -> HttpResponse {
-    let (status, why) = refusal.answer();
-    if matches!(refusal, Refusal::Disk(_) | Refusal::Bucket(_)) {
-        tracing::error!(error = %refusal, "{event}");
+fn error_response(error: &UploadError, event: &'static str) -> HttpResponse {
+    let (status, why) = error.status_and_text();
+    if matches!(error, UploadError::Disk(_) | UploadError::Bucket(_)) {
+        tracing::error!(error = %error, "{event}");
     }
-    refuse(status, why)
+    reject(status, why)
 }
 
-fn refuse(status: StatusCode, why: &'static str) -> HttpResponse {
-    open(status).content_type("text/plain; charset=utf-8").body(format!("{why}\n"))
+fn reject(status: StatusCode, why: &'static str) -> HttpResponse {
+    cors_response(status).content_type("text/plain; charset=utf-8").body(format!("{why}\n"))
 }

@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{LOCATION, SEC_WEBSOCKET_KEY};
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::routes::open;
+use super::routes::cors_response;
 
 pub(super) fn routes(app: &mut web::ServiceConfig) {
     app.service(web::resource("/ws").route(web::get().to(page)));
@@ -13,9 +13,12 @@ pub(super) fn routes(app: &mut web::ServiceConfig) {
 async fn page(request: HttpRequest) -> HttpResponse {
     if request.head().upgrade() && request.headers().contains_key(SEC_WEBSOCKET_KEY) {
         // Only the first request of a connection can open a WebSocket. So the client must ask on a new one.
-        return open(StatusCode::TEMPORARY_REDIRECT).insert_header((LOCATION, "ws")).force_close().finish();
+        return cors_response(StatusCode::TEMPORARY_REDIRECT)
+            .insert_header((LOCATION, "ws"))
+            .force_close()
+            .finish();
     }
     let text = "XMPP clients connect here, by WebSocket (RFC 7395). This page is all that a browser sees; /chat is a chat for \
                 browsers.\n";
-    open(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
+    cors_response(StatusCode::OK).content_type("text/plain; charset=utf-8").body(text)
 }

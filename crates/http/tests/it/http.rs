@@ -7,40 +7,40 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use stentor_http::limits::CONNECTIONS_MAX;
-use stentor_http::{HttpServer, Metric, Source, Told};
+use stentor_http::{LocalFuture, Metric, OpsSource, PlainHttpServer};
 
 /// Only a limit against hanging.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
-struct Server {
+struct FakeOpsSource {
     is_ready: AtomicBool,
-    never_answers: AtomicBool,
-    asked: AtomicU32,
+    never_responds: AtomicBool,
+    requests: AtomicU32,
 }
 
-impl Source for Server {
-    fn ready(&self) -> Told<'_, Result<(), String>> {
+impl OpsSource for FakeOpsSource {
+    fn ready(&self) -> LocalFuture<'_, Result<(), String>> {
         Box::pin(async {
-            if self.never_answers.load(Ordering::SeqCst) {
+            if self.never_responds.load(Ordering::SeqCst) {
                 std::future::pending::<()>().await;
             }
             if self.is_ready.load(Ordering::SeqCst) { Ok(()) } else { Err("the lease is lost".to_owned()) }
         })
     }
 
-    fn metrics(&self) -> Told<'_, Vec<Metric>> {
-        let asked = self.asked.fetch_add(1, Ordering::SeqCst);
-        Box::pin(async move { vec![Metric::gauge("asked", "How often", f64::from(asked))] })
+    fn metrics(&self) -> LocalFuture<'_, Vec<Metric>> {
+        let requests = self.requests.fetch_add(1, Ordering::SeqCst);
+        Box::pin(async move { vec![Metric::gauge("asked", "How often", f64::from(requests))] })
     }
 }
 
-fn start() -> (HttpServer, Arc<Server>, SocketAddr) {
+fn start() -> (PlainHttpServer, Arc<FakeOpsSource>, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    let server = Arc::new(Server::default());
-    let http = HttpServer::start(vec![listener], Arc::clone(&server) as Arc<dyn Source>).unwrap();
-    (http, server, address)
+    let source = Arc::new(FakeOpsSource::default());
+    let http = PlainHttpServer::start(vec![listener], Arc::clone(&source) as Arc<dyn OpsSource>).unwrap();
+    (http, source, address)
 }
 
 fn connect(address: SocketAddr) -> TcpStream {
@@ -83,7 +83,7 @@ fn health_and_readiness_are_reported() {
     server.is_ready.store(true, Ordering::SeqCst);
     let (status, _, body) = get(address, "/ready");
     assert_eq!((status, body.as_str()), (200, "ready\n"));
-    server.never_answers.store(true, Ordering::SeqCst);
+    server.never_responds.store(true, Ordering::SeqCst);
     let (status, _, body) = get(address, "/ready");
     assert_eq!((status, body.as_str()), (503, "no answer within 5 seconds\n"));
     // The process still answers.
@@ -151,7 +151,7 @@ fn incomplete_request_times_out() {
 #[test]
 fn number_of_connections_is_limited() {
     let (_http, server, address) = start();
-    server.never_answers.store(true, Ordering::SeqCst);
+    server.never_responds.store(true, Ordering::SeqCst);
     // Each connection holds its place until its time runs out.
     let mut holding: Vec<_> = (0..CONNECTIONS_MAX).map(|_| connect(address)).collect();
     for stream in &mut holding {

@@ -1,40 +1,41 @@
 //! The data of accounts that the dump and the database have in the same form.
 
 use super::terms::values;
-use crate::collector::Collector;
-use crate::erlang::Term;
+use crate::collector::ImportCollector;
+use crate::erlang::ErlangTerm;
 use crate::error::Result;
 use crate::xml;
-use stentor_transfer::{Contact, Message, Owner, Piece};
+use stentor_transfer::{TransferContact, TransferMessage, TransferOwner, TransferRecord};
 
 /// The reason for a rule of a privacy list that is no block.
 pub(crate) const OTHER_RULE: &str = "rules of privacy lists that do not block an address completely";
 
 /// Names each field of a row that has a value, and is not among the `known` ones, which spaces separate. A later version
 /// may keep a ban or an access rule there.
-pub(super) fn unread<'a>(
+pub(super) fn report_unknown_fields<'a>(
     (table, name): (&str, &str),
     known: &str,
     filled: impl Iterator<Item = &'a String>,
-    collector: &Collector<'_>,
+    collector: &ImportCollector<'_>,
 ) -> Result {
     filled.filter(|field| !known.split(' ').any(|it| it == *field)).try_for_each(|field| {
-        collector.leave_out(name, &format!("the field {field} of ejabberd's table {table} is not read"))
+        collector.report_omitted(name, &format!("the field {field} of ejabberd's table {table} is not read"))
     })
 }
 
 /// Takes a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
 pub(super) fn contact(
-    owner: &Owner,
-    mut contact: Contact,
+    owner: &TransferOwner,
+    mut contact: TransferContact,
     ask: &str,
     status: &str,
-    collector: &Collector<'_>,
+    collector: &ImportCollector<'_>,
 ) -> Result {
     contact.asks = matches!(ask, "out" | "both" | "subscribe");
     contact.name.take_if(|name| name.is_empty());
     if matches!(ask, "in" | "both") {
-        collector.add(owner, Piece::Request { jid: contact.jid.clone(), xml: xml::request(status) })?;
+        collector
+            .add(owner, TransferRecord::Request { jid: contact.jid.clone(), xml: xml::request(status) })?;
     }
     // A request alone is no contact yet.
     if ask == "in"
@@ -45,16 +46,16 @@ pub(super) fn contact(
     {
         return Ok(());
     }
-    collector.add(owner, Piece::Contact(contact))
+    collector.add(owner, TransferRecord::Contact(contact))
 }
 
 /// The preferences for the archive. The lists have addresses as tuples.
-pub(super) fn preferences(default: &str, always: &Term, never: &Term) -> Piece {
-    Piece::Preferences { default: default.to_owned(), always: values(always), never: values(never) }
+pub(super) fn preferences(default: &str, always: &ErlangTerm, never: &ErlangTerm) -> TransferRecord {
+    TransferRecord::Preferences { default: default.to_owned(), always: values(always), never: values(never) }
 }
 
 /// An archived message. Its id is its time in microseconds.
-pub(super) fn archived(microseconds: u64, xml: String) -> Message {
+pub(super) fn archived(microseconds: u64, xml: String) -> TransferMessage {
     let (id, at) = (Some(microseconds.to_string()), microseconds / 1_000);
-    Message { id, at, xml, is_archived: true, ..Message::default() }
+    TransferMessage { id, at, xml, is_archived: true, ..TransferMessage::default() }
 }

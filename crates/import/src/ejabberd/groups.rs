@@ -1,29 +1,30 @@
 //! The shared roster groups of `mod_shared_roster`. Their keys are `name@host`.
 
 use super::terms::{text, values};
-use crate::erlang::Term;
+use crate::erlang::ErlangTerm;
 use crate::groups::{SharedGroup, SharedGroups};
 
 impl SharedGroups {
-    fn of_host(&mut self, name: &str, host: &str) -> &mut SharedGroup {
+    fn host_group(&mut self, name: &str, host: &str) -> &mut SharedGroup {
         let group = self.entry(&format!("{name}@{host}"));
         (group.name, group.host) = (name.to_owned(), Some(host.to_owned()));
         group
     }
 
     /// Takes the options of a group.
-    pub(super) fn group(&mut self, name: &str, host: &str, options: &Term) {
-        let group = self.of_host(name, host);
+    pub(super) fn add_options(&mut self, name: &str, host: &str, options: &ErlangTerm) {
+        let group = self.host_group(name, host);
         let label =
             ["label", "name"].into_iter().map(|key| text(options.get(key))).find(|label| !label.is_empty());
         group.label = label.unwrap_or_else(|| name.to_owned());
         let qualified = |name: String| if name.contains('@') { name } else { format!("{name}@{host}") };
         group.displayed = values(options.get("displayed_groups")).into_iter().map(qualified).collect();
-        group.has_everybody = ["all_users", "online_users"].iter().any(|key| options.get(key).is("true"));
+        group.has_everybody =
+            ["all_users", "online_users"].iter().any(|key| options.get(key).is_atom("true"));
     }
 
     /// Takes a member of a group.
-    pub(super) fn member(&mut self, name: &str, host: &str, jid: &str) {
-        self.of_host(name, host).add(jid, None);
+    pub(super) fn add_member(&mut self, name: &str, host: &str, jid: &str) {
+        self.host_group(name, host).add_member(jid, None);
     }
 }

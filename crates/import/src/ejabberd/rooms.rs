@@ -1,11 +1,11 @@
 //! Rooms: their options, which are one term, and their messages.
 
 use super::terms::{address, text, values};
-use crate::collector::Collector;
-use crate::erlang::Term;
+use crate::collector::ImportCollector;
+use crate::erlang::ErlangTerm;
 use crate::error::Result;
-use crate::xml::{self, CLIENT, INVALID, text_of};
-use stentor_transfer::{Fields, Message, Owner, Piece};
+use crate::xml::{self, CLIENT, INVALID, serialize};
+use stentor_transfer::{TransferFormFields, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xml::{Element, ElementBuilder, XML_NS};
 
 /// The options that have a field with the same values, after `muc#roomconfig_`.
@@ -25,7 +25,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("title", "roomname"),
 ];
 /// Options that do not exist here, each with the value that asks for something.
-const MISSING: &[(&str, &str)] = &[
+const UNSUPPORTED_OPTIONS: &[(&str, &str)] = &[
     ("allow_query_users", "false"),
     ("allow_subscription", "true"),
     ("allow_visitor_nickchange", "false"),
@@ -36,15 +36,20 @@ const MISSING: &[(&str, &str)] = &[
 ];
 
 /// Takes the options of a room.
-pub(super) fn room(jid: &str, options: &Term, collector: &Collector<'_>) -> Result {
-    let owner = &Owner::Room(jid.to_owned());
+pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<'_>) -> Result {
+    let owner = &TransferOwner::Room(jid.to_owned());
     // With `members_by_default`, everybody who enters a moderated room has voice.
-    let is_moderated = options.get("moderated").is("true") && options.get("members_by_default").is("false");
-    collector.add(owner, Piece::Settings { node: String::new(), fields: fields(options, is_moderated) })?;
-    for (name, _) in MISSING.iter().filter(|(name, value)| options.get(name).is(value)) {
-        collector.change(owner, &format!("rooms: there is no option {name} here"));
+    let is_moderated =
+        options.get("moderated").is_atom("true") && options.get("members_by_default").is_atom("false");
+    collector.add(
+        owner,
+        TransferRecord::Settings { node: String::new(), fields: fields(options, is_moderated) },
+    )?;
+    for (name, _) in UNSUPPORTED_OPTIONS.iter().filter(|(name, value)| options.get(name).is_atom(value)) {
+        collector.report_changed(owner, &format!("rooms: there is no option {name} here"));
     }
-    let is_given = |role: &&Term| role.at(1).is(if is_moderated { "participant" } else { "visitor" });
+    let is_given =
+        |role: &&ErlangTerm| role.at(1).is_atom(if is_moderated { "participant" } else { "visitor" });
     let lists = [("subscribers", "subscribers of rooms (MucSub)"), ("hats_users", "hats in rooms")];
     let people = lists
         .into_iter()
@@ -52,49 +57,49 @@ pub(super) fn room(jid: &str, options: &Term, collector: &Collector<'_>) -> Resu
     for (person, reason) in
         people.chain(options.get("roles").parts().iter().filter(is_given).map(|it| (it, "voices in rooms")))
     {
-        collector.leave_out(format!("{jid} {}", address(person.at(0))), reason)?;
+        collector.report_omitted(format!("{jid} {}", address(person.at(0))), reason)?;
     }
 
     for person in options.get("affiliations").parts() {
         let (affiliation, reason) = match person.at(1) {
-            Term::Tuple(_) => {
+            ErlangTerm::Tuple(_) => {
                 (text(person.at(1).at(0)), Some(text(person.at(1).at(1))).filter(|it| !it.is_empty()))
             }
             affiliation => (text(affiliation), None),
         };
         let (node, jid) = (String::new(), address(person.at(0)));
-        collector.add(owner, Piece::Affiliation { node, jid, affiliation, nick: None, reason })?;
+        collector.add(owner, TransferRecord::Affiliation { node, jid, affiliation, nick: None, reason })?;
     }
     // Newer versions have the subject in several languages, and its author with the real address.
-    let first = |term: &Term, at| if term.parts().is_empty() { text(term) } else { text(term.at(at)) };
+    let first = |term: &ErlangTerm, at| if term.parts().is_empty() { text(term) } else { text(term.at(at)) };
     let subject = match options.get("subject") {
-        Term::List(texts) => texts.first().map(|subject| first(subject, 2)).unwrap_or_default(),
+        ErlangTerm::List(texts) => texts.first().map(|subject| first(subject, 2)).unwrap_or_default(),
         subject => text(subject),
     };
     if !subject.is_empty() {
         let xml = xml::subject(&occupant(jid, &first(options.get("subject_author"), 0)), &subject);
-        collector.add(owner, Piece::Subject { at: 0, xml })?;
+        collector.add(owner, TransferRecord::Subject { at: 0, xml })?;
     }
     match text(options.get("vcard")) {
         card if card.is_empty() => Ok(()),
-        card => collector.add(owner, Piece::Card(card)),
+        card => collector.add(owner, TransferRecord::Card(card)),
     }
 }
 
-fn fields(options: &Term, is_moderated: bool) -> Fields {
+fn fields(options: &ErlangTerm, is_moderated: bool) -> TransferFormFields {
     let given = FIELDS
         .iter()
         .map(|(name, field)| (*field, options.get(name)))
-        .filter(|(_, value)| **value != Term::Other);
+        .filter(|(_, value)| **value != ErlangTerm::Other);
     let mut fields: Vec<_> = given.map(|(field, value)| (field, values(value))).collect();
     let mut set = |field, value: &str| fields.push((field, vec![value.to_owned()]));
     set("moderatedroom", if is_moderated { "1" } else { "0" });
-    set("whois", if options.get("anonymous").is("false") { "anyone" } else { "moderators" });
-    if options.get("allow_private_messages").is("false") {
+    set("whois", if options.get("anonymous").is_atom("false") { "anyone" } else { "moderators" });
+    if options.get("allow_private_messages").is_atom("false") {
         set("allowpm", "none");
     }
     // A room keeps its password while it is not asked for.
-    if options.get("password_protected").is("true") {
+    if options.get("password_protected").is_atom("true") {
         set("roomsecret", &text(options.get("password")));
     }
     fields.into_iter().map(|(field, values)| (format!("muc#roomconfig_{field}"), values)).collect()
@@ -110,18 +115,18 @@ pub(super) fn message(
     room: &str,
     [author, nick]: [&str; 2],
     position: u64,
-    message: Message,
-    collector: &Collector<'_>,
+    message: TransferMessage,
+    collector: &ImportCollector<'_>,
 ) -> Result {
-    let owner = Owner::Room(room.to_owned());
+    let owner = TransferOwner::Room(room.to_owned());
     let Ok(stored) = Element::parse(&message.xml, CLIENT) else {
-        return collector.leave_out(owner, &format!("messages in rooms: {INVALID}"));
+        return collector.report_omitted(owner, &format!("messages in rooms: {INVALID}"));
     };
     let kept = ["type", "id"].into_iter().filter_map(|name| Some((name, stored.attribute(name)?)));
     let kept = kept.chain(stored.root().attribute_in(XML_NS, "lang").map(|language| ("xml:lang", language)));
     let stanza = ElementBuilder::new("message", CLIENT).attr("from", occupant(room, nick));
     let stanza = kept.fold(stanza, |stanza, (name, value)| stanza.attr(name, value));
-    let xml = text_of(stored.children().fold(stanza, ElementBuilder::child).build().root());
-    let message = Message { xml, author: Some(author.to_owned()), ..message };
-    collector.add_at(&owner, position, Piece::Message(message))
+    let xml = serialize(stored.children().fold(stanza, ElementBuilder::child).build().root());
+    let message = TransferMessage { xml, author: Some(author.to_owned()), ..message };
+    collector.add_at(&owner, position, TransferRecord::Message(message))
 }

@@ -1,18 +1,18 @@
 //! The database, in both schemas: the newer one has the column `server_host`, the older one serves a single domain.
 
 use super::accounts::{self, OTHER_RULE};
-use super::nodes::Nodes;
+use super::nodes::NodeImporter;
 use super::rooms;
-use crate::collector::Collector;
-use crate::erlang::Term;
-use crate::error::{Error, Result};
+use crate::collector::ImportCollector;
+use crate::erlang::ErlangTerm;
+use crate::error::{MigrationError, Result};
 use crate::groups::SharedGroups;
-use crate::sql::{Archive, Database, Row};
-use stentor_transfer::{Contact, Keys, Owner, Piece};
+use crate::sql::{ArchiveTable, SourceDatabase, SqlRow};
+use stentor_transfer::{TransferContact, TransferOwner, TransferRecord, TransferScramKeys};
 
 /// The tables that are read, each with the order that makes two runs alike, and with the columns that are read or have
 /// no data of their own. A table comes after those that it names.
-const READ: &[(&str, &str, &str)] = &[
+const IMPORTED_TABLES: &[(&str, &str, &str)] = &[
     ("users", "", "type password serverkey salt iterationcount"),
     ("last", "", "seconds state"),
     ("rosterusers", "", "jid nick subscription approved ask askmessage server subscribe type"),
@@ -39,7 +39,7 @@ const READ: &[(&str, &str, &str)] = &[
     ("sr_user", "", "jid grp"),
 ];
 /// Tables without data of users: indexes, caches, and the state of a running server.
-const TECHNICAL: &[&str] = &[
+const IGNORED_TABLES: &[&str] = &[
     "bosh",
     "caps_features",
     "muc_online_room",
@@ -56,196 +56,221 @@ const TECHNICAL: &[&str] = &[
 
 /// Reads these tables. `domain` is that of the accounts in the older schema.
 pub(crate) fn read_database(
-    database: &mut dyn Database,
+    database: &mut dyn SourceDatabase,
     tables: &[String],
     domain: Option<&str>,
-    collector: &Collector<'_>,
+    collector: &ImportCollector<'_>,
 ) -> Result {
-    let (place, mut groups) = (database.place(), SharedGroups::default());
-    let host_of = |row: Row<'_>| {
+    let (place, mut groups) = (database.display_name(), SharedGroups::default());
+    let host_of = |row: SqlRow<'_>| {
         let host = Some(row.get("server_host")).filter(|host| !host.is_empty()).or(domain).map(str::to_owned);
         host.ok_or_else(|| {
-            Error::unreadable(&place, "its schema does not store the domain: name it with --domain")
+            MigrationError::unreadable(&place, "its schema does not store the domain: name it with --domain")
         })
     };
-    for (table, order, known) in READ.iter().filter(|(table, ..)| tables.iter().any(|name| name == table)) {
+    for (table, order, known) in
+        IMPORTED_TABLES.iter().filter(|(table, ..)| tables.iter().any(|name| name == table))
+    {
         let known = format!("username server_host created_at {known}");
         let newer = match *table {
             "archive" if collector.is_second_run() => newer_messages(database, &host_of, collector)?,
             _ => None,
         };
-        let take = &mut |row: Row<'_>| {
+        let take = &mut |row: SqlRow<'_>| {
             let filled = row.columns.iter().filter(|it| !matches!(row.get(it), "" | "f" | "false" | "0"));
-            accounts::unread((table, name_of(table, &row)), &known, filled, collector)?;
+            accounts::report_unknown_fields((table, row_name(table, &row)), &known, filled, collector)?;
             match *table {
-                "sr_group" => groups.group(row.get("name"), &host_of(row)?, &term(row, "opts")),
-                "sr_user" => groups.member(row.get("grp"), &host_of(row)?, row.get("jid")),
+                "sr_group" => groups.add_options(row.get("name"), &host_of(row)?, &term(row, "opts")),
+                "sr_user" => groups.add_member(row.get("grp"), &host_of(row)?, row.get("jid")),
                 "muc_room" => room(row, collector)?,
-                "privacy_list_data" => privacy_rule(row, collector)?,
-                _ if table.starts_with("pubsub") => of_node(table, row, &Nodes(collector))?,
-                _ => {
-                    of_account(table, &format!("{}@{}", row.get("username"), host_of(row)?), row, collector)?
-                }
+                "privacy_list_data" => read_privacy_rule(row, collector)?,
+                _ if table.starts_with("pubsub") => read_node_row(table, row, &NodeImporter(collector))?,
+                _ => read_account_row(
+                    table,
+                    &format!("{}@{}", row.get("username"), host_of(row)?),
+                    row,
+                    collector,
+                )?,
             }
             Ok(())
         };
         let statements = newer.unwrap_or_else(|| vec![format!("SELECT * FROM \"{table}\" {order}")]);
-        statements.iter().try_for_each(|statement| database.rows(statement, take))?;
+        statements.iter().try_for_each(|statement| database.for_each_row(statement, take))?;
     }
-    let is_known = |table: &str| TECHNICAL.contains(&table) || READ.iter().any(|(read, ..)| *read == table);
+    let is_known = |table: &str| {
+        IGNORED_TABLES.contains(&table) || IMPORTED_TABLES.iter().any(|(read, ..)| *read == table)
+    };
     for table in tables.iter().filter(|table| !is_known(table)) {
-        database.rows(&format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")), &mut |row| {
-            collector.leave_out(name_of(table, &row), &format!("ejabberd's table {table} is not read"))
+        database.for_each_row(&format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")), &mut |row| {
+            collector.report_omitted(row_name(table, &row), &format!("ejabberd's table {table} is not read"))
         })?;
     }
-    Nodes(collector).finish()?;
+    NodeImporter(collector).finish()?;
     groups.finish(collector)
 }
 
 /// The statements for the archived messages that an earlier run has not brought.
 fn newer_messages(
-    database: &mut dyn Database,
-    host_of: &dyn Fn(Row<'_>) -> Result<String>,
-    collector: &Collector<'_>,
+    database: &mut dyn SourceDatabase,
+    host_of: &dyn Fn(SqlRow<'_>) -> Result<String>,
+    collector: &ImportCollector<'_>,
 ) -> Result<Option<Vec<String>>> {
     let mut keys = vec!["username"];
-    database.rows("SELECT * FROM archive LIMIT 1", &mut |row| {
+    database.for_each_row("SELECT * FROM archive LIMIT 1", &mut |row| {
         keys.extend(row.columns.iter().any(|it| it == "server_host").then_some("server_host"));
         Ok(())
     })?;
-    Archive { table: "archive", filter: "1 = 1", keys: &keys, time: "timestamp", order: "" }.newer(
-        database,
-        &|row| {
+    ArchiveTable { table: "archive", filter: "1 = 1", keys: &keys, time: "timestamp", order: "" }
+        .select_newer(database, &|row| {
             let owner = match row.get("username") {
-                room if room.contains('@') => Owner::Room(room.to_owned()),
-                name => Owner::Account(format!("{name}@{}", host_of(row)?)),
+                room if room.contains('@') => TransferOwner::Room(room.to_owned()),
+                name => TransferOwner::Account(format!("{name}@{}", host_of(row)?)),
             };
             Ok(collector.since(&owner)?.saturating_mul(1_000))
-        },
-    )
+        })
 }
 
 /// The name of a row in the report.
-fn name_of<'a>(table: &'a str, row: &'a Row<'_>) -> &'a str {
+fn row_name<'a>(table: &'a str, row: &'a SqlRow<'_>) -> &'a str {
     [row.get("username"), row.get("jid")].into_iter().find(|name| !name.is_empty()).unwrap_or(table)
 }
 
 /// The term in a column. Any other text is bytes.
-fn term(row: Row<'_>, column: &str) -> Term {
-    Term::parse(row.get(column)).unwrap_or_else(|| Term::Bytes(row.get(column).into()))
+fn term(row: SqlRow<'_>, column: &str) -> ErlangTerm {
+    ErlangTerm::parse(row.get(column)).unwrap_or_else(|| ErlangTerm::Bytes(row.get(column).into()))
 }
 
 /// The word among these that begins with the letter in a column.
-fn word(letter: &str, words: &[&'static str]) -> &'static str {
-    let is_it = |word: &&&str| word.get(..1).is_some_and(|first| first.eq_ignore_ascii_case(letter));
+fn word(initial: &str, words: &[&'static str]) -> &'static str {
+    let is_it = |word: &&&str| word.get(..1).is_some_and(|first| first.eq_ignore_ascii_case(initial));
     words.iter().find(is_it).copied().unwrap_or("none")
 }
 
-fn of_account(table: &str, jid: &str, row: Row<'_>, collector: &Collector<'_>) -> Result {
-    let (owner, text) = (&Owner::Account(jid.to_owned()), |column| row.get(column).to_owned());
+fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
+    let (owner, text) = (&TransferOwner::Account(jid.to_owned()), |column| row.get(column).to_owned());
     match table {
         "users" => match row.get("iterationcount").parse() {
             Ok(iterations @ 1..) => {
                 // Keys of other hash functions than SHA-1 begin with their name and a colon.
                 let stored_key = row.get("password").rsplit(':').next().unwrap_or_default().to_owned();
                 let (salt, server_key) = (text("salt"), text("serverkey"));
-                collector.keys(owner, Keys { salt, iterations, stored_key, server_key, sasl_prepared: None })
+                collector.add_scram_keys(
+                    owner,
+                    TransferScramKeys { salt, iterations, stored_key, server_key, sasl_prepared: None },
+                )
             }
-            _ => collector.password(owner, row.get("password")),
+            _ => collector.add_password(owner, row.get("password")),
         },
         "last" => {
             let at = row.get("seconds").parse().unwrap_or(0_u64).saturating_mul(1_000);
-            collector.add(owner, Piece::LastLogout { at, status: text("state") })
+            collector.add(owner, TransferRecord::LastLogout { at, status: text("state") })
         }
         "rosterusers" => {
             let contact =
-                Contact::new(row.get("jid"), word(row.get("subscription"), &["both", "to", "from"]));
+                TransferContact::new(row.get("jid"), word(row.get("subscription"), &["both", "to", "from"]));
             let ask = word(row.get("ask"), &["both", "in", "out", "subscribe"]);
             let contact =
-                Contact { name: Some(text("nick")), is_approved: row.is_true("approved"), ..contact };
+                TransferContact { name: Some(text("nick")), is_approved: row.is_true("approved"), ..contact };
             accounts::contact(owner, contact, ask, row.get("askmessage"), collector)
         }
         "rostergroups" => collector.add(
             owner,
-            Piece::Contact(Contact { groups: vec![text("grp")], ..Contact::new(row.get("jid"), "") }),
+            TransferRecord::Contact(TransferContact {
+                groups: vec![text("grp")],
+                ..TransferContact::new(row.get("jid"), "")
+            }),
         ),
-        "privacy_default_list" => collector.note(&format!("default {jid}"), &row.get("name")),
+        "privacy_default_list" => collector.remember(&format!("default {jid}"), &row.get("name")),
         "privacy_list" => {
-            let is_default = collector.noted(&format!("default {jid}"))? == Some(text("name"));
-            collector.note(&format!("list {}", row.get("id")), &(owner, is_default))
+            let is_default = collector.remembered(&format!("default {jid}"))? == Some(text("name"));
+            collector.remember(&format!("list {}", row.get("id")), &(owner, is_default))
         }
-        "private_storage" => collector.add(owner, Piece::Private(text("data"))),
-        "vcard" => collector.add(owner, Piece::Card(text("vcard"))),
+        "private_storage" => collector.add(owner, TransferRecord::Private(text("data"))),
+        "vcard" => collector.add(owner, TransferRecord::Card(text("vcard"))),
         "push_session" => {
             let options = Some(text("xml")).filter(|xml| !xml.is_empty());
             collector.add(
                 owner,
-                Piece::Push { service: text("service"), node: text("node"), resource: None, options },
+                TransferRecord::Push {
+                    service: text("service"),
+                    node: text("node"),
+                    resource: None,
+                    options,
+                },
             )
         }
         "archive_prefs" => collector
             .add(owner, accounts::preferences(row.get("def"), &term(row, "always"), &term(row, "never"))),
-        "spool" => collector.waiting(owner, None, text("xml")),
+        "spool" => collector.add_offline(owner, None, text("xml")),
         _ => archived(owner, row, collector),
     }
 }
 
-fn archived(owner: &Owner, row: Row<'_>, collector: &Collector<'_>) -> Result {
+fn archived(owner: &TransferOwner, row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
     // The name is a localpart for an account, and a whole address for a room.
     let (name, position) = (row.get("username"), row.get("timestamp").parse().unwrap_or(0));
     if !row.get("xml").starts_with('<') {
-        return collector.leave_out(name, "archived messages: they are in the binary form of compress_xml");
+        return collector
+            .report_omitted(name, "archived messages: they are in the binary form of compress_xml");
     }
     let message = accounts::archived(position, row.get("xml").to_owned());
     match name.contains('@') {
         true => rooms::message(name, [row.get("bare_peer"), row.get("nick")], position, message, collector),
-        false => collector.add_at(owner, position, Piece::Message(message)),
+        false => collector.add_at(owner, position, TransferRecord::Message(message)),
     }
 }
 
-fn privacy_rule(row: Row<'_>, collector: &Collector<'_>) -> Result {
+fn read_privacy_rule(row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
     let is_block = (row.get("t"), row.get("action")) == ("j", "d") && row.is_true("match_all");
-    match collector.noted::<(Owner, bool)>(&format!("list {}", row.get("id")))? {
+    match collector.remembered::<(TransferOwner, bool)>(&format!("list {}", row.get("id")))? {
         Some((owner, true)) if is_block => {
-            collector.add(&owner, Piece::Blocked(vec![row.get("value").to_owned()]))
+            collector.add(&owner, TransferRecord::Blocked(vec![row.get("value").to_owned()]))
         }
-        list => collector.leave_out(
+        list => collector.report_omitted(
             list.map_or_else(|| row.get("id").to_owned(), |(owner, _)| owner.to_string()),
             OTHER_RULE,
         ),
     }
 }
 
-fn room(row: Row<'_>, collector: &Collector<'_>) -> Result {
+fn room(row: SqlRow<'_>, collector: &ImportCollector<'_>) -> Result {
     let jid = format!("{}@{}", row.get("name"), row.get("host"));
     match term(row, "opts") {
-        options @ Term::List(_) => rooms::room(&jid, &options, collector),
-        _ => collector.leave_out(jid, "rooms: its options are damaged"),
+        options @ ErlangTerm::List(_) => rooms::room(&jid, &options, collector),
+        _ => collector.report_omitted(jid, "rooms: its options are damaged"),
     }
 }
 
-fn of_node(table: &str, row: Row<'_>, nodes: &Nodes<'_>) -> Result {
+fn read_node_row(table: &str, row: SqlRow<'_>, node_importer: &NodeImporter<'_>) -> Result {
     let number = row.get("nodeid");
     match table {
-        "pubsub_node" => nodes.node(number, row.get("host"), row.get("node")),
-        "pubsub_node_option" => nodes.options(number, [(row.get("name"), &term(row, "val"))].into_iter()),
+        "pubsub_node" => node_importer.add_node(number, row.get("host"), row.get("node")),
+        "pubsub_node_option" => {
+            node_importer.add_options(number, [(row.get("name"), &term(row, "val"))].into_iter())
+        }
         "pubsub_state" => {
             let affiliation = match row.get("affiliation") {
                 "u" => "publish_only",
                 "c" => "outcast",
-                letter => word(letter, &["owner", "publisher", "member"]),
+                initial => word(initial, &["owner", "publisher", "member"]),
             };
             // Each subscription is a letter, a colon and an id.
-            let letters = row.get("subscriptions").split(',').filter_map(|it| it.split(':').next());
+            let initials = row.get("subscriptions").split(',').filter_map(|it| it.split(':').next());
             let states: Vec<&str> =
-                letters.map(|letter| word(letter, &["subscribed", "pending", "unconfigured"])).collect();
-            nodes.state(number, row.get("jid"), affiliation, &states)
+                initials.map(|initial| word(initial, &["subscribed", "pending", "unconfigured"])).collect();
+            node_importer.add_state(number, row.get("jid"), affiliation, &states)
         }
         _ => {
             let parts =
-                row.get("modification").split(':').map(|part| Term::Integer(part.parse().unwrap_or(0)));
-            let time = super::terms::microseconds(&Term::Tuple(parts.collect()));
-            nodes.item(number, row.get("itemid"), time, row.get("publisher"), row.get("payload").to_owned())
+                row.get("modification").split(':').map(|part| ErlangTerm::Integer(part.parse().unwrap_or(0)));
+            let time = super::terms::microseconds(&ErlangTerm::Tuple(parts.collect()));
+            node_importer.add_item(
+                number,
+                row.get("itemid"),
+                time,
+                row.get("publisher"),
+                row.get("payload").to_owned(),
+            )
         }
     }
 }

@@ -1,40 +1,41 @@
 //! The folder of mod_http_upload: `OWNER/RANDOM/NAME`. The owner is the SHA-1 of an address, or a localpart.
 
-use crate::collector::Collector;
+use crate::collector::ImportCollector;
 use crate::error::Result;
 use crate::source::entries;
 use sha1::{Digest, Sha1};
 use std::path::Path;
-use stentor_transfer::Owner;
+use stentor_transfer::TransferOwner;
 
 /// Reads the folder, once all accounts are known.
-pub(crate) fn read_uploads(folder: &Path, collector: &Collector<'_>) -> Result {
-    collector.each_account(|jid| {
+pub(crate) fn read_uploads(folder: &Path, collector: &ImportCollector<'_>) -> Result {
+    collector.for_each_account(|jid| {
         let names = [
             data_encoding::HEXLOWER.encode(&Sha1::digest(jid)),
             jid.split('@').next().unwrap_or(jid).to_owned(),
         ];
-        names.iter().try_for_each(|name| collector.note(&format!("uploads {name}"), &jid))
+        names.iter().try_for_each(|name| collector.remember(&format!("uploads {name}"), &jid))
     })?;
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     for files in entries(folder)? {
-        let Some(owner) = collector.noted(&format!("uploads {}", name(&files)))?.filter(|_| files.is_dir())
+        let Some(owner) =
+            collector.remembered(&format!("uploads {}", name(&files)))?.filter(|_| files.is_dir())
         else {
-            collector.leave_out(files.display(), "files: their owner has no account")?;
+            collector.report_omitted(files.display(), "files: their owner has no account")?;
             continue;
         };
-        let owner = Owner::Account(owner);
+        let owner = TransferOwner::Account(owner);
         for slot in entries(&files)? {
             let mut files = if slot.is_dir() && !slot.is_symlink() { entries(&slot)? } else { Vec::new() };
             files.sort_by_key(|file| name(file).starts_with("thumb_"));
             match files.split_first() {
                 Some((file, others)) => {
-                    collector.file(&owner, &name(&slot), file)?;
-                    others
-                        .iter()
-                        .try_for_each(|other| collector.leave_out(other.display(), "thumbnails of files"))?;
+                    collector.add_file(&owner, &name(&slot), file)?;
+                    others.iter().try_for_each(|other| {
+                        collector.report_omitted(other.display(), "thumbnails of files")
+                    })?;
                 }
-                None => collector.leave_out(slot.display(), "files: this is no folder with a file")?,
+                None => collector.report_omitted(slot.display(), "files: this is no folder with a file")?,
             }
         }
     }

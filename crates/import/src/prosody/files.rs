@@ -1,130 +1,136 @@
 //! The files of the data folder. One thread parses them, while the caller's thread puts their values into the spool.
 
-use super::stanzas::xml_of;
-use super::stores::{Entry, Place, Stores, milliseconds};
-use crate::error::{Error, Result};
-use crate::limits::BATCH_BYTES;
-use crate::lua::{Reader, Value};
+use super::stanzas::to_xml;
+use super::stores::{ProsodyImporter, ProsodyListEntry, ProsodyLocation, milliseconds};
+use crate::error::{MigrationError, Result};
+use crate::limits::PARSER_BATCH_BYTES;
+use crate::lua::{LuaParser, LuaValue};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
 /// The text between two entries of a list. No string has it, since Prosody escapes the line ends in those.
-const BETWEEN: &[u8] = b");\nitem(";
+const ENTRY_SEPARATOR: &[u8] = b");\nitem(";
 /// Bytes in which that text is searched at once. They hold a usual entry or two.
 const PROBE_BYTES: u64 = 1_024;
 
 /// A file of a store.
-pub(super) struct StoreFile {
+pub(super) struct ProsodyStoreFile {
     path: PathBuf,
     /// The host, the store and the user.
-    place: [String; 3],
+    location: [String; 3],
     is_list: bool,
-    /// See [`Stores::since`].
+    /// See [`ProsodyImporter::since`].
     since: u64,
 }
 
 /// A part of a file.
-enum Parsed {
-    Value(Value),
-    Entry(Entry),
+enum FileItem {
+    Value(LuaValue),
+    Entry(ProsodyListEntry),
     Damage(String),
 }
 
-type Batch<'a> = Vec<(&'a StoreFile, Parsed)>;
+type FileItemBatch<'a> = Vec<(&'a ProsodyStoreFile, FileItem)>;
 
-impl StoreFile {
+impl ProsodyStoreFile {
     /// `None` if the file has no data of a store.
-    pub(super) fn new(path: PathBuf, place: [String; 3], stores: &Stores<'_>) -> Result<Option<Self>> {
+    pub(super) fn new(
+        path: PathBuf,
+        location: [String; 3],
+        importer: &ProsodyImporter<'_>,
+    ) -> Result<Option<Self>> {
         let is_list = match path.extension().and_then(|ending| ending.to_str()) {
             Some("dat") => false,
             Some("list") => true,
             Some("lidx") => return Ok(None),
             _ => {
-                return stores
+                return importer
                     .collector
-                    .leave_out(path.display(), "this is no file of a store")
+                    .report_omitted(path.display(), "this is no file of a store")
                     .map(|()| None);
             }
         };
-        let file = Self { path, place, is_list, since: 0 };
-        Ok(Some(Self { since: stores.since(file.place())?, ..file }))
+        let file = Self { path, location, is_list, since: 0 };
+        Ok(Some(Self { since: importer.since(file.location())?, ..file }))
     }
 
-    fn place(&self) -> Place<'_> {
-        let [host, store, user] = &self.place;
-        Place { host, store, user }
+    fn location(&self) -> ProsodyLocation<'_> {
+        let [host, store, user] = &self.location;
+        ProsodyLocation { host, store, user }
     }
 }
 
 /// Reads these files, in order. A damaged file is noted and is no error, so that one run names them all.
-pub(super) fn read(files: &[StoreFile], stores: &Stores<'_>) -> Result {
+pub(super) fn read(files: &[ProsodyStoreFile], importer: &ProsodyImporter<'_>) -> Result {
     std::thread::scope(|scope| {
         let (sender, batches) = sync_channel(2);
         let parser = std::thread::Builder::new().spawn_scoped(scope, move || parse(files, &sender));
-        let failed =
-            |reason: &dyn std::fmt::Display| Error::unreadable("the thread that parses files", reason);
+        let failed = |reason: &dyn std::fmt::Display| {
+            MigrationError::unreadable("the thread that parses files", reason)
+        };
         let parser = parser.map_err(|error| failed(&error))?;
-        for (file, parsed) in batches.into_iter().flatten() {
-            match parsed {
-                Parsed::Value(value) => stores.value(file.place(), &value)?,
-                Parsed::Entry(entry) => stores.entry(file.place(), entry)?,
-                Parsed::Damage(damage) => stores.collector.report.borrow_mut().damaged.add(damage),
+        for (file, file_item) in batches.into_iter().flatten() {
+            match file_item {
+                FileItem::Value(value) => importer.add_value(file.location(), &value)?,
+                FileItem::Entry(entry) => importer.add_entry(file.location(), entry)?,
+                FileItem::Damage(damage) => importer.collector.report.borrow_mut().damaged.add(damage),
             }
         }
         parser.join().map_err(|_| failed(&"it has failed"))?
     })
 }
 
-fn parse<'a>(files: &'a [StoreFile], sender: &SyncSender<Batch<'a>>) -> Result {
+fn parse<'a>(files: &'a [ProsodyStoreFile], sender: &SyncSender<FileItemBatch<'a>>) -> Result {
     // The receiver leaves only with an error of its own, which is the one that counts.
-    let send = |batch| sender.send(batch).map_err(|_| Error::unreadable("the spool", "it has failed"));
+    let send =
+        |batch| sender.send(batch).map_err(|_| MigrationError::unreadable("the spool", "it has failed"));
     let (mut batch, mut bytes) = (Vec::new(), 0);
     for file in files {
-        let damage = each_statement(&file.path, file.since, |value, size| {
+        let damage = for_each_statement(&file.path, file.since, |value, size| {
             batch.push((
                 file,
-                if file.is_list { Parsed::Entry(entry_of(&value)) } else { Parsed::Value(value) },
+                if file.is_list { FileItem::Entry(parse_entry(&value)) } else { FileItem::Value(value) },
             ));
             bytes += size;
-            if bytes >= BATCH_BYTES {
+            if bytes >= PARSER_BATCH_BYTES {
                 bytes = 0;
                 send(std::mem::take(&mut batch))?;
             }
             Ok(())
         })?;
-        batch.extend(damage.map(|damage| (file, Parsed::Damage(damage))));
+        batch.extend(damage.map(|damage| (file, FileItem::Damage(damage))));
     }
     send(batch)
 }
 
-fn time_of(item: &Value) -> u64 {
+fn entry_time(item: &LuaValue) -> u64 {
     let stamp = || crate::xml::milliseconds(item.get("attr").get("stamp").text()?);
     item.get("when").number().map(milliseconds).or_else(stamp).unwrap_or(0)
 }
 
-fn entry_of(item: &Value) -> Entry {
+fn parse_entry(item: &LuaValue) -> ProsodyListEntry {
     let text = |name| item.get(name).text().unwrap_or_default().to_owned();
-    Entry { key: text("key"), with: text("with"), at: time_of(item), xml: xml_of(item, true) }
+    ProsodyListEntry { key: text("key"), with: text("with"), at: entry_time(item), xml: to_xml(item, true) }
 }
 
 /// Calls `take` with the values in a file, each with its size. It may skip entries that are older than `since`. Returns
 /// the damage, if the file has any.
-pub(super) fn each_statement(
+pub(super) fn for_each_statement(
     path: &Path,
     since: u64,
-    mut take: impl FnMut(Value, usize) -> Result,
+    mut take: impl FnMut(LuaValue, usize) -> Result,
 ) -> Result<Option<String>> {
     let file = match File::open(path) {
         // A running server removes files, such as that of the messages which it has just delivered.
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(None),
-        file => file.map_err(Error::of_file(path))?,
+        file => file.map_err(MigrationError::for_file(path))?,
     };
-    let (start, mut reader) = skip_older(&file, since).map_err(Error::of_file(path))?;
+    let (start, mut reader) = skip_older(&file, since).map_err(MigrationError::for_file(path))?;
     let mut lacks_value = path.extension().is_some_and(|ending| ending == "dat");
     let damage = loop {
-        match reader.statement() {
+        match reader.next_statement() {
             Ok(Some(value)) => take(value, reader.bytes())?,
             Ok(None) if lacks_value => break "it is cut: it is empty".to_owned(),
             Ok(None) => return Ok(None),
@@ -138,29 +144,30 @@ pub(super) fn each_statement(
 
 /// A reader behind an entry that is older than `since`, or else at the beginning, and the byte at which it began. The
 /// search goes back from the end in growing steps, so its cost follows the newer entries.
-fn skip_older(file: &File, since: u64) -> io::Result<(u64, Reader<&File>)> {
+fn skip_older(file: &File, since: u64) -> io::Result<(u64, LuaParser<&File>)> {
     if since == 0 {
-        return Ok((0, Reader::new(file)));
+        return Ok((0, LuaParser::new(file)));
     }
     let (length, mut back, mut seeker) = (file.metadata()?.len(), PROBE_BYTES, file);
     while back < length {
         let mut probe = [0; PROBE_BYTES as usize];
         let at = seeker.seek(SeekFrom::Start(length - back))?;
         let read = seeker.read(&mut probe)?;
-        if let Some(end) =
-            probe.get(..read).and_then(|it| it.windows(BETWEEN.len()).position(|it| it == BETWEEN))
+        if let Some(end) = probe
+            .get(..read)
+            .and_then(|it| it.windows(ENTRY_SEPARATOR.len()).position(|it| it == ENTRY_SEPARATOR))
         {
             let start = seeker.seek(SeekFrom::Start(at + end as u64 + 2))?;
-            let mut reader = Reader::new(file);
-            if reader
-                .statement()
-                .is_ok_and(|item| item.is_some_and(|item| (1..since).contains(&time_of(&item))))
+            let mut lua_parser = LuaParser::new(file);
+            if lua_parser
+                .next_statement()
+                .is_ok_and(|item| item.is_some_and(|item| (1..since).contains(&entry_time(&item))))
             {
-                return Ok((start, reader));
+                return Ok((start, lua_parser));
             }
         }
         back *= 2;
     }
     seeker.rewind()?;
-    Ok((0, Reader::new(file)))
+    Ok((0, LuaParser::new(file)))
 }

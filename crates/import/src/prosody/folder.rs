@@ -1,18 +1,18 @@
 //! The data folder: `HOST/STORE/USER.dat` and `.list`, and a host's own `HOST/STORE.dat` and `.list`.
 
-use super::files::{self, StoreFile};
-use super::stores::Stores;
-use crate::collector::Collector;
-use crate::error::{Error, Result};
+use super::files::{self, ProsodyStoreFile};
+use super::stores::ProsodyImporter;
+use crate::collector::ImportCollector;
+use crate::error::{MigrationError, Result};
 use crate::limits::FILES_LISTED_MAX;
 use crate::source::entries;
-use crate::spool::hash_of;
+use crate::spool::stable_hash;
 use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
-use stentor_transfer::Owner;
+use stentor_transfer::TransferOwner;
 
 /// The folder of mod_http_upload. Within a host it has a list for each user. Beside the hosts it has the files, as
 /// `RANDOM/NAME`.
@@ -30,14 +30,14 @@ pub(crate) fn is_data_folder(folder: &Path) -> Result<bool> {
 }
 
 /// Reads all stores. `uploads` is the data folder that has the files.
-pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &Collector<'_>) -> Result {
-    let (stores, mut listed) = (Stores::new(collector, uploads), Vec::new());
-    let mut list = |path: PathBuf, place: [String; 3]| {
-        listed.extend(StoreFile::new(path, place, &stores)?);
+pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &ImportCollector<'_>) -> Result {
+    let (importer, mut listed) = (ProsodyImporter::new(collector, uploads), Vec::new());
+    let mut list = |path: PathBuf, location: [String; 3]| {
+        listed.extend(ProsodyStoreFile::new(path, location, &importer)?);
         if listed.len() < FILES_LISTED_MAX {
             Ok(())
         } else {
-            files::read(&std::mem::take(&mut listed), &stores)
+            files::read(&std::mem::take(&mut listed), &importer)
         }
     };
     for host in entries(folder)?.iter().filter(|host| host.is_dir() && !host.ends_with(OLDER_UPLOADS)) {
@@ -57,9 +57,9 @@ pub(crate) fn read_folder(folder: &Path, uploads: &Path, collector: &Collector<'
             }
         }
     }
-    files::read(&listed, &stores)?;
+    files::read(&listed, &importer)?;
     read_older_uploads(folder, uploads, collector)?;
-    stores.finish()
+    importer.finish()
 }
 
 /// True if a store is a folder with a file for each user.
@@ -68,8 +68,8 @@ fn has_users(store: &Path) -> bool {
 }
 
 /// The users of a host whose files have the names, sizes and times that an earlier run saw.
-fn unchanged_accounts(host: &Path, collector: &Collector<'_>) -> Result<BTreeSet<String>> {
-    let Some(settled) = collector.settled.filter(|_| host.join("accounts").is_dir()) else {
+fn unchanged_accounts(host: &Path, collector: &ImportCollector<'_>) -> Result<BTreeSet<String>> {
+    let Some(stable_before) = collector.stable_before.filter(|_| host.join("accounts").is_dir()) else {
         return Ok(BTreeSet::new());
     };
     // `None` for a user with a file that may still change unnoticed.
@@ -78,13 +78,17 @@ fn unchanged_accounts(host: &Path, collector: &Collector<'_>) -> Result<BTreeSet
         entries(host)?.iter().filter(|store| has_users(store) && !NOT_OF_ACCOUNTS.contains(&&*name(store)))
     {
         let store_name = name(store);
-        for file in store.read_dir().map_err(Error::of_file(store))? {
-            let file = file.map_err(Error::of_file(store))?;
+        for file in store.read_dir().map_err(MigrationError::for_file(store))? {
+            let file = file.map_err(MigrationError::for_file(store))?;
             let hash = || {
                 let about = file.metadata().ok().filter(Metadata::is_file)?;
-                let time =
-                    about.modified().ok().filter(|time| *time < settled)?.duration_since(UNIX_EPOCH).ok()?;
-                Some(hash_of(&format!("{store_name} {} {}", about.len(), time.as_nanos())))
+                let time = about
+                    .modified()
+                    .ok()
+                    .filter(|time| *time < stable_before)?
+                    .duration_since(UNIX_EPOCH)
+                    .ok()?;
+                Some(stable_hash(&format!("{store_name} {} {}", about.len(), time.as_nanos())))
             };
             let sum = fingerprints.entry(name(file.file_name().as_ref())).or_insert(Some(0));
             *sum = sum.zip(hash()).map(|(sum, hash)| sum.wrapping_add(hash));
@@ -93,7 +97,7 @@ fn unchanged_accounts(host: &Path, collector: &Collector<'_>) -> Result<BTreeSet
     let (host, mut unchanged) = (name(host), BTreeSet::new());
     for (user, fingerprint) in fingerprints {
         if let Some(fingerprint) = fingerprint
-            && collector.skips(&Owner::Account(format!("{user}@{host}")), fingerprint)?
+            && collector.is_unchanged(&TransferOwner::Account(format!("{user}@{host}")), fingerprint)?
         {
             unchanged.insert(user);
         }
@@ -102,17 +106,20 @@ fn unchanged_accounts(host: &Path, collector: &Collector<'_>) -> Result<BTreeSet
 }
 
 /// Reads only the uploaded files.
-pub(crate) fn read_uploads(folder: &Path, collector: &Collector<'_>) -> Result {
-    let stores = Stores::new(collector, folder);
+pub(crate) fn read_uploads(folder: &Path, collector: &ImportCollector<'_>) -> Result {
+    let importer = ProsodyImporter::new(collector, folder);
     for host in entries(folder)?.iter().filter(|host| host.is_dir()) {
-        let place = [name(host), "uploads".to_owned(), String::new()];
-        files::read(StoreFile::new(host.join("uploads.list"), place, &stores)?.as_slice(), &stores)?;
+        let location = [name(host), "uploads".to_owned(), String::new()];
+        files::read(
+            ProsodyStoreFile::new(host.join("uploads.list"), location, &importer)?.as_slice(),
+            &importer,
+        )?;
     }
     read_older_uploads(folder, folder, collector)
 }
 
 /// Reads the files of mod_http_upload in `uploads`. The lists in `folder` name their owners, also if Prosody uses SQL.
-pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Collector<'_>) -> Result {
+pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &ImportCollector<'_>) -> Result {
     let within = |folder: &Path| if folder.is_dir() { entries(folder) } else { Ok(Vec::new()) };
     let files = uploads.join(OLDER_UPLOADS);
     for host in within(folder)?.iter().filter(|host| !host.ends_with(OLDER_UPLOADS)) {
@@ -120,24 +127,24 @@ pub(super) fn read_older_uploads(folder: &Path, uploads: &Path, collector: &Coll
             if list.extension().is_none_or(|ending| ending != "list") {
                 continue;
             }
-            let owner = Owner::Account(format!("{}@{}", name(&list), name(host)));
-            let damage = files::each_statement(&list, 0, |item, _| {
+            let owner = TransferOwner::Account(format!("{}@{}", name(&list), name(host)));
+            let damage = files::for_each_statement(&list, 0, |item, _| {
                 // Older entries have no `dir`, and the whole path as `filename`. Only its end is used, since the file
                 // becomes public.
                 let text = |name| item.get(name).text().unwrap_or_default();
                 let path = Path::new(text("dir")).join(text("filename"));
                 let Some((slot, file)) = path.parent().and_then(Path::file_name).zip(path.file_name()) else {
-                    return collector.leave_out(&owner, "files: its entry names no file");
+                    return collector.report_omitted(&owner, "files: its entry names no file");
                 };
-                collector.note(&format!("upload {}", slot.display()), &())?;
-                collector.file(&owner, &slot.to_string_lossy(), &files.join(slot).join(file))
+                collector.remember(&format!("upload {}", slot.display()), &())?;
+                collector.add_file(&owner, &slot.to_string_lossy(), &files.join(slot).join(file))
             })?;
             damage.into_iter().for_each(|damage| collector.report.borrow_mut().damaged.add(damage));
         }
     }
     for slot in within(&files)? {
-        if collector.noted::<()>(&format!("upload {}", name(&slot)))?.is_none() {
-            collector.leave_out(slot.display(), "files: no list names their owner")?;
+        if collector.remembered::<()>(&format!("upload {}", name(&slot)))?.is_none() {
+            collector.report_omitted(slot.display(), "files: no list names their owner")?;
         }
     }
     Ok(())

@@ -1,11 +1,11 @@
 //! Rooms: the store `config` has settings and affiliations, and `muc_log` the messages.
 
 use super::stores::{milliseconds, values};
-use crate::collector::Collector;
+use crate::collector::ImportCollector;
 use crate::error::Result;
-use crate::lua::Value;
+use crate::lua::LuaValue;
 use crate::xml::{self, CLIENT};
-use stentor_transfer::{Fields, Message, Owner, Piece};
+use stentor_transfer::{TransferFormFields, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xml::Element;
 
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
@@ -31,33 +31,33 @@ const OTHERS: &[&str] =
     &["hidden", "locked", "occupant_id_salt", "persistent", "subject", "subject_from", "subject_time"];
 
 /// Takes the value of a room in `config`.
-pub(super) fn room(jid: &str, room: &Value, collector: &Collector<'_>) -> Result {
-    let (owner, data) = (&Owner::Room(jid.to_owned()), room.get("_data"));
+pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) -> Result {
+    let (owner, data) = (&TransferOwner::Room(jid.to_owned()), room.get("_data"));
     if data.get("destroyed").is_true() {
-        return collector.leave_out(owner, "rooms: it was destroyed, and its name is free here");
+        return collector.report_omitted(owner, "rooms: it was destroyed, and its name is free here");
     }
     let flags = [
         ("publicroom", !data.get("hidden").is_true()),
         ("persistentroom", data.get("persistent").is_true()),
         ("passwordprotectedroom", data.get("password").text().is_some_and(|it| !it.is_empty())),
     ];
-    let flag = |(name, is_on)| (format!("muc#roomconfig_{name}"), values(&Value::Flag(is_on)));
-    let mut fields: Fields = flags.into_iter().map(flag).collect();
+    let flag = |(name, is_on)| (format!("muc#roomconfig_{name}"), values(&LuaValue::Boolean(is_on)));
+    let mut fields: TransferFormFields = flags.into_iter().map(flag).collect();
     for (name, value) in data.named().filter(|(name, _)| !OTHERS.contains(&&**name)) {
         match FIELDS.iter().find(|(known, _)| *known == name) {
             Some((_, field)) => drop(fields.insert((*field).to_owned(), values(value))),
-            None => collector.change(owner, &format!("rooms: there is no option {name} here")),
+            None => collector.report_changed(owner, &format!("rooms: there is no option {name} here")),
         }
     }
-    collector.add(owner, Piece::Settings { node: String::new(), fields })?;
+    collector.add(owner, TransferRecord::Settings { node: String::new(), fields })?;
 
     if let Some(subject) = data.get("subject").text() {
         let at = data.get("subject_time").number().map_or(0, milliseconds);
         let xml = xml::subject(data.get("subject_from").text().unwrap_or(jid), subject);
-        collector.add(owner, Piece::Subject { at, xml })?;
+        collector.add(owner, TransferRecord::Subject { at, xml })?;
     }
     if let Some(salt) = data.get("occupant_id_salt").text() {
-        collector.add(owner, Piece::OccupantKey(format!("prosody:{salt}")))?;
+        collector.add(owner, TransferRecord::OccupantKey(format!("prosody:{salt}")))?;
     }
     // Affiliations stand beside the settings, or before 0.11 in a table of their own.
     let beside = room.named().filter(|(name, _)| {
@@ -66,21 +66,29 @@ pub(super) fn room(jid: &str, room: &Value, collector: &Collector<'_>) -> Result
     for (jid, affiliation) in beside.chain(room.get("_affiliations").named()) {
         let about = room.get("_affiliation_data").get(&jid);
         if about.get("hats").is_true() {
-            collector.leave_out(format!("{owner} {jid}"), "hats in rooms")?;
+            collector.report_omitted(format!("{owner} {jid}"), "hats in rooms")?;
         }
         let [nick, reason] =
             ["reserved_nickname", "reason"].map(|name| about.get(name).text().map(Into::into));
         let affiliation = affiliation.text().unwrap_or_default().to_owned();
-        collector.add(owner, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })?;
+        collector.add(
+            owner,
+            TransferRecord::Affiliation { node: String::new(), jid, affiliation, nick, reason },
+        )?;
     }
     Ok(())
 }
 
 /// Takes an entry of `muc_log`. `kind` is the name of the stanza with its type.
-pub(super) fn message(room: &str, kind: &str, mut message: Message, collector: &Collector<'_>) -> Result {
-    let owner = Owner::Room(room.to_owned());
+pub(super) fn message(
+    room: &str,
+    kind: &str,
+    mut message: TransferMessage,
+    collector: &ImportCollector<'_>,
+) -> Result {
+    let owner = TransferOwner::Room(room.to_owned());
     if kind.starts_with("presence") {
-        return collector.leave_out(owner, "presence in the log of a room");
+        return collector.report_omitted(owner, "presence in the log of a room");
     }
     // Prosody stores the author's address only while the room shows addresses.
     let author = |stanza: Element| {
@@ -89,5 +97,5 @@ pub(super) fn message(room: &str, kind: &str, mut message: Message, collector: &
     message.author = Some(&message.xml)
         .filter(|xml| xml.contains(MUC_USER))
         .and_then(|xml| author(Element::parse(xml, CLIENT).ok()?));
-    collector.archived(&owner, message)
+    collector.add_archived(&owner, message)
 }

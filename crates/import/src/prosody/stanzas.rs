@@ -1,19 +1,19 @@
 //! XML as Prosody stores it: a table with `name`, `attr`, and the children by position.
 
-use crate::lua::Value;
+use crate::lua::LuaValue;
 use crate::xml::{push_attribute, push_name};
 use stentor_xml::{XML_NS, escape_text};
 
 /// The element in a table. With `is_item`, the attributes that an archive has added are dropped. `None` if it is no
 /// element, or not UTF-8.
-pub(super) fn xml_of(element: &Value, is_item: bool) -> Option<String> {
+pub(super) fn to_xml(element: &LuaValue, is_item: bool) -> Option<String> {
     // A usual message then needs no second allocation.
     let mut out = String::with_capacity(512);
     write(element, is_item, &mut out).map(|()| out)
 }
 
 /// This recurses as deep as the parsers of Lua and JSON allow.
-fn write(element: &Value, is_item: bool, out: &mut String) -> Option<()> {
+fn write(element: &LuaValue, is_item: bool, out: &mut String) -> Option<()> {
     let name = element.get("name").text()?;
     out.push('<');
     push_name(name, out)?;
@@ -35,7 +35,7 @@ fn write(element: &Value, is_item: bool, out: &mut String) -> Option<()> {
     out.push('>');
     for child in element.list() {
         match child {
-            Value::Text(_) => escape_text(child.text()?, out),
+            LuaValue::Text(_) => escape_text(child.text()?, out),
             _ => write(child, false, out)?,
         }
     }

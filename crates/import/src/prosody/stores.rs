@@ -2,20 +2,23 @@
 
 use super::folder::upload_path;
 use super::rooms;
-use super::stanzas::xml_of;
-use crate::collector::Collector;
+use super::stanzas::to_xml;
+use crate::collector::ImportCollector;
 use crate::error::Result;
 use crate::groups::SharedGroups;
-use crate::lua::Value;
+use crate::lua::LuaValue;
 use crate::xml::{self, INVALID};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::cell::RefCell;
 use std::path::Path;
-use stentor_transfer::{Contact, Fields, Item, Keys, Message, Owner, Piece};
+use stentor_transfer::{
+    TransferContact, TransferFormFields, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord,
+    TransferScramKeys,
+};
 
 /// Stores without data of users: indexes, counters, and the state of a running server.
-const TECHNICAL: &[&str] = &[
+const IGNORED_STORES: &[&str] = &[
     "archive_cleanup",
     "cron",
     "muc_log_cleanup",
@@ -51,20 +54,20 @@ const RESTRICTED: &str = "prosody:restricted";
 
 /// Where data is stored. The user is empty for a host's own data.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct ProsodyLocation<'a> {
     pub host: &'a str,
     pub store: &'a str,
     pub user: &'a str,
 }
 
-impl Place<'_> {
+impl ProsodyLocation<'_> {
     fn address(self) -> String {
         if self.user.is_empty() { self.host.to_owned() } else { format!("{}@{}", self.user, self.host) }
     }
 }
 
 /// An entry of a list.
-pub(super) struct Entry {
+pub(super) struct ProsodyListEntry {
     pub key: String,
     pub with: String,
     pub at: u64,
@@ -77,16 +80,16 @@ pub(super) fn milliseconds(seconds: f64) -> u64 {
     (seconds * 1_000.0).round() as u64
 }
 
-pub(super) struct Stores<'a> {
-    pub collector: &'a Collector<'a>,
+pub(super) struct ProsodyImporter<'a> {
+    pub collector: &'a ImportCollector<'a>,
     /// The data folder that has the uploaded files.
     uploads: &'a Path,
     /// Snikket's circles.
     groups: RefCell<SharedGroups>,
 }
 
-impl<'a> Stores<'a> {
-    pub(super) fn new(collector: &'a Collector<'a>, uploads: &'a Path) -> Self {
+impl<'a> ProsodyImporter<'a> {
+    pub(super) fn new(collector: &'a ImportCollector<'a>, uploads: &'a Path) -> Self {
         Self { collector, uploads, groups: RefCell::default() }
     }
 
@@ -96,129 +99,157 @@ impl<'a> Stores<'a> {
     }
 
     /// Takes the value of a user in a store.
-    pub(super) fn value(&self, place: Place<'_>, value: &Value) -> Result {
-        let (collector, account) = (self.collector, &Owner::Account(place.address()));
-        match place.store {
-            "accounts" => self.account(account, value),
+    pub(super) fn add_value(&self, location: ProsodyLocation<'_>, value: &LuaValue) -> Result {
+        let (collector, account) = (self.collector, &TransferOwner::Account(location.address()));
+        match location.store {
+            "accounts" => self.add_account(account, value),
             "account_roles" | "roles"
                 if value.get("_default").text() == Some(RESTRICTED) || value.get(RESTRICTED).is_true() =>
             {
                 let reason = "accounts: it was restricted, and no account here has such limits. So it is disabled \
                               until `stentor user enable`";
-                collector.change(account, reason);
-                collector.add(account, Piece::Disabled { reason: None })
+                collector.report_changed(account, reason);
+                collector.add(account, TransferRecord::Disabled { reason: None })
             }
             "account_activity" | "lastlog" | "lastlog2" => collector.add(account, last_logout(value)),
             "group_info" | "groups" => {
-                self.circle(place, value);
+                self.add_circle(location, value);
                 Ok(())
             }
-            "roster" => self.roster(account, value),
-            "blocklist" => collector.add(account, Piece::Blocked(sorted(value.named().map(|(jid, _)| jid)))),
-            "private" => {
-                value.named().try_for_each(|(_, element)| self.element(account, element, Piece::Private))
+            "roster" => self.add_roster(account, value),
+            "blocklist" => {
+                collector.add(account, TransferRecord::Blocked(sorted(value.named().map(|(jid, _)| jid))))
             }
-            "vcard" => self.element(account, value, Piece::Card),
-            "vcard_muc" => self.element(&Owner::Room(place.address()), value, Piece::Card),
+            "private" => value
+                .named()
+                .try_for_each(|(_, element)| self.add_element(account, element, TransferRecord::Private)),
+            "vcard" => self.add_element(account, value, TransferRecord::Card),
+            "vcard_muc" => {
+                self.add_element(&TransferOwner::Room(location.address()), value, TransferRecord::Card)
+            }
             "archive_prefs" | "archive2_prefs" => collector.add(account, preferences(value)),
             "cloud_notify" => {
                 value.named().try_for_each(|(_, push)| collector.add(account, registration(push)))
             }
-            "pep" => value.named().try_for_each(|(name, node)| self.node(account, &name, node)),
-            "pubsub_nodes" => self.node(
-                &Owner::Node { service: place.host.to_owned(), name: place.user.to_owned() },
+            "pep" => value.named().try_for_each(|(name, node)| self.add_node(account, &name, node)),
+            "pubsub_nodes" => self.add_node(
+                &TransferOwner::Node { service: location.host.to_owned(), name: location.user.to_owned() },
                 "",
                 value,
             ),
-            "config" => rooms::room(&place.address(), value, collector),
+            "config" => rooms::room(&location.address(), value, collector),
             "tombstones" => {
-                let host = Owner::Host(place.host.to_owned());
-                value.named().try_for_each(|(name, _)| collector.add(&host, Piece::RemovedName(name)))
+                let host = TransferOwner::Host(location.host.to_owned());
+                value
+                    .named()
+                    .try_for_each(|(name, _)| collector.add(&host, TransferRecord::RemovedName(name)))
             }
-            _ => self.unread(place),
+            _ => self.report_unsupported(location),
         }
     }
 
     /// The time before which an earlier run has brought all entries of a list. Zero unless it is an archive.
-    pub(super) fn since(&self, place: Place<'_>) -> Result<u64> {
-        match place.store {
-            "muc_log" => self.collector.since(&Owner::Room(place.address())),
-            store if ARCHIVES.contains(&store) => self.collector.since(&Owner::Account(place.address())),
+    pub(super) fn since(&self, location: ProsodyLocation<'_>) -> Result<u64> {
+        match location.store {
+            "muc_log" => self.collector.since(&TransferOwner::Room(location.address())),
+            store if ARCHIVES.contains(&store) => {
+                self.collector.since(&TransferOwner::Account(location.address()))
+            }
             _ => Ok(0),
         }
     }
 
     /// Takes an entry of a list.
-    pub(super) fn entry(&self, place: Place<'_>, Entry { key, with, at, xml }: Entry) -> Result {
+    pub(super) fn add_entry(
+        &self,
+        location: ProsodyLocation<'_>,
+        ProsodyListEntry { key, with, at, xml }: ProsodyListEntry,
+    ) -> Result {
         let (key, with) = (&*key, &*with);
-        let (collector, account) = (self.collector, &Owner::Account(place.address()));
+        let (collector, account) = (self.collector, &TransferOwner::Account(location.address()));
         let Some(xml) = xml else {
             return collector
-                .leave_out(account, &format!("an entry of the store {}: {INVALID}", place.store));
+                .report_omitted(account, &format!("an entry of the store {}: {INVALID}", location.store));
         };
         let message = |xml| {
             let id = Some(key.to_owned()).filter(|id| !id.is_empty());
-            Message { id, at, xml, is_archived: true, ..Message::default() }
+            TransferMessage { id, at, xml, is_archived: true, ..TransferMessage::default() }
         };
         let item = |node: &str, publisher, xml| {
-            Piece::Item(Item { node: node.to_owned(), id: key.to_owned(), at, publisher, xml })
+            TransferRecord::Item(TransferNodeItem {
+                node: node.to_owned(),
+                id: key.to_owned(),
+                at,
+                publisher,
+                xml,
+            })
         };
-        match (place.store, place.store.split_once('_')) {
-            ("archive" | "archive2", _) => collector.archived(account, message(xml)),
-            ("offline", _) => collector.waiting(account, Some(at), xml),
-            ("muc_log", _) => rooms::message(&place.address(), with, message(xml), collector),
-            ("uploads", _) => collector.file(
-                &Owner::Account(with.to_owned()),
+        match (location.store, location.store.split_once('_')) {
+            ("archive" | "archive2", _) => collector.add_archived(account, message(xml)),
+            ("offline", _) => collector.add_offline(account, Some(at), xml),
+            ("muc_log", _) => rooms::message(&location.address(), with, message(xml), collector),
+            ("uploads", _) => collector.add_file(
+                &TransferOwner::Account(with.to_owned()),
                 key,
-                &upload_path(self.uploads, place.host, key),
+                &upload_path(self.uploads, location.host, key),
             ),
             (_, Some(("pep", node))) => collector.add(account, item(node, None, xml)),
             (_, Some(("pubsub", name))) => {
-                let node = Owner::Node { service: place.host.to_owned(), name: name.to_owned() };
+                let node = TransferOwner::Node { service: location.host.to_owned(), name: name.to_owned() };
                 collector.add(&node, item("", Some(with.to_owned()).filter(|it| !it.is_empty()), xml))
             }
-            _ => self.unread(place),
+            _ => self.report_unsupported(location),
         }
     }
 
-    fn unread(&self, place: Place<'_>) -> Result {
-        if TECHNICAL.contains(&place.store) {
+    fn report_unsupported(&self, location: ProsodyLocation<'_>) -> Result {
+        if IGNORED_STORES.contains(&location.store) {
             return Ok(());
         }
-        self.collector.leave_out(place.address(), &format!("Prosody's store {} is not read", place.store))
+        self.collector
+            .report_omitted(location.address(), &format!("Prosody's store {} is not read", location.store))
     }
 
-    fn element(&self, owner: &Owner, element: &Value, piece: fn(String) -> Piece) -> Result {
-        match xml_of(element, false) {
-            Some(xml) => self.collector.add(owner, piece(xml)),
-            None => self.collector.leave_out(owner, &format!("a vCard or a private element: {INVALID}")),
+    fn add_element(
+        &self,
+        owner: &TransferOwner,
+        element: &LuaValue,
+        record: fn(String) -> TransferRecord,
+    ) -> Result {
+        match to_xml(element, false) {
+            Some(xml) => self.collector.add(owner, record(xml)),
+            None => self.collector.report_omitted(owner, &format!("a vCard or a private element: {INVALID}")),
         }
     }
 
     /// Takes the name or the members of a group of mod_groups_internal. The place's user is the group's id.
-    fn circle(&self, place: Place<'_>, value: &Value) {
-        let (key, mut groups) = (place.address(), self.groups.borrow_mut());
+    fn add_circle(&self, location: ProsodyLocation<'_>, value: &LuaValue) {
+        let (key, mut groups) = (location.address(), self.groups.borrow_mut());
         let group = groups.entry(&key);
-        (group.host, group.displayed) = (Some(place.host.to_owned()), vec![key.clone()]);
-        if place.store == "groups" {
-            return value.named().for_each(|(user, _)| group.add(&format!("{user}@{}", place.host), None));
+        (group.host, group.displayed) = (Some(location.host.to_owned()), vec![key.clone()]);
+        if location.store == "groups" {
+            return value
+                .named()
+                .for_each(|(user, _)| group.add_member(&format!("{user}@{}", location.host), None));
         }
-        group.label = value.get("name").text().unwrap_or(place.user).to_owned();
+        group.label = value.get("name").text().unwrap_or(location.user).to_owned();
         group.name.clone_from(&group.label);
         if value.get("muc_jid").is_true() || !value.get("mucs").list().is_empty() {
-            self.collector
-                .change(&key, "groups: its rooms keep their members, but new members do not join them");
+            self.collector.report_changed(
+                &key,
+                "groups: its rooms keep their members, but new members do not join them",
+            );
         }
     }
 
-    fn account(&self, owner: &Owner, account: &Value) -> Result {
+    fn add_account(&self, owner: &TransferOwner, account: &LuaValue) -> Result {
         for (key, _) in account.named().filter(|(key, _)| !ACCOUNT_KEYS.contains(&&**key)) {
             self.collector
-                .leave_out(owner, &format!("the key {key} of Prosody's store accounts is not read"))?;
+                .report_omitted(owner, &format!("the key {key} of Prosody's store accounts is not read"))?;
         }
         if account.get("disabled").is_true() {
             let reason = account.get("disabled_meta").get("reason").text().map(Into::into);
-            self.collector.add(owner, Piece::Disabled { reason })?;
+            self.collector.add(owner, TransferRecord::Disabled { reason })?;
         }
         // The keys are in hexadecimal. The salt is the text of a UUID.
         let key = |name| {
@@ -226,44 +257,44 @@ impl<'a> Stores<'a> {
             Some(STANDARD.encode(bytes.ok()?))
         };
         let keys = || {
-            let Value::Text(salt) = account.get("salt") else { return None };
+            let LuaValue::Text(salt) = account.get("salt") else { return None };
             let (stored_key, server_key) = (key("stored_key")?, key("server_key")?);
             let iterations = account.get("iteration_count").number()? as u32;
             let salt = STANDARD.encode(salt);
-            Some(Keys { salt, iterations, stored_key, server_key, sasl_prepared: None })
+            Some(TransferScramKeys { salt, iterations, stored_key, server_key, sasl_prepared: None })
         };
         match (account.get("password").text().filter(|it| !it.is_empty()), keys()) {
-            (None, Some(keys)) => self.collector.keys(owner, keys),
-            (password, _) => self.collector.password(owner, password.unwrap_or_default()),
+            (None, Some(keys)) => self.collector.add_scram_keys(owner, keys),
+            (password, _) => self.collector.add_password(owner, password.unwrap_or_default()),
         }
     }
 
-    fn roster(&self, owner: &Owner, roster: &Value) -> Result {
+    fn add_roster(&self, owner: &TransferOwner, roster: &LuaValue) -> Result {
         // Before 0.10, the requests had a key among the contacts.
         for (jid, item) in
             roster.named().filter(|(jid, item)| jid != "pending" || item.get("groups").is_true())
         {
-            let contact = Contact {
+            let contact = TransferContact {
                 name: item.get("name").text().map(Into::into),
                 groups: sorted(item.get("groups").named().map(|(group, _)| group)),
                 asks: item.get("ask").is_true(),
                 is_approved: item.get("approved").is_true(),
-                ..Contact::new(&jid, item.get("subscription").text().unwrap_or_default())
+                ..TransferContact::new(&jid, item.get("subscription").text().unwrap_or_default())
             };
-            self.collector.add(owner, Piece::Contact(contact))?;
+            self.collector.add(owner, TransferRecord::Contact(contact))?;
         }
-        let old = roster.get("pending").named().filter(|(_, request)| **request == Value::Flag(true));
-        for (jid, request) in roster.about().get("pending").named().chain(old) {
-            let xml = xml_of(request, false).unwrap_or_else(|| xml::request(""));
-            self.collector.add(owner, Piece::Request { jid, xml })?;
+        let old = roster.get("pending").named().filter(|(_, request)| **request == LuaValue::Boolean(true));
+        for (jid, request) in roster.metadata().get("pending").named().chain(old) {
+            let xml = to_xml(request, false).unwrap_or_else(|| xml::request(""));
+            self.collector.add(owner, TransferRecord::Request { jid, xml })?;
         }
         Ok(())
     }
 
     /// `name` is empty for the node of a service.
-    fn node(&self, owner: &Owner, name: &str, node: &Value) -> Result {
+    fn add_node(&self, owner: &TransferOwner, name: &str, node: &LuaValue) -> Result {
         let defaults = SERVICE_DEFAULTS.iter().filter(|_| name.is_empty());
-        let mut fields: Fields =
+        let mut fields: TransferFormFields =
             defaults.map(|(option, value)| (format!("pubsub#{option}"), vec![(*value).to_owned()])).collect();
         for (option, value) in node.get("config").named().filter(|(option, _)| !option.starts_with('_')) {
             let option = match &*option {
@@ -274,18 +305,29 @@ impl<'a> Stores<'a> {
             };
             fields.insert(format!("pubsub#{option}"), values(value));
         }
-        self.collector.add(owner, Piece::Settings { node: name.to_owned(), fields })?;
+        self.collector.add(owner, TransferRecord::Settings { node: name.to_owned(), fields })?;
         for (jid, affiliation) in node.get("affiliations").named() {
             let affiliation = affiliation.text().unwrap_or_default().replace('_', "-");
             self.collector.add(
                 owner,
-                Piece::Affiliation { node: name.to_owned(), jid, affiliation, nick: None, reason: None },
+                TransferRecord::Affiliation {
+                    node: name.to_owned(),
+                    jid,
+                    affiliation,
+                    nick: None,
+                    reason: None,
+                },
             )?;
         }
         for (jid, _) in node.get("subscribers").named() {
             self.collector.add(
                 owner,
-                Piece::Subscription { node: name.to_owned(), jid, is_pending: false, is_paused: false },
+                TransferRecord::Subscription {
+                    node: name.to_owned(),
+                    jid,
+                    is_pending: false,
+                    is_paused: false,
+                },
             )?;
         }
         Ok(())
@@ -299,39 +341,39 @@ fn sorted(texts: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// A setting as the values of a field. A table is a list, or a set.
-pub(super) fn values(value: &Value) -> Vec<String> {
+pub(super) fn values(value: &LuaValue) -> Vec<String> {
     match value {
-        Value::Nil => Vec::new(),
-        Value::Flag(flag) => vec![u8::from(*flag).to_string()],
-        Value::Number(number) => vec![number.to_string()],
-        Value::Text(text) => vec![String::from_utf8_lossy(text).into_owned()],
-        Value::Table(list, _) => {
+        LuaValue::Nil => Vec::new(),
+        LuaValue::Boolean(flag) => vec![u8::from(*flag).to_string()],
+        LuaValue::Number(number) => vec![number.to_string()],
+        LuaValue::Text(text) => vec![String::from_utf8_lossy(text).into_owned()],
+        LuaValue::Table(list, _) => {
             let set = value.named().filter(|(_, is_in)| is_in.is_true()).map(|(name, _)| name);
-            sorted(list.iter().filter_map(Value::text).map(Into::into).chain(set))
+            sorted(list.iter().filter_map(LuaValue::text).map(Into::into).chain(set))
         }
     }
 }
 
 /// The latest time in a store of activity. mod_lastlog2 has one for each kind of event.
-fn last_logout(value: &Value) -> Piece {
+fn last_logout(value: &LuaValue) -> TransferRecord {
     let events = [value, value.get("login"), value.get("logout"), value.get("registered")];
     let times = events.into_iter().filter_map(|event| event.get("timestamp").number());
-    Piece::LastLogout { at: times.map(milliseconds).max().unwrap_or(0), status: String::new() }
+    TransferRecord::LastLogout { at: times.map(milliseconds).max().unwrap_or(0), status: String::new() }
 }
 
-fn preferences(value: &Value) -> Piece {
-    let default = match value.about() {
-        Value::Flag(false) => "never",
+fn preferences(value: &LuaValue) -> TransferRecord {
+    let default = match value.metadata() {
+        LuaValue::Boolean(false) => "never",
         other => other.text().unwrap_or("always"),
     };
     let list = |is_archived| {
         sorted(value.named().filter(|(_, rule)| rule.is_true() == is_archived).map(|(jid, _)| jid))
     };
-    Piece::Preferences { default: default.to_owned(), always: list(true), never: list(false) }
+    TransferRecord::Preferences { default: default.to_owned(), always: list(true), never: list(false) }
 }
 
-fn registration(push: &Value) -> Piece {
+fn registration(push: &LuaValue) -> TransferRecord {
     let text = |name| push.get(name).text().unwrap_or_default().to_owned();
-    let options = xml_of(push.get("options"), false);
-    Piece::Push { service: text("jid"), node: text("node"), resource: None, options }
+    let options = to_xml(push.get("options"), false);
+    TransferRecord::Push { service: text("jid"), node: text("node"), resource: None, options }
 }

@@ -1,7 +1,7 @@
 //! A file of XEP-0227 1.1 of any size, read an element at a time. Unlike a stream it may have comments, so quick-xml
 //! finds the elements. The framer then checks each of them.
 
-use crate::error::{Error, Result};
+use crate::error::{MigrationError, Result};
 use crate::limits::VALUE_BYTES_MAX;
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
@@ -9,38 +9,41 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, Read, Take};
 use std::path::{Path, PathBuf};
-use stentor_xml::{Element, Node};
+use stentor_xml::{Element, ElementRef};
 
 /// The declarations of namespaces around an element: each attribute with its value as it is written.
-pub(super) type Scope = BTreeMap<String, String>;
+pub(super) type NamespaceScope = BTreeMap<String, String>;
 
-pub(super) struct Document {
+pub(super) struct PieDocument {
     pub path: PathBuf,
     reader: Reader<Take<BufReader<File>>>,
 }
 
 /// An element of which only the start tag is read.
-pub(super) struct Tag {
+pub(super) struct OpenTag {
     /// The element without its content.
     pub start: Element,
     /// The declarations within it.
-    pub scope: Scope,
+    pub scope: NamespaceScope,
     pub is_empty: bool,
-    written: String,
+    raw: String,
 }
 
-impl Document {
+impl PieDocument {
     pub(super) fn open(path: &Path) -> Result<Self> {
-        let file = BufReader::new(File::open(path).map_err(Error::of_file(path))?);
+        let file = BufReader::new(File::open(path).map_err(MigrationError::for_file(path))?);
         Ok(Self { path: path.to_owned(), reader: Reader::from_reader(file.take(0)) })
     }
 
     /// The error for a file that cannot be read.
-    pub(super) fn unreadable(&self, reason: &str) -> Error {
-        Error::unreadable(self.path.display(), format!("{reason}, at byte {}", self.reader.buffer_position()))
+    pub(super) fn unreadable(&self, reason: &str) -> MigrationError {
+        MigrationError::unreadable(
+            self.path.display(),
+            format!("{reason}, at byte {}", self.reader.buffer_position()),
+        )
     }
 
-    fn event<'a>(&mut self, buffer: &'a mut Vec<u8>) -> Result<Event<'a>> {
+    fn next_event<'a>(&mut self, buffer: &'a mut Vec<u8>) -> Result<Event<'a>> {
         buffer.clear();
         let event = self.reader.read_event_into(buffer);
         match event {
@@ -59,11 +62,11 @@ impl Document {
     }
 
     /// The next child of the open element, which has these declarations. `None` at that element's end.
-    pub(super) fn child(&mut self, scope: &Scope) -> Result<Option<Tag>> {
+    pub(super) fn next_child(&mut self, scope: &NamespaceScope) -> Result<Option<OpenTag>> {
         let mut buffer = Vec::new();
         self.reader.get_mut().set_limit(VALUE_BYTES_MAX as u64);
         loop {
-            return match self.event(&mut buffer)? {
+            return match self.next_event(&mut buffer)? {
                 Event::Start(start) => self.tag(&start, scope, false),
                 Event::Empty(start) => self.tag(&start, scope, true),
                 Event::End(_) => Ok(None),
@@ -72,25 +75,30 @@ impl Document {
         }
     }
 
-    fn tag(&self, start: &BytesStart<'_>, around: &Scope, is_empty: bool) -> Result<Option<Tag>> {
+    fn tag(
+        &self,
+        start: &BytesStart<'_>,
+        around: &NamespaceScope,
+        is_empty: bool,
+    ) -> Result<Option<OpenTag>> {
         let mut scope = around.clone();
         for declaration in start.attributes().flatten().filter(|it| it.key.as_namespace_binding().is_some()) {
             scope.insert(declaration.key.into_inner().to_owned(), declaration.value.replace('\'', "&apos;"));
         }
-        let written = String::from(&**start);
-        let start = parse(&format!("<{written}/>"), &scope)
-            .ok_or_else(|| self.unreadable("a tag is not well-formed"))?;
-        Ok(Some(Tag { start, scope, is_empty, written }))
+        let raw = String::from(&**start);
+        let start =
+            parse(&format!("<{raw}/>"), &scope).ok_or_else(|| self.unreadable("a tag is not well-formed"))?;
+        Ok(Some(OpenTag { start, scope, is_empty, raw }))
     }
 
     /// Reads the rest of an element. `None` if the framer refuses it.
-    pub(super) fn whole(&mut self, tag: Tag) -> Result<Option<Element>> {
+    pub(super) fn read_element(&mut self, tag: OpenTag) -> Result<Option<Element>> {
         if tag.is_empty {
             return Ok(Some(tag.start));
         }
-        let (mut xml, mut buffer, mut depth) = (format!("<{}>", tag.written), Vec::new(), 1_usize);
+        let (mut xml, mut buffer, mut depth) = (format!("<{}>", tag.raw), Vec::new(), 1_usize);
         while depth > 0 {
-            let event = self.event(&mut buffer)?;
+            let event = self.next_event(&mut buffer)?;
             let (before, after) = match event {
                 Event::Start(_) => ("<", ">"),
                 Event::End(_) => ("</", ">"),
@@ -108,7 +116,11 @@ impl Document {
     }
 }
 
-fn parse(xml: &str, scope: &Scope) -> Option<Element> {
+fn parse(xml: &str, scope: &NamespaceScope) -> Option<Element> {
     let declarations: String = scope.iter().map(|(name, value)| format!(" {name}='{value}'")).collect();
-    Element::parse(&format!("<w{declarations}>{xml}</w>"), "").ok()?.children().next().map(Node::to_element)
+    Element::parse(&format!("<w{declarations}>{xml}</w>"), "")
+        .ok()?
+        .children()
+        .next()
+        .map(ElementRef::to_element)
 }

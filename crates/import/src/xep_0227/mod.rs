@@ -9,7 +9,7 @@ mod peers;
 mod read;
 mod write;
 
-pub use peers::Peer;
+pub use peers::ExportTarget;
 pub(crate) use read::{read_file, read_folder};
 pub use write::{FILES, write_export};
 

@@ -1,13 +1,15 @@
 //! Writes XEP-0227 1.1. The same data gives the same bytes.
 
-use super::peers::Peer;
+use super::peers::ExportTarget;
 use super::{ARCHIVE, FORMS, FORWARD, MAM, OWN, PIE, PRIVACY, PRIVATE, PUBSUB, PUBSUB_OWNER, ROSTER, SCRAM};
-use crate::error::{Error, Result};
-use crate::spool::{Spool, json_of, rank};
-use crate::xml::{CLIENT, DELAY, STANZA_IDS, push_attribute, stamp, tag, text_of, with_text};
+use crate::error::{MigrationError, Result};
+use crate::spool::{ImportSpool, rank, to_json};
+use crate::xml::{CLIENT, DELAY, STANZA_IDS, push_attribute, serialize, stamp, tag, with_text};
 use std::io::Write;
 use std::path::Path;
-use stentor_transfer::{Contact, Fields, Keys, Message, Owner, Piece};
+use stentor_transfer::{
+    TransferContact, TransferFormFields, TransferMessage, TransferOwner, TransferRecord, TransferScramKeys,
+};
 use stentor_xml::{Element, escape_text};
 
 /// The folder beside the export that has the uploaded files, each under its slot.
@@ -17,23 +19,23 @@ pub const FILES: &str = "files";
 ///
 /// # Errors
 /// The spool or `out` has failed.
-pub fn write_export(spool: &Spool, domain: &str, out: &mut dyn Write, path: &Path) -> Result {
-    let (mut writer, host) = (Writer::begin(out, path, None)?, host_tags(domain));
+pub fn write_export(spool: &ImportSpool, domain: &str, out: &mut dyn Write, path: &Path) -> Result {
+    let (mut writer, host) = (PieWriter::begin(out, path, None)?, host_tags(domain));
     writer.enter(&host)?;
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
         let own = match &owner {
-            Owner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
-            Owner::Host(_) => None,
-            Owner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
-            Owner::Group(jid) => Some(tag("stentor:group", &[("jid", Some(jid))])),
-            Owner::Node { service, name } => {
+            TransferOwner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
+            TransferOwner::Host(_) => None,
+            TransferOwner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
+            TransferOwner::Group(jid) => Some(tag("stentor:group", &[("jid", Some(jid))])),
+            TransferOwner::Node { service, name } => {
                 Some(tag("stentor:node", &[("service", Some(service)), ("name", Some(name))]))
             }
         };
         let around: Vec<String> = host.iter().cloned().chain(own).collect();
         writer.enter(&around)?;
-        writer.owner(spool, &owner, &around)?;
+        writer.write_owner(spool, &owner, &around)?;
         last = Some(owner);
     }
     writer.enter(&[])
@@ -46,27 +48,32 @@ pub(super) fn host_tags(domain: &str) -> [String; 2] {
 }
 
 /// A file that is being written.
-pub(super) struct Writer<'a> {
+pub(super) struct PieWriter<'a> {
     out: &'a mut dyn Write,
     path: &'a Path,
     /// The other server that is to load it. It gets only the pieces that it reads.
-    peer: Option<Peer>,
+    target: Option<ExportTarget>,
     /// The start tags of the open elements, without their `>`.
     open: Vec<String>,
 }
 
 /// XML, and the start tags of the elements around it.
-type Placed = (Vec<String>, String);
+type NestedXml = (Vec<String>, String);
 
-impl<'a> Writer<'a> {
-    pub(super) fn begin(out: &'a mut dyn Write, path: &'a Path, peer: Option<Peer>) -> Result<Self> {
-        let mut writer = Self { out, path, peer, open: Vec::new() };
-        writer.line("<?xml version='1.0' encoding='UTF-8'?>")?;
+impl<'a> PieWriter<'a> {
+    pub(super) fn begin(
+        out: &'a mut dyn Write,
+        path: &'a Path,
+        target: Option<ExportTarget>,
+    ) -> Result<Self> {
+        let mut writer = Self { out, path, target, open: Vec::new() };
+        writer.write_line("<?xml version='1.0' encoding='UTF-8'?>")?;
         Ok(writer)
     }
 
-    pub(super) fn line(&mut self, xml: &str) -> Result {
-        writeln!(self.out, "{:indent$}{xml}", "", indent = self.open.len()).map_err(Error::of_file(self.path))
+    pub(super) fn write_line(&mut self, xml: &str) -> Result {
+        writeln!(self.out, "{:indent$}{xml}", "", indent = self.open.len())
+            .map_err(MigrationError::for_file(self.path))
     }
 
     /// Ends and begins elements until these are open.
@@ -74,43 +81,57 @@ impl<'a> Writer<'a> {
         let same = self.open.iter().zip(tags).take_while(|(open, tag)| open == tag).count();
         while self.open.len() > same {
             let start = self.open.pop().unwrap_or_default();
-            self.line(&format!("</{}>", start.split(['<', ' ']).nth(1).unwrap_or_default()))?;
+            self.write_line(&format!("</{}>", start.split(['<', ' ']).nth(1).unwrap_or_default()))?;
         }
         for tag in tags.iter().skip(same) {
-            self.line(&format!("{tag}>"))?;
+            self.write_line(&format!("{tag}>"))?;
             self.open.push(tag.clone());
         }
         Ok(())
     }
 
-    pub(super) fn owner(&mut self, spool: &Spool, owner: &Owner, around: &[String]) -> Result {
-        let peer = self.peer;
-        let mut pass = |ranks, place: &dyn Fn(&Piece) -> Option<Placed>| {
-            spool.each(owner, ranks, |piece| {
-                let loaded = Some(&piece).filter(|piece| peer.is_none_or(|peer| peer.loads(piece)));
+    pub(super) fn write_owner(
+        &mut self,
+        spool: &ImportSpool,
+        owner: &TransferOwner,
+        around: &[String],
+    ) -> Result {
+        let target = self.target;
+        let mut pass = |ranks, place: &dyn Fn(&TransferRecord) -> Option<NestedXml>| {
+            spool.for_each_piece(owner, ranks, |record| {
+                let loaded =
+                    Some(&record).filter(|record| target.is_none_or(|target| target.can_load(record)));
                 let Some((tags, xml)) = loaded.and_then(place) else { return Ok(()) };
                 self.enter(&[around, &tags].concat())?;
-                self.line(&xml)
+                self.write_line(&xml)
             })
         };
-        let Owner::Account(jid) = owner else { return pass(0..=rank::FILES, &|piece| Some(data(piece))) };
+        let TransferOwner::Account(jid) = owner else {
+            return pass(0..=rank::FILES, &|record| Some(data(record)));
+        };
         // A user has one element for the settings of all nodes and one for their items, and a waiting message can also
         // be in the archive. So these kinds are read twice.
-        pass(0..=rank::NODES, &|piece| (!matches!(piece, Piece::Item(_))).then(|| placed(piece)))?;
-        pass(rank::NODES..=rank::NODES, &|piece| match piece {
+        pass(0..=rank::NODES, &|record| {
+            (!matches!(record, TransferRecord::Item(_))).then(|| piece_xml(record))
+        })?;
+        pass(rank::NODES..=rank::NODES, &|record| match record {
             // Prosody's migrator fails for a node without the element for its items.
-            Piece::Settings { node, .. } if peer.is_some() => Some((items_tags(node), String::new())),
-            piece => matches!(piece, Piece::Item(_)).then(|| placed(piece)),
+            TransferRecord::Settings { node, .. } if target.is_some() => {
+                Some((items_tags(node), String::new()))
+            }
+            record => matches!(record, TransferRecord::Item(_)).then(|| piece_xml(record)),
         })?;
-        pass(rank::NODES + 1..=rank::MESSAGES, &|piece| match piece {
-            Piece::Message(_) if peer == Some(Peer::Prosody) => None,
-            Piece::Message(message) => message.is_waiting.then(|| waiting(message, jid, owner.domain())),
-            piece => Some(placed(piece)),
+        pass(rank::NODES + 1..=rank::MESSAGES, &|record| match record {
+            TransferRecord::Message(_) if target == Some(ExportTarget::Prosody) => None,
+            TransferRecord::Message(message) => {
+                message.is_waiting.then(|| waiting(message, jid, owner.domain()))
+            }
+            record => Some(piece_xml(record)),
         })?;
-        pass(rank::MESSAGES..=rank::FILES, &|piece| match piece {
-            Piece::Message(_) if peer == Some(Peer::Ejabberd) => None,
-            Piece::Message(message) => message.is_archived.then(|| archived(message)),
-            piece => Some(placed(piece)),
+        pass(rank::MESSAGES..=rank::FILES, &|record| match record {
+            TransferRecord::Message(_) if target == Some(ExportTarget::Ejabberd) => None,
+            TransferRecord::Message(message) => message.is_archived.then(|| archived(message)),
+            record => Some(piece_xml(record)),
         })
     }
 }
@@ -124,15 +145,15 @@ pub(super) fn within(name: &str, namespace: &str) -> String {
 }
 
 /// A piece for which the format has no place.
-fn data(piece: &Piece) -> Placed {
+fn data(record: &TransferRecord) -> NestedXml {
     let mut xml = "<stentor:data>".to_owned();
-    escape_text(&json_of(piece), &mut xml);
+    escape_text(&to_json(record), &mut xml);
     (Vec::new(), xml + "</stentor:data>")
 }
 
 /// A stanza with its namespace.
 fn stanza(xml: &str) -> String {
-    Element::parse(xml, CLIENT).map(|stanza| text_of(stanza.root())).unwrap_or_default()
+    Element::parse(xml, CLIENT).map(|stanza| serialize(stanza.root())).unwrap_or_default()
 }
 
 /// The same, from `sender` if it names none. Such a stanza would end the import of another server.
@@ -146,37 +167,37 @@ fn stanza_from(xml: &str, sender: &str) -> String {
     written
 }
 
-fn placed(piece: &Piece) -> Placed {
+fn piece_xml(record: &TransferRecord) -> NestedXml {
     let of_node =
         |list: &str, node: &str| vec![within("pubsub", PUBSUB_OWNER), tag(list, &[("node", Some(node))])];
     let person = |name, jid: &str, state: &str| tag(name, &[("jid", Some(jid)), (name, Some(state))]) + "/>";
-    match piece {
-        Piece::Credentials(credentials) => {
+    match record {
+        TransferRecord::Credentials(credentials) => {
             (Vec::new(), credentials.keys.iter().map(|(hash, it)| keys(hash, it)).collect())
         }
-        Piece::Contact(contact) => (vec![within("query", ROSTER)], roster_item(contact)),
-        Piece::Request { jid, xml } => (Vec::new(), stanza_from(xml, jid)),
-        Piece::Blocked(jids) => (vec![within("query", PRIVACY)], block_list(jids)),
-        Piece::Private(xml) => (vec![within("query", PRIVATE)], xml.clone()),
-        Piece::Card(xml) => (Vec::new(), xml.clone()),
-        Piece::Settings { node, fields } => (of_node("configure", node), form(fields)),
-        Piece::Affiliation { node, jid, affiliation, .. } => {
+        TransferRecord::Contact(contact) => (vec![within("query", ROSTER)], roster_item(contact)),
+        TransferRecord::Request { jid, xml } => (Vec::new(), stanza_from(xml, jid)),
+        TransferRecord::Blocked(jids) => (vec![within("query", PRIVACY)], block_list(jids)),
+        TransferRecord::Private(xml) => (vec![within("query", PRIVATE)], xml.clone()),
+        TransferRecord::Card(xml) => (Vec::new(), xml.clone()),
+        TransferRecord::Settings { node, fields } => (of_node("configure", node), form(fields)),
+        TransferRecord::Affiliation { node, jid, affiliation, .. } => {
             (of_node("affiliations", node), person("affiliation", jid, affiliation))
         }
-        Piece::Subscription { node, jid, .. } => {
+        TransferRecord::Subscription { node, jid, .. } => {
             (of_node("subscriptions", node), person("subscription", jid, "subscribed"))
         }
-        Piece::Item(item) => {
+        TransferRecord::Item(item) => {
             let start = tag("item", &[("id", Some(&item.id)), ("stentor:published", Some(&stamp(item.at)))]);
             let mut payload = String::new();
             Element::parse(&item.xml, "").iter().for_each(|element| element.write_to(PUBSUB, &mut payload));
             (items_tags(&item.node), format!("{start}>{payload}</item>"))
         }
-        _ => data(piece),
+        _ => data(record),
     }
 }
 
-pub(super) fn keys(hash: &str, keys: &Keys) -> String {
+pub(super) fn keys(hash: &str, keys: &TransferScramKeys) -> String {
     let mut xml =
         tag("scram-credentials", &[("xmlns", Some(SCRAM)), ("mechanism", Some(&format!("SCRAM-{hash}")))]);
     xml += &format!(">{}", with_text("iter-count", &keys.iterations.to_string()));
@@ -192,7 +213,7 @@ pub(super) fn keys(hash: &str, keys: &Keys) -> String {
     xml + "</scram-credentials>"
 }
 
-fn roster_item(contact: &Contact) -> String {
+fn roster_item(contact: &TransferContact) -> String {
     let attributes = [
         ("jid", Some(&*contact.jid)),
         ("name", contact.name.as_deref()),
@@ -219,7 +240,7 @@ fn block_list(jids: &[String]) -> String {
     )
 }
 
-fn form(fields: &Fields) -> String {
+fn form(fields: &TransferFormFields) -> String {
     let field = |(name, values): (&String, &Vec<String>)| {
         let values: String = values.iter().map(|value| with_text("value", value)).collect();
         format!("{}>{values}</field>", tag("field", &[("var", Some(name))]))
@@ -229,7 +250,7 @@ fn form(fields: &Fields) -> String {
 }
 
 /// A waiting message has its time, and its id in the archive.
-fn waiting(message: &Message, account: &str, domain: &str) -> Placed {
+fn waiting(message: &TransferMessage, account: &str, domain: &str) -> NestedXml {
     let xml = stanza_from(&message.xml, account);
     let open =
         xml.strip_suffix("</message>").map_or_else(|| format!("{}>", xml.trim_end_matches("/>")), Into::into);
@@ -243,7 +264,7 @@ fn waiting(message: &Message, account: &str, domain: &str) -> Placed {
     )
 }
 
-fn archived(message: &Message) -> Placed {
+fn archived(message: &TransferMessage) -> NestedXml {
     let result = tag("result", &[("xmlns", Some(MAM)), ("id", message.id.as_deref())]);
     let delay = format!("<delay xmlns='{DELAY}' stamp='{}'/>", stamp(message.at));
     let xml =

@@ -1,19 +1,19 @@
 //! Bodies of fuzz targets. The bytes are read as Prosody's Lua, or as Erlang terms.
 
-use stentor_import::erlang::{self, SyntaxError, Term};
-use stentor_import::lua::{self, Value};
+use stentor_import::erlang::{self, ErlangTerm, SyntaxError};
+use stentor_import::lua::{self, LuaValue};
 
-fn lua_text(value: &Value) -> String {
+fn lua_text(value: &LuaValue) -> String {
     match value {
-        Value::Nil => "nil".to_owned(),
-        Value::Flag(flag) => flag.to_string(),
-        Value::Number(number) if number.is_nan() => "(0/0)".to_owned(),
-        Value::Number(number) if number.is_infinite() => format!("({}/0)", number.signum()),
-        Value::Number(number) => format!("{number:e}"),
-        Value::Text(bytes) => {
+        LuaValue::Nil => "nil".to_owned(),
+        LuaValue::Boolean(flag) => flag.to_string(),
+        LuaValue::Number(number) if number.is_nan() => "(0/0)".to_owned(),
+        LuaValue::Number(number) if number.is_infinite() => format!("({}/0)", number.signum()),
+        LuaValue::Number(number) => format!("{number:e}"),
+        LuaValue::Text(bytes) => {
             format!("\"{}\"", bytes.iter().map(|byte| format!("\\{byte:03}")).collect::<String>())
         }
-        Value::Table(list, pairs) => {
+        LuaValue::Table(list, pairs) => {
             let pairs = pairs.iter().map(|(key, value)| format!("[{}]={};", lua_text(key), lua_text(value)));
             format!("{{{}}}", list.iter().map(|value| lua_text(value) + ";").chain(pairs).collect::<String>())
         }
@@ -23,37 +23,37 @@ fn lua_text(value: &Value) -> String {
 /// An accepted value is the same when it is written and read again. Any start of that statement is cut.
 #[allow(dead_code, reason = "each target has one body")]
 pub(crate) fn lua(data: &[u8]) {
-    let read = |text: &[u8]| lua::Reader::new(text).statement();
+    let read = |text: &[u8]| lua::LuaParser::new(text).next_statement();
     let Ok(Some(first)) = read(data) else { return };
     // A key that is the next position moves into the list, so the first form may differ.
-    let written = |value: &Value| format!("item({})", lua_text(value));
+    let written = |value: &LuaValue| format!("item({})", lua_text(value));
     let text = written(&read(written(&first).as_bytes()).expect("it is valid").expect("it is there"));
     let again = written(&read(text.as_bytes()).expect("it is valid").expect("it is there"));
     assert_eq!(again.matches('\\').count(), text.matches('\\').count(), "{text}");
     let cut = text.as_bytes().get(..1 + data.len() % (text.len() - 1)).unwrap_or_default();
-    assert!(matches!(read(cut), Err(SyntaxError::Cut(_))), "{text} at {}", cut.len());
+    assert!(matches!(read(cut), Err(SyntaxError::Truncated(_))), "{text} at {}", cut.len());
 }
 
-fn erlang_text(term: &Term) -> String {
-    let list = |terms: &[Term]| terms.iter().map(erlang_text).collect::<Vec<_>>().join(",");
+fn erlang_text(term: &ErlangTerm) -> String {
+    let list = |terms: &[ErlangTerm]| terms.iter().map(erlang_text).collect::<Vec<_>>().join(",");
     match term {
-        Term::Atom(name) => {
+        ErlangTerm::Atom(name) => {
             format!("'{}'", name.bytes().map(|byte| format!("\\{byte:03o}")).collect::<String>())
         }
-        Term::Integer(number) => number.to_string(),
-        Term::Bytes(bytes) => {
+        ErlangTerm::Integer(number) => number.to_string(),
+        ErlangTerm::Bytes(bytes) => {
             format!("<<{}>>", bytes.iter().map(u8::to_string).collect::<Vec<_>>().join(","))
         }
-        Term::Tuple(terms) => format!("{{{}}}", list(terms)),
-        Term::List(terms) => format!("[{}]", list(terms)),
-        Term::Other => "0.5".to_owned(),
+        ErlangTerm::Tuple(terms) => format!("{{{}}}", list(terms)),
+        ErlangTerm::List(terms) => format!("[{}]", list(terms)),
+        ErlangTerm::Other => "0.5".to_owned(),
     }
 }
 
 /// An accepted term is the same when it is written and read again. A text that lacks its end is never accepted.
 #[allow(dead_code, reason = "each target has one body")]
 pub(crate) fn erlang(data: &[u8]) {
-    let read = |text: &[u8]| erlang::Reader::new(text).term();
+    let read = |text: &[u8]| erlang::ErlangParser::new(text).next_term();
     let Ok(Some(term)) = read(data) else { return };
     let (text, row) = (erlang_text(&term) + ".", format!("{{{}}}.", erlang_text(&term)));
     assert_eq!(read(text.as_bytes()).ok().flatten(), Some(term), "{text}");

@@ -2,19 +2,19 @@
 
 use serde_json::json;
 use std::collections::BTreeMap;
-use stentor_import::{Peer, Report, Spool};
-use stentor_transfer::Owner;
+use stentor_import::{ExportTarget, ImportSpool, MigrationReport};
+use stentor_transfer::TransferOwner;
 
 /// Writes two accounts with the same password, of which `b` is disabled, and a room. Returns the files by their names.
-fn export(peer: Peer) -> (BTreeMap<String, String>, Report) {
+fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationReport) {
     let keys = |key| json!({ "salt": "AAAA", "iterations": 4_096, "stored_key": key, "server_key": key });
     let mut sha1 = keys("T1dO");
     sha1["sasl_prepared"] = json!({ "stored_key": "U0FTTA==", "server_key": "U0FTTA==" });
     let password = json!({ "credentials": { "keys": { "SHA-1": sha1, "SHA-256": keys("MjU2") } } });
     let message = json!({ "message": { "id": "1", "at": 1, "xml": "<message/>", "is_archived": true,
         "is_waiting": true, "is_author_hidden": false } });
-    let account = |name| Owner::Account(format!("{name}@h"));
-    let spool = Spool::new().unwrap();
+    let account = |name| TransferOwner::Account(format!("{name}@h"));
+    let spool = ImportSpool::new().unwrap();
     for (owner, piece) in [
         (account("a"), password.clone()),
         (account("a"), message),
@@ -22,12 +22,12 @@ fn export(peer: Peer) -> (BTreeMap<String, String>, Report) {
         (account("a"), json!({ "request": { "jid": "d@h", "xml": "<presence type='subscribe'/>" } })),
         (account("b"), password),
         (account("b"), json!({ "disabled": {} })),
-        (Owner::Room("r@rooms.h".into()), json!({ "occupant_key": "k" })),
+        (TransferOwner::Room("r@rooms.h".into()), json!({ "occupant_key": "k" })),
     ] {
         spool.add(&owner, 0, serde_json::from_value(piece).unwrap()).unwrap();
     }
-    let (folder, mut report) = (tempfile::tempdir().unwrap(), Report::default());
-    peer.write(&spool, "h", folder.path(), &mut report).unwrap();
+    let (folder, mut report) = (tempfile::tempdir().unwrap(), MigrationReport::default());
+    export_target.write(&spool, "h", folder.path(), &mut report).unwrap();
     let files = std::fs::read_dir(folder.path()).unwrap().map(Result::unwrap);
     let read = |file: std::fs::DirEntry| {
         (file.file_name().into_string().unwrap(), std::fs::read_to_string(file.path()).unwrap())
@@ -36,13 +36,13 @@ fn export(peer: Peer) -> (BTreeMap<String, String>, Report) {
 }
 
 /// The first words of the reasons for which things are left out.
-fn left_out(report: &Report) -> Vec<&str> {
+fn left_out(report: &MigrationReport) -> Vec<&str> {
     report.left_out.keys().filter_map(|reason| reason.split([':', ',']).next()).collect()
 }
 
 #[test]
 fn prosody_gets_a_file_for_each_account() {
-    let (files, report) = export(Peer::Prosody);
+    let (files, report) = export(ExportTarget::Prosody);
     assert_eq!(Vec::from_iter(files.keys()), ["a@h.xml", "b@h.xml", "migrator.cfg.lua"]);
     for part in ["<stored-key>U0FTTA==<", "<presence from='d@h'", "<item jid='a@h'", "<result"] {
         assert_eq!(files["a@h.xml"].matches(part).count(), 1, "{part}: {files:?}");
@@ -54,7 +54,7 @@ fn prosody_gets_a_file_for_each_account() {
 
 #[test]
 fn ejabberd_gets_only_users_with_one_key() {
-    let (files, report) = export(Peer::Ejabberd);
+    let (files, report) = export(ExportTarget::Ejabberd);
     let parts = [
         ("<scram-credentials", 2),
         ("<stored-key>VTBGVFRBPT0=<", 1),

@@ -3,36 +3,44 @@
 use crate::sources::{contents, folder_with, for_plans};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
-use stentor_import::{Earlier, Error, Options, Source, Spool, read};
-use stentor_transfer::Known;
+use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, MigrationError, read};
+use stentor_transfer::ImportedOwner;
 
 const START: u64 = 1_600_000_000;
 
 /// A server that has imported these owners.
-struct Server(Vec<Known>);
+struct FakeImportHistory(Vec<ImportedOwner>);
 
-impl Server {
+impl FakeImportHistory {
     /// The server after a first run with this source.
     fn after(source: &Path) -> Self {
         let mut all = Vec::new();
         for_plans(spool(source, &Self(Vec::new())), |plan| {
-            all.push(Known { contents: plan.contents.clone(), revision: String::new(), is_used: false });
+            all.push(ImportedOwner {
+                contents: plan.contents.clone(),
+                revision: String::new(),
+                is_used: false,
+            });
         })
         .unwrap();
         Self(all)
     }
 }
 
-impl Earlier for Server {
-    fn owners(&self, _: &str, take: &mut dyn FnMut(Known) -> Result<(), Error>) -> Result<(), Error> {
+impl ImportHistory for FakeImportHistory {
+    fn owners(
+        &self,
+        _: &str,
+        take: &mut dyn FnMut(ImportedOwner) -> Result<(), MigrationError>,
+    ) -> Result<(), MigrationError> {
         self.0.iter().cloned().try_for_each(take)
     }
 }
 
-fn spool(source: &Path, server: &Server) -> Spool {
-    let options = Options { domain: Some("a.example".to_owned()), ..Options::default() };
+fn spool(source: &Path, history: &FakeImportHistory) -> ImportSpool {
+    let options = ImportOptions { domain: Some("a.example".to_owned()), ..ImportOptions::default() };
     let (spool, report) =
-        read(vec![Source::Path(source.to_owned())], &options, Some(server), &|_| {}).unwrap();
+        read(vec![ImportSource::Path(source.to_owned())], &options, Some(history), &|_| {}).unwrap();
     report.check_damage().unwrap();
     assert!(report.left_out.is_empty(), "{report:?}");
     spool
@@ -45,15 +53,15 @@ fn check(name: &str, write: impl Fn(&[(&str, &[u64])]) -> tempfile::TempDir) {
     let mut times: Vec<u64> = (0..100).map(|hour| START + hour * 3_600).collect();
     let last = START + 100 * 3_600;
     times.extend([last - 60, last, 4_000_000_000]);
-    let server = Server::after(&write(&[(name, &times)]).path().join("source"));
-    for_plans(spool(&write(&[(name, &times)]).path().join("source"), &server), |plan| {
+    let history = FakeImportHistory::after(&write(&[(name, &times)]).path().join("source"));
+    for_plans(spool(&write(&[(name, &times)]).path().join("source"), &history), |plan| {
         assert_eq!(plan.contents.digests, plan.known.as_ref().unwrap().contents.digests);
     })
     .unwrap();
 
     times.extend([last - 1, last + 5]);
     let all = contents(
-        spool(&write(&[(name, &times), ("new", &[START])]).path().join("source"), &server),
+        spool(&write(&[(name, &times), ("new", &[START])]).path().join("source"), &history),
         &mut Default::default(),
     )
     .unwrap();
@@ -134,11 +142,11 @@ fn unchanged_files_are_not_read_again() {
         write(&format!("accounts/{name}.dat"), "return {}", name != "fresh");
     }
     write("roster/fewer.dat", "return { ['a@b'] = {} }", true);
-    let server = Server::after(folder.path());
+    let history = FakeImportHistory::after(folder.path());
     write("accounts/longer.dat", "return { }", true);
     std::fs::remove_file(folder.path().join("a%2eexample/roster/fewer.dat")).unwrap();
     let mut read = Vec::new();
-    for_plans(spool(folder.path(), &server), |plan| {
+    for_plans(spool(folder.path(), &history), |plan| {
         let is_same = plan.contents.digests == plan.known.as_ref().unwrap().contents.digests;
         read.push(format!("{} {} {is_same}", plan.contents.owner, plan.size()));
     })

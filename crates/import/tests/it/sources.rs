@@ -3,10 +3,15 @@
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::path::Path;
-use stentor_import::{Error, Options, Plan, Report, Source, Spool, read};
+use stentor_import::{
+    ImportOptions, ImportSource, ImportSpool, MigrationError, MigrationReport, OwnerImportPlan, read,
+};
 
 /// Reads `source` among these files. Returns each owner with each of its pieces as JSON.
-fn pieces(files: &[(&str, &str)], source: &str) -> Result<(Vec<(String, Value)>, Report), Error> {
+fn pieces(
+    files: &[(&str, &str)],
+    source: &str,
+) -> Result<(Vec<(String, Value)>, MigrationReport), MigrationError> {
     pieces_of(&folder_with(files).path().join(source))
 }
 
@@ -21,31 +26,37 @@ pub(crate) fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 /// Reads an SQLite file that these statements fill, among these files.
-fn pieces_in_sql(statements: &str, files: &[(&str, &str)]) -> Result<(Vec<(String, Value)>, Report), Error> {
+fn pieces_in_sql(
+    statements: &str,
+    files: &[(&str, &str)],
+) -> Result<(Vec<(String, Value)>, MigrationReport), MigrationError> {
     let folder = folder_with(files);
     let path = folder.path().join("old.sqlite");
     rusqlite::Connection::open(&path).unwrap().execute_batch(statements).unwrap();
     pieces_of(&path)
 }
 
-fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, Report), Error> {
+fn pieces_of(source: &Path) -> Result<(Vec<(String, Value)>, MigrationReport), MigrationError> {
     let (spool, mut report) =
-        read(vec![Source::Path(source.to_owned())], &Options::default(), None, &|_| {})?;
+        read(vec![ImportSource::Path(source.to_owned())], &ImportOptions::default(), None, &|_| {})?;
     report.check_damage()?;
     Ok((contents(spool, &mut report)?, report))
 }
 
 /// Each owner with each of its pieces as JSON.
-pub(crate) fn contents(spool: Spool, report: &mut Report) -> Result<Vec<(String, Value)>, Error> {
+pub(crate) fn contents(
+    spool: ImportSpool,
+    report: &mut MigrationReport,
+) -> Result<Vec<(String, Value)>, MigrationError> {
     let mut all = Vec::new();
     for_plans(spool, |plan| {
         let owner = plan.contents.owner.to_string();
-        plan.report_repeated(report);
-        while let Some(mut written) = plan.next_portion().unwrap() {
+        plan.report_duplicates(report);
+        while let Some(mut written) = plan.next_batch().unwrap() {
             written.complete().unwrap();
-            let whole: stentor_transfer::Portion = serde_json::from_str(&written.to_json()).unwrap();
-            assert_eq!(json!(whole), json!(written.portion));
-            all.extend(written.portion.pieces.iter().map(|piece| (owner.clone(), json!(piece))));
+            let whole: stentor_transfer::ImportBatch = serde_json::from_str(&written.to_json()).unwrap();
+            assert_eq!(json!(whole), json!(written.batch));
+            all.extend(written.batch.pieces.iter().map(|piece| (owner.clone(), json!(piece))));
         }
         all.extend(plan.files().map(|file| (owner.clone(), json!({ "file": file.unwrap().0 }))));
     })?;
@@ -53,17 +64,20 @@ pub(crate) fn contents(spool: Spool, report: &mut Report) -> Result<Vec<(String,
 }
 
 /// Calls `take` with the plan of each owner, in the year 2030.
-pub(crate) fn for_plans(spool: Spool, mut take: impl FnMut(&mut Plan<'_>)) -> Result<(), Error> {
+pub(crate) fn for_plans(
+    spool: ImportSpool,
+    mut take: impl FnMut(&mut OwnerImportPlan<'_>),
+) -> Result<(), MigrationError> {
     let (spool, mut last) = (Mutex::new(spool), None);
     loop {
         last = spool.lock().owner_after(last.as_ref())?;
         let Some(owner) = &last else { return Ok(()) };
-        take(&mut Plan::new(&spool, owner, 1_900_000_000_000)?);
+        take(&mut OwnerImportPlan::new(&spool, owner, 1_900_000_000_000)?);
     }
 }
 
 /// The pieces of an owner that have this kind.
-fn of(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
+fn pieces_by_kind(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
     all.iter().filter(|(name, _)| name == owner).filter_map(|(_, piece)| piece.get(kind).cloned()).collect()
 }
 
@@ -109,7 +123,7 @@ fn prosody_folder_and_sqlite_give_the_same() {
         ("a%2eexample/roles/b%2ec.dat", "return { admin = true }"),
     ];
     let (of_folder, report) = pieces(&files, "").unwrap();
-    let xml = of(&of_folder, "b.c@a.example", "private");
+    let xml = pieces_by_kind(&of_folder, "b.c@a.example", "private");
     assert_eq!(xml, ["<note xmlns='urn:n' xmlns:ns0='urn:x' ns0:mood='é'>a&lt;</note>"]);
     assert_eq!(report.left_out["Prosody's store roles is not read"].names, ["b.c@a.example"]);
 
@@ -139,17 +153,17 @@ fn ejabberd_dump_keeps_rooms_anonymous() {
         [TABLES, &said("hall", 2), &said("hall", 1), &said("hall", 1), &said("gone", 3), rest].concat();
     let (all, report) = pieces(&[("dump", &dump)], "dump").unwrap();
 
-    let messages = of(&all, "hall@r", "message");
+    let messages = pieces_by_kind(&all, "hall@r", "message");
     assert_eq!(messages.iter().map(|message| &message["id"]).collect::<Vec<_>>(), ["1", "2"]);
     assert_eq!(messages[0]["xml"], "<message xmlns='jabber:client' from='hall@r/Nick'/>");
-    let fields = &of(&all, "hall@r", "settings")[0]["fields"];
+    let fields = &pieces_by_kind(&all, "hall@r", "settings")[0]["fields"];
     assert_eq!(
         (&fields["muc#roomconfig_moderatedroom"][0], &fields["muc#roomconfig_roomsecret"]),
         (&json!("0"), &Value::Null)
     );
-    assert_eq!(of(&all, "a@h", "disabled"), [json!({ "reason": "spam" })]);
-    assert_eq!(of(&all, "b@h", "request")[0]["jid"], "c@h");
-    assert_eq!(of(&all, "all@h", "group")[0]["members"], json!({ "a@h": null, "b@h": null }));
+    assert_eq!(pieces_by_kind(&all, "a@h", "disabled"), [json!({ "reason": "spam" })]);
+    assert_eq!(pieces_by_kind(&all, "b@h", "request")[0]["jid"], "c@h");
+    assert_eq!(pieces_by_kind(&all, "all@h", "group")[0]["members"], json!({ "a@h": null, "b@h": null }));
     let names: Vec<_> = report.left_out.values().flat_map(|finding| &finding.names).collect();
     assert_eq!(names, ["motd", "hall@r", "gone@r"]);
 }
@@ -168,14 +182,17 @@ fn xep_0227_of_other_servers_is_read() {
         "A".repeat(43)
     );
     let (all, report) = pieces(&[("main.xml", main), ("h/a.xml", &user)], "").unwrap();
-    assert_eq!(of(&all, "a@h", "credentials")[0]["keys"]["SHA-256"]["iterations"], 4_096);
+    assert_eq!(pieces_by_kind(&all, "a@h", "credentials")[0]["keys"]["SHA-256"]["iterations"], 4_096);
     assert_eq!(
-        of(&all, "a@h", "request")[0]["xml"],
+        pieces_by_kind(&all, "a@h", "request")[0]["xml"],
         "<presence xmlns='jabber:client' type='subscribe' from='c@h'/>"
     );
-    assert_eq!(of(&all, "a@h", "card"), ["<vCard xmlns='vcard-temp'><FN>&lt;A&gt;&amp;</FN></vCard>"]);
-    assert_eq!(of(&all, "a@h", "item").len(), 2, "the picture becomes the avatar");
-    assert_eq!(of(&all, "b@h", "credentials")[0]["password"], Value::Null);
+    assert_eq!(
+        pieces_by_kind(&all, "a@h", "card"),
+        ["<vCard xmlns='vcard-temp'><FN>&lt;A&gt;&amp;</FN></vCard>"]
+    );
+    assert_eq!(pieces_by_kind(&all, "a@h", "item").len(), 2, "the picture becomes the avatar");
+    assert_eq!(pieces_by_kind(&all, "b@h", "credentials")[0]["password"], Value::Null);
     assert_eq!(report.left_out.len(), 2, "{report:?}");
 }
 
@@ -197,13 +214,14 @@ fn only_people_who_see_each_other_become_a_group() {
     ];
     let (all, report) =
         pieces(&[("dump", &[TABLES, &accounts.concat(), &groups.concat()].concat())], "dump").unwrap();
-    let desk = &of(&all, "help-desk@h", "group")[0];
+    let help_group = &pieces_by_kind(&all, "help-desk@h", "group")[0];
     assert_eq!(
-        (&desk["name"], &desk["members"]),
+        (&help_group["name"], &help_group["members"]),
         (&json!("Help Desk"), &json!({ "a@h": null, "b@h": null }))
     );
-    assert_eq!(of(&all, "help-desk-2@h", "group")[0]["members"], json!({ "a@h": null }));
-    let contacts = |owner| of(&all, owner, "contact").iter().map(|it| it["jid"].clone()).collect::<Vec<_>>();
+    assert_eq!(pieces_by_kind(&all, "help-desk-2@h", "group")[0]["members"], json!({ "a@h": null }));
+    let contacts =
+        |owner| pieces_by_kind(&all, owner, "contact").iter().map(|it| it["jid"].clone()).collect::<Vec<_>>();
     assert_eq!(contacts("a@h"), ["c@h", "d@h", "far@other"]);
     assert_eq!(contacts("b@h"), ["far@other"]);
     assert_eq!(contacts("c@h"), ["a@h"]);
@@ -240,7 +258,7 @@ fn locked_accounts_of_xep_0227_stay_disabled() {
     for (attributes, disabled) in open.into_iter().chain(locked).chain([(prosody, 1)]) {
         let file = users(&format!("<user name='a' {attributes} mood='fine'/>"));
         let (all, report) = pieces(&[("a.xml", &file)], "").unwrap();
-        assert_eq!(of(&all, "a@h", "disabled").len(), disabled, "{attributes}");
+        assert_eq!(pieces_by_kind(&all, "a@h", "disabled").len(), disabled, "{attributes}");
         assert_eq!(Vec::from_iter(report.left_out.keys()), ["the attribute mood of an account is not read"]);
     }
 }
@@ -254,7 +272,7 @@ fn include_is_also_sought_from_the_top() {
         ("h/a.xml", &user),
         ("h/a/card.xml", "<vCard xmlns='vcard-temp'/>"),
     ];
-    assert_eq!(of(&pieces(&files, "").unwrap().0, "a@h", "card").len(), 1);
+    assert_eq!(pieces_by_kind(&pieces(&files, "").unwrap().0, "a@h", "card").len(), 1);
 }
 
 #[test]
@@ -269,14 +287,15 @@ fn message_keeps_its_time_or_is_named() {
         let message = format!("<message><delay xmlns='urn:xmpp:delay' stamp='{stamp}'/></message>");
         let file = users(&format!("<user name='a'><offline-messages>{message}</offline-messages></user>"));
         let (all, report) = pieces(&[("a.xml", &file)], "").unwrap();
-        assert_eq!(of(&all, "a@h", "message")[0]["at"], at, "{stamp}");
+        assert_eq!(pieces_by_kind(&all, "a@h", "message")[0]["at"], at, "{stamp}");
         assert_eq!(report.changed.len(), usize::from(at == 0), "{stamp}");
     }
 }
 
 #[test]
 fn message_comes_once_for_its_id() {
-    let (spool, owner) = (Spool::new().unwrap(), stentor_transfer::Owner::Account("a@h".into()));
+    let (spool, owner) =
+        (ImportSpool::new().unwrap(), stentor_transfer::TransferOwner::Account("a@h".into()));
     let sent = [
         (2, "b", false, "queue"),
         (1, "a", true, "first"),
@@ -290,8 +309,8 @@ fn message_comes_once_for_its_id() {
         // Each message gets a row of its own.
         spool.owner_after(None).unwrap();
     }
-    let mut report = Report::default();
-    let messages = of(&contents(spool, &mut report).unwrap(), "a@h", "message");
+    let mut report = MigrationReport::default();
+    let messages = pieces_by_kind(&contents(spool, &mut report).unwrap(), "a@h", "message");
     let seen: Vec<_> = messages.iter().map(|it| json!([it["xml"], it["is_waiting"] == true])).collect();
     assert_eq!(seen, [json!(["first", false]), json!(["second", true])]);
     assert!(report.left_out.keys().eq(["archived messages: an earlier one has the same id"]), "{report:?}");
@@ -302,7 +321,8 @@ fn one_reading_names_all_damaged_files() {
     let damaged = [("h/archive/a.list", "item({"), ("h/private/a.dat", ""), ("h/roster/a.dat", "\0\0")];
     let folder = folder_with(&[&damaged[..], &[("h/accounts/a.dat", ACCOUNT)]].concat());
     let (spool, report) =
-        read(vec![Source::Path(folder.path().into())], &Options::default(), None, &|_| {}).unwrap();
+        read(vec![ImportSource::Path(folder.path().into())], &ImportOptions::default(), None, &|_| {})
+            .unwrap();
     assert_eq!(spool.added(), 1);
     let error = report.check_damage().unwrap_err().to_string();
     assert!(damaged.iter().all(|(name, _)| error.contains(name)), "{error}");
@@ -324,7 +344,7 @@ fn files_of_mod_http_upload_come() {
         INSERT INTO prosody VALUES ('h', 'a', 'accounts', 'password', 'string', 'x')";
     let of_folder = pieces(&[&files[..], &[("h/accounts/a.dat", ACCOUNT)]].concat(), "");
     for (all, report) in [of_folder.unwrap(), pieces_in_sql(rows, &files).unwrap()] {
-        assert_eq!(of(&all, "a@h", "file"), ["one", "two"]);
+        assert_eq!(pieces_by_kind(&all, "a@h", "file"), ["one", "two"]);
         let reasons = ["files: its entry names no file", "files: no list names their owner"];
         assert_eq!(Vec::from_iter(report.left_out.keys()), reasons);
         assert_eq!(report.left_out[reasons[1]].count, 1);
@@ -342,9 +362,9 @@ fn snikket_keeps_circles_and_restrictions() {
         ("h/groups/x1.dat", "return { a = {}; b = {} }"),
     ];
     let (all, report) = pieces(&files, "").unwrap();
-    let group = &of(&all, "our-family@h", "group")[0];
+    let group = &pieces_by_kind(&all, "our-family@h", "group")[0];
     assert_eq!(json!([group["name"], group["members"]]), json!(["Our Family", { "a@h": null, "b@h": null }]));
-    assert_eq!(["a@h", "b@h"].map(|owner| of(&all, owner, "disabled").len()), [0, 1]);
+    assert_eq!(["a@h", "b@h"].map(|owner| pieces_by_kind(&all, owner, "disabled").len()), [0, 1]);
     assert_eq!(Vec::from_iter(report.changed.values().flat_map(|it| &it.names)), ["b@h", "x1@h"]);
     assert_eq!(report.left_out["the key expires of Prosody's store accounts is not read"].names, ["b@h"]);
 }
@@ -359,11 +379,13 @@ fn latest_activity_in_prosody_is_the_logout() {
         ("h/lastlog2/gone.dat", "return { logout = { timestamp = 4 } }"),
     ];
     let (all, report) = pieces(&files, "").unwrap();
-    assert_eq!(of(&all, "a@h", "last_logout")[0]["at"], 6_000);
+    assert_eq!(pieces_by_kind(&all, "a@h", "last_logout")[0]["at"], 6_000);
     assert_eq!(report.left_out["last logouts: there is no such account"].names, ["gone@h"]);
 
-    let (folder, options) = (folder_with(&files), Options { skips_logouts: true, ..Options::default() });
-    let (spool, report) = read(vec![Source::Path(folder.path().into())], &options, None, &|_| {}).unwrap();
+    let (folder, options) =
+        (folder_with(&files), ImportOptions { skips_logouts: true, ..ImportOptions::default() });
+    let (spool, report) =
+        read(vec![ImportSource::Path(folder.path().into())], &options, None, &|_| {}).unwrap();
     assert_eq!((spool.added(), report.left_out.len()), (1, 1));
 }
 
@@ -377,8 +399,8 @@ fn newer_fields_of_ejabberd_come_or_are_named() {
         CREATE TABLE rosterusers (username, server_host, jid, approved, xs, colour);
         INSERT INTO last VALUES ('a', 'h', '7', 'bye'); INSERT INTO rosterusers VALUES ('a', 'h', 'b@h', 1, '', 'red')";
     for (all, report) in [pieces(&[("dump", dump)], "dump").unwrap(), pieces_in_sql(rows, &[]).unwrap()] {
-        assert_eq!(of(&all, "a@h", "last_logout"), [json!({ "at": 7_000, "status": "bye" })]);
-        assert_eq!(of(&all, "a@h", "contact")[0]["is_approved"], true);
+        assert_eq!(pieces_by_kind(&all, "a@h", "last_logout"), [json!({ "at": 7_000, "status": "bye" })]);
+        assert_eq!(pieces_by_kind(&all, "a@h", "contact")[0]["is_approved"], true);
         let reasons = Vec::from_iter(report.left_out.keys());
         assert!(reasons.len() == 1 && reasons[0].starts_with("the field colour of"), "{reasons:?}");
     }

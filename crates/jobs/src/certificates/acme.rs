@@ -12,34 +12,34 @@ use instant_acme::{
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use super::limits::{ACME_POLL_PAUSES, ACME_REASON_CHARS_MAX, ORDER_TIME};
-use crate::{Answer, ControlError};
+use super::limits::{ACME_POLL_BACKOFF, ACME_REASON_CHARS_MAX, ORDER_TIMEOUT};
+use crate::{ControlError, ControlResult};
 
 /// Why an order has failed.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct AcmeError {
     /// The reason, as one line of limited length.
     pub(super) text: String,
     /// True if the authority does not know the account any more.
-    pub(super) is_account_gone: bool,
+    pub(super) is_account_unknown: bool,
 }
 
 /// Names that the authority has refused, each with its reason.
-pub(super) type Refused = BTreeMap<String, String>;
+pub(super) type RejectedNames = BTreeMap<String, String>;
 
-impl From<String> for Failure {
+impl From<String> for AcmeError {
     fn from(text: String) -> Self {
-        Self { text: line(&text), is_account_gone: false }
+        Self { text: line(&text), is_account_unknown: false }
     }
 }
 
-impl From<ControlError> for Failure {
+impl From<ControlError> for AcmeError {
     fn from(error: ControlError) -> Self {
         error.message.into()
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for AcmeError {
     fn from(error: Error) -> Self {
         let Error::Api(problem) = &error else {
             let causes = std::iter::successors(error.source(), |cause| (*cause).source());
@@ -47,8 +47,8 @@ impl From<Error> for Failure {
             return format!("no usable answer from the authority: {text}").into();
         };
         // RFC 8555 7.3.6: a deactivated account gets the status 401.
-        let is_account_gone = kind(problem) == "accountDoesNotExist" || problem.status == Some(401);
-        Self { text: reason(problem), is_account_gone }
+        let is_account_unknown = kind(problem) == "accountDoesNotExist" || problem.status == Some(401);
+        Self { text: reason(problem), is_account_unknown }
     }
 }
 
@@ -69,11 +69,11 @@ fn line(text: &str) -> String {
 
 /// Places an order, and has the authority validate its names. `publish` makes all members serve the key authorizations.
 /// Returns the order if all names are valid.
-pub(super) async fn authorize<F: Future<Output = Answer<()>>>(
+pub(super) async fn authorize<F: Future<Output = ControlResult<()>>>(
     account: &Account,
     names: &[String],
     publish: impl FnOnce(Vec<String>) -> F,
-) -> Result<Result<Order, Refused>, Failure> {
+) -> Result<Result<Order, RejectedNames>, AcmeError> {
     let identifiers: Vec<_> = names.iter().cloned().map(Identifier::Dns).collect();
     let mut order = match account.new_order(&NewOrder::new(&identifiers)).await {
         Err(Error::Api(problem)) if !rejected(&problem, names).is_empty() => {
@@ -96,7 +96,7 @@ pub(super) async fn authorize<F: Future<Output = Answer<()>>>(
         }
     }
     // The order is invalid with the first name that fails. So only the authorizations tell which others are good.
-    let (mut refused, mut authorizations) = (Refused::new(), order.authorizations());
+    let (mut rejected_names, mut authorizations) = (RejectedNames::new(), order.authorizations());
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         let mut polls = 0;
         if let Some(error) = errors.remove(&authorization.identifier().to_string())
@@ -105,17 +105,17 @@ pub(super) async fn authorize<F: Future<Output = Answer<()>>>(
             return Err(error.into());
         }
         while authorization.status == AuthorizationStatus::Pending {
-            sleep(ACME_POLL_PAUSES.pause(polls)).await;
+            sleep(ACME_POLL_BACKOFF.delay(polls)).await;
             polls += 1;
             authorization.refresh().await?;
         }
-        refused.extend(refusal(&authorization));
+        rejected_names.extend(rejected_authorization(&authorization));
     }
-    Ok(if refused.is_empty() { Ok(order) } else { Err(refused) })
+    Ok(if rejected_names.is_empty() { Ok(order) } else { Err(rejected_names) })
 }
 
 /// The names that the authority issues no certificates for. The error about a single one has no subproblems.
-fn rejected(problem: &Problem, names: &[String]) -> Refused {
+fn rejected(problem: &Problem, names: &[String]) -> RejectedNames {
     let details = problem.subproblems.iter().filter_map(|it| it.detail.as_ref()).chain(&problem.detail);
     let is_named = |name: &&String| {
         let identifier = Identifier::Dns((*name).clone());
@@ -128,7 +128,7 @@ fn rejected(problem: &Problem, names: &[String]) -> Refused {
 }
 
 /// The key authorizations for the names that the authority has not validated lately.
-async fn challenges(order: &mut Order) -> Result<Vec<String>, Failure> {
+async fn challenges(order: &mut Order) -> Result<Vec<String>, AcmeError> {
     let (mut challenges, mut authorizations) = (Vec::new(), order.authorizations());
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
@@ -141,15 +141,15 @@ async fn challenges(order: &mut Order) -> Result<Vec<String>, Failure> {
     Ok(challenges)
 }
 
-fn refusal(state: &AuthorizationState) -> Option<(String, String)> {
+fn rejected_authorization(state: &AuthorizationState) -> Option<(String, String)> {
     let problem = state.challenges.iter().find_map(|challenge| challenge.error.as_ref());
     let why = problem.map_or_else(|| format!("its authorization is {:?}", state.status), reason);
     (state.status != AuthorizationStatus::Valid).then(|| (line(&state.identifier().to_string()), why))
 }
 
 /// Has the certificate of an authorized order issued, for a new ECDSA P-256 key. Returns the chain and the key in PEM.
-pub(super) async fn issue(mut order: Order) -> Result<(String, Zeroizing<String>), Failure> {
-    let policy = RetryPolicy::new().initial_delay(ACME_POLL_PAUSES.pause(0)).timeout(ORDER_TIME);
+pub(super) async fn issue(mut order: Order) -> Result<(String, Zeroizing<String>), AcmeError> {
+    let policy = RetryPolicy::new().initial_delay(ACME_POLL_BACKOFF.delay(0)).timeout(ORDER_TIMEOUT);
     order.poll_ready(&policy).await?;
     let key = Zeroizing::new(order.finalize().await?);
     Ok((order.poll_certificate(&policy).await?, key))

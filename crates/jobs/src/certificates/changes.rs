@@ -1,28 +1,28 @@
 //! The changes of the keystore that operators cause. Each returns its warnings, once the other members know of it.
 
-use stentor_config::covers;
-use stentor_engine::{Query, Reply, Rows};
-use stentor_entities::State;
+use stentor_config::covers_domain;
+use stentor_engine::{CommandReply, QueryResult, StoreQuery};
+use stentor_entities::DomainState;
 use stentor_entities::keystore::{self, RECORDS};
-use stentor_runtime::Administration;
+use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::prepare_domainpart;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::Keystore;
-use super::keystore::Writes;
-use super::limits::SEALED_AT_ONCE_MAX;
-use super::record::{Certificate, Record, now};
+use super::keystore::KeystoreWrites;
+use super::limits::REENCRYPT_BATCH_MAX;
+use super::record::{KeystoreRecord, StoredCertificate, now};
 use super::report::date;
-use super::schedule::names_of;
-use super::secrets::Sealed;
-use super::table::{Table, unavailable};
+use super::schedule::tls_names;
+use super::secrets::SealedKey;
+use super::table::{KeystoreTable, unavailable};
 use crate::domains::read;
-use crate::{Answer, ControlError};
+use crate::{ControlError, ControlResult};
 
-type Warnings = Answer<Vec<String>>;
+type KeystoreChangeResult = ControlResult<Vec<String>>;
 
 /// The name of the record for a domain or a wildcard.
-pub(super) fn prepared(name: &str) -> Answer<String> {
+pub(super) fn normalize_name(name: &str) -> ControlResult<String> {
     let (star, domain) = name.strip_prefix("*.").map_or(("", name), |domain| ("*.", domain));
     let bad = |_| ControlError::bad_request(format!("{name:?} is no domain"));
     Ok(format!("{star}{}", prepare_domainpart(domain).map_err(bad)?))
@@ -30,45 +30,46 @@ pub(super) fn prepared(name: &str) -> Answer<String> {
 
 impl Keystore {
     /// Stores a chain and its key, both in PEM, for a domain or a wildcard. They replace the stored ones.
-    pub async fn add(&self, name: &str, chain: &[u8], key: &[u8]) -> Warnings {
-        let name = prepared(name)?;
-        self.expect_domain(&name)?;
-        let (certificate, key) = Certificate::read(chain, key, now()).map_err(ControlError::refused)?;
-        check_fit(&certificate, &name)?;
+    pub async fn add(&self, name: &str, chain: &[u8], key: &[u8]) -> KeystoreChangeResult {
+        let name = normalize_name(name)?;
+        self.require_domain(&name)?;
+        let (certificate, key) =
+            StoredCertificate::from_pem(chain, key, now()).map_err(ControlError::refused)?;
+        check_valid_for(&certificate, &name)?;
         let key = self.seal(&self.common_secret().await?, &name, &key)?;
-        let mut warnings = Vec::from_iter(self.lacking_names(&name, &certificate));
+        let mut result = Vec::from_iter(self.missing_names_warning(&name, &certificate));
         if self.ordered_names(&name).is_some() {
-            warnings.push(format!(
+            result.push(format!(
                 "{name} has acme = true, so an order replaces it on {}",
                 date(certificate.renews)
             ));
         }
-        let record = Record::of(certificate, key);
-        self.change(|_| self.expect_domain(&name).map(|()| [(name.clone(), Some(record.clone()))].into()))
+        let record = KeystoreRecord::new(certificate, key);
+        self.update(|_| self.require_domain(&name).map(|()| [(name.clone(), Some(record.clone()))].into()))
             .await?;
-        warnings.extend(self.announce().await);
-        Ok(warnings)
+        result.extend(self.notify_members().await);
+        Ok(result)
     }
 
     /// Deletes a certificate, its key, and the state of its orders.
-    pub async fn remove(&self, name: &str) -> Warnings {
-        let name = prepared(name)?;
-        self.change(|table| match table.get(&name) {
+    pub async fn remove(&self, name: &str) -> KeystoreChangeResult {
+        let name = normalize_name(name)?;
+        self.update(|table| match table.get(&name) {
             Some(_) => Ok([(name.clone(), None)].into()),
             None => Err(ControlError::not_found(format!("no certificate is stored for {name}"))),
         })
         .await?;
         let ordered =
             self.ordered_names(&name).map(|_| format!("{name} has acme = true, so a new one is ordered"));
-        Ok(ordered.into_iter().chain(self.announce().await).collect())
+        Ok(ordered.into_iter().chain(self.notify_members().await).collect())
     }
 
     /// Has a certificate ordered now, whatever the stored one is, and however the last order ended.
-    pub async fn renew(&self, name: &str) -> Warnings {
-        let name = prepared(name)?;
-        self.expect_domain(&name)?;
+    pub async fn renew(&self, name: &str) -> KeystoreChangeResult {
+        let name = normalize_name(name)?;
+        self.require_domain(&name)?;
         let mut limited_until = 0;
-        self.change(|table| {
+        self.update(|table| {
             let why = "it needs acme = true, a directory under [acme] since the last start, and must be open";
             self.ordered_names(&name)
                 .ok_or_else(|| ControlError::refused(format!("{name} gets no orders: {why}")))?;
@@ -81,13 +82,13 @@ impl Keystore {
         .await?;
         let waits = (limited_until > now())
             .then(|| format!("the authority accepts no order before {}", date(limited_until)));
-        Ok(waits.into_iter().chain(self.announce().await).collect())
+        Ok(waits.into_iter().chain(self.notify_members().await).collect())
     }
 
-    fn expect_domain(&self, name: &str) -> Answer<()> {
+    fn require_domain(&self, name: &str) -> ControlResult<()> {
         let hosts = self.administration.hosts();
         match hosts.domains.find(name).map(|served| served.host) {
-            Some(host) if matches!(host.state, State::Removing(_)) => {
+            Some(host) if matches!(host.state, DomainState::Removing(_)) => {
                 Err(ControlError::conflict(format!("{} is being removed", host.domain)))
             }
             Some(host) if *host.domain != *name => Err(ControlError::refused(format!(
@@ -102,32 +103,32 @@ impl Keystore {
     }
 
     /// A warning if a certificate lacks names under which its host is reached.
-    fn lacking_names(&self, domain: &str, certificate: &Certificate) -> Option<String> {
+    fn missing_names_warning(&self, domain: &str, certificate: &StoredCertificate) -> Option<String> {
         let (settings, hosts) = (self.settings(), self.administration.hosts());
-        let mut names = names_of(&settings.config, hosts.domains.host(domain)?.host)?;
-        names.retain(|name| !covers(&certificate.leaf(), name));
+        let mut names = tls_names(&settings.config, hosts.domains.host(domain)?.host)?;
+        names.retain(|name| !covers_domain(&certificate.leaf(), name));
         let names = names.join(", ");
         (!names.is_empty()).then(|| format!("other servers or browsers will not trust it for {names}"))
     }
 
     /// Tells the other members of a change. Returns a warning for each that does not answer.
-    async fn announce(&self) -> impl Iterator<Item = String> {
-        let silent = self.ask_members().await.into_iter().filter(|(_, ids)| ids.is_none());
+    async fn notify_members(&self) -> impl Iterator<Item = String> {
+        let silent = self.sync_members().await.into_iter().filter(|(_, ids)| ids.is_none());
         silent.map(|(name, _)| {
             format!("the member {name} does not answer; it finds the change within a minute")
         })
     }
 
-    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Answer<Sealed> {
-        let failed = || ControlError::fault("could not encrypt the key");
+    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> ControlResult<SealedKey> {
+        let failed = || ControlError::internal("could not encrypt the key");
         self.settings().secrets.seal(id, name, key).ok_or_else(failed)
     }
 
     /// Encrypts all keys with the first secret that all members have.
-    pub(super) async fn encrypt_again(&self) -> Answer<()> {
+    pub(super) async fn reencrypt_keys(&self) -> ControlResult<()> {
         let settings = self.settings();
         let has_other = |id: &str| {
-            self.table().sealed.keys().any(|other| other != id && settings.secrets.contains(other))
+            self.table().keys_per_secret.keys().any(|other| other != id && settings.secrets.contains(other))
         };
         if !settings.secrets.ids().next().is_some_and(has_other) {
             return Ok(());
@@ -138,17 +139,17 @@ impl Keystore {
         }
         let mut after = Some(String::new());
         while let Some(from) = after.clone() {
-            let portion = |table: &Table| {
+            let batch = |table: &KeystoreTable| {
                 let again = table.after(&from).filter_map(|(name, record)| {
                     let key = settings.secrets.open(name, record.key.as_ref().filter(|key| key.by != id)?)?;
                     Some(self.seal(&id, name, &key).map(|key| (name.to_owned(), Some(record.with_key(key)))))
                 });
-                let writes: Writes = again.take(SEALED_AT_ONCE_MAX).collect::<Result<_, _>>()?;
+                let writes: KeystoreWrites = again.take(REENCRYPT_BATCH_MAX).collect::<Result<_, _>>()?;
                 after = writes.keys().next_back().cloned();
                 Ok(writes)
             };
-            self.change(portion).await?;
-            self.ask_members().await;
+            self.update(batch).await?;
+            self.sync_members().await;
         }
         if !has_other(&id) {
             tracing::info!(id, "encrypted all stored keys with the new secret");
@@ -158,9 +159,9 @@ impl Keystore {
 }
 
 /// Refuses a certificate that clients would refuse for this domain, or for the domains of this wildcard.
-fn check_fit(certificate: &Certificate, name: &str) -> Answer<()> {
+fn check_valid_for(certificate: &StoredCertificate, name: &str) -> ControlResult<()> {
     let leaf = certificate.leaf();
-    if !covers(&leaf, &name.replacen('*', "any-one-label", 1)) {
+    if !covers_domain(&leaf, &name.replacen('*', "any-one-label", 1)) {
         return Err(ControlError::refused(format!(
             "the certificate is not for {name}, but for: {}",
             certificate.names.join(", ")
@@ -177,10 +178,12 @@ fn check_fit(certificate: &Certificate, name: &str) -> Answer<()> {
 
 /// Deletes the record of a domain that is being removed. False if it may be left. Each member reads the keystore when
 /// it learns of the removal's end.
-pub(crate) async fn erase(administration: &Administration, domain: &str) -> Answer<bool> {
-    let queries = vec![Query::Tail, Query::Record { collection: RECORDS, key: domain.into() }];
-    let rows = read(administration.store(), keystore::key(), queries).await?;
-    let [Rows::Tail(position), Rows::Record(record)] = &rows[..] else { return Err(unavailable()) };
+pub(crate) async fn erase(runtime_handle: &RuntimeHandle, domain: &str) -> ControlResult<bool> {
+    let queries = vec![StoreQuery::Tail, StoreQuery::Record { collection: RECORDS, key: domain.into() }];
+    let query_result = read(runtime_handle.store(), keystore::key(), queries).await?;
+    let [QueryResult::Tail(position), QueryResult::Record(record)] = &query_result[..] else {
+        return Err(unavailable());
+    };
     let command = keystore::command(*position, &[(domain.to_owned(), None)].into());
-    Ok(record.is_none() || administration.ask(keystore::key(), command).await == Some(Reply::Done))
+    Ok(record.is_none() || runtime_handle.request(keystore::key(), command).await == Some(CommandReply::Done))
 }

@@ -12,18 +12,18 @@ use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use stentor_config::AcmeConfig;
 use stentor_outbound::{Request, Response, StatusCode};
 
-use super::limits::{ACME_ANSWER_BYTES_MAX, ORDER_TIME, RETRY_AFTER_MAX};
+use super::limits::{ACME_RESPONSE_BYTES_MAX, ORDER_TIMEOUT, RETRY_AFTER_MAX};
 use super::record::now;
 
 /// The connections to an authority. Its copies share them.
 #[derive(Clone)]
-pub(super) struct Https {
+pub(super) struct AcmeHttpClient {
     client: stentor_outbound::HttpClient,
     /// The time that a refusal has named. Zero if there was none.
     limited_until: Arc<AtomicU64>,
 }
 
-impl Https {
+impl AcmeHttpClient {
     pub(super) fn new(config: &AcmeConfig) -> Result<Self, String> {
         let client = stentor_outbound::HttpClient::new(config.authority.as_deref())?;
         Ok(Self { client, limited_until: Arc::default() })
@@ -35,7 +35,7 @@ impl Https {
     }
 }
 
-impl HttpClient for Https {
+impl HttpClient for AcmeHttpClient {
     fn request(
         &self,
         request: Request<BodyWrapper<Bytes>>,
@@ -49,22 +49,23 @@ impl HttpClient for Https {
             let (head, body) = request.into_parts();
             let Ok(body) = body.collect().await;
             let request = Request::from_parts(head, body.to_bytes());
-            let answer = client.call(request, ORDER_TIME, ACME_ANSWER_BYTES_MAX).await;
-            let answer = answer.map_err(|error| Error::Other(error.into()))?;
-            limited_until.fetch_max(limit_in(&answer, now()).unwrap_or_default(), Ordering::Relaxed);
-            Ok(answer.map(Full::new).into())
+            let response = client.call(request, ORDER_TIMEOUT, ACME_RESPONSE_BYTES_MAX).await;
+            let response = response.map_err(|error| Error::Other(error.into()))?;
+            limited_until
+                .fetch_max(retry_after_deadline(&response, now()).unwrap_or_default(), Ordering::Relaxed);
+            Ok(response.map(Full::new).into())
         })
     }
 }
 
 /// The time until which an answer refuses further requests.
-fn limit_in<B>(answer: &Response<B>, now: u64) -> Option<u64> {
-    let unnamed = match answer.status() {
+fn retry_after_deadline<B>(response: &Response<B>, now: u64) -> Option<u64> {
+    let unnamed = match response.status() {
         StatusCode::TOO_MANY_REQUESTS => 3_600,
         StatusCode::SERVICE_UNAVAILABLE => 60,
         _ => return None,
     };
-    let named = stentor_outbound::retry_after(answer, UNIX_EPOCH + Duration::from_secs(now));
+    let named = stentor_outbound::retry_after(response, UNIX_EPOCH + Duration::from_secs(now));
     Some(now + named.map_or(unnamed, |named| named.as_secs()).min(RETRY_AFTER_MAX))
 }
 
@@ -83,8 +84,8 @@ mod tests {
             (503, "", Some(1_060)),
             (200, "120", None),
         ] {
-            let answer = Response::builder().status(status).header(RETRY_AFTER, header).body(()).unwrap();
-            assert_eq!(limit_in(&answer, 1_000), expected, "{status} {header}");
+            let response = Response::builder().status(status).header(RETRY_AFTER, header).body(()).unwrap();
+            assert_eq!(retry_after_deadline(&response, 1_000), expected, "{status} {header}");
         }
     }
 }

@@ -9,25 +9,25 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustls::sign::CertifiedKey;
 use stentor_config::{Config, read_gossip_keys};
-use stentor_engine::{LogId, Reply};
+use stentor_engine::{CommandReply, LogId};
 use stentor_entities::keystore;
-use stentor_runtime::Administration;
+use stentor_runtime::RuntimeHandle;
 use tokio::sync::{Mutex, broadcast};
 use tokio::time::{Instant, sleep};
 
 use super::limits::CHANGED_NAMES_MAX;
-use super::record::Record;
-use super::secrets::Secrets;
-use super::table::{Entry, News, Table, news};
-use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE};
-use crate::members::Question;
-use crate::{Answer, ControlError};
+use super::record::KeystoreRecord;
+use super::secrets::KeystoreSecrets;
+use super::table::{KeystoreEntry, KeystoreTable, KeystoreUpdate, news};
+use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY};
+use crate::members::MemberAdminRequest;
+use crate::{ControlError, ControlResult};
 
 /// This member's copy of the stored certificates, and the way to change them.
 pub struct Keystore {
-    pub(super) administration: Administration,
-    table: RwLock<Table>,
-    settings: RwLock<Arc<Settings>>,
+    pub(super) administration: RuntimeHandle,
+    table: RwLock<KeystoreTable>,
+    settings: RwLock<Arc<KeystoreSettings>>,
     /// When the last successful reading of the log began. Readers take turns.
     read_at: Mutex<Instant>,
     /// Tells the worker the name of each record that changes. `None` stands for all records, or for the settings.
@@ -35,28 +35,29 @@ pub struct Keystore {
 }
 
 /// A configuration, with the secrets in its file.
-pub struct Settings {
+pub struct KeystoreSettings {
     pub(super) config: Config,
-    pub(super) secrets: Secrets,
+    pub(super) secrets: KeystoreSecrets,
 }
 
 /// The new state of each record that changes. `None` deletes it.
-pub(super) type Writes = BTreeMap<String, Option<Record>>;
+pub(super) type KeystoreWrites = BTreeMap<String, Option<KeystoreRecord>>;
 
-impl Settings {
+impl KeystoreSettings {
     /// Reads the secrets, and checks that they can decrypt all keys of the table.
     ///
     /// # Errors
     /// They cannot. The text says what to do.
-    pub fn new(config: &Config, table: &Table) -> Result<Self, String> {
+    pub fn new(config: &Config, table: &KeystoreTable) -> Result<Self, String> {
         let secrets = match &config.tls.secret_file {
-            Some(path) => {
-                Secrets::new(&read_gossip_keys(path).map_err(|why| format!("{} {why}", path.display()))?)
-            }
-            None => Secrets::default(),
+            Some(path) => KeystoreSecrets::new(
+                &read_gossip_keys(path).map_err(|why| format!("{} {why}", path.display()))?,
+            ),
+            None => KeystoreSecrets::default(),
         };
         let settings = Self { config: config.clone(), secrets };
-        let Some((id, count)) = table.sealed.iter().find(|(id, _)| settings.lacks(id)) else {
+        let Some((id, count)) = table.keys_per_secret.iter().find(|(id, _)| settings.is_secret_missing(id))
+        else {
             return Ok(settings);
         };
         let lack = match &config.tls.secret_file {
@@ -70,16 +71,16 @@ impl Settings {
     }
 
     /// True if the file does not have this secret, and the operator has not given it up.
-    fn lacks(&self, id: &str) -> bool {
+    fn is_secret_missing(&self, id: &str) -> bool {
         !self.secrets.contains(id) && !self.config.tls.lost_secrets.iter().any(|lost| lost == id)
     }
 }
 
 impl Keystore {
     /// For a table that was read at the start.
-    pub fn new(administration: Administration, table: Table, settings: Settings) -> Arc<Self> {
+    pub fn new(runtime_handle: RuntimeHandle, table: KeystoreTable, settings: KeystoreSettings) -> Arc<Self> {
         Arc::new(Self {
-            administration,
+            administration: runtime_handle,
             table: RwLock::new(table),
             settings: RwLock::new(Arc::new(settings)),
             read_at: Mutex::new(Instant::now()),
@@ -88,46 +89,47 @@ impl Keystore {
     }
 
     /// This member's copy of the records. Changes wait while it is held.
-    pub fn table(&self) -> RwLockReadGuard<'_, Table> {
+    pub fn table(&self) -> RwLockReadGuard<'_, KeystoreTable> {
         self.table.read()
     }
 
-    pub(super) fn settings(&self) -> Arc<Settings> {
+    pub(super) fn settings(&self) -> Arc<KeystoreSettings> {
         Arc::clone(&self.settings.read())
     }
 
     /// Applies a reloaded configuration.
-    pub fn reconfigure(&self, settings: Settings) {
+    pub fn reconfigure(&self, settings: KeystoreSettings) {
         *self.settings.write() = Arc::new(settings);
     }
 
     /// Makes the worker look at all domains, once the table of domains has the hosts of a reload.
-    pub fn look_again(&self) {
+    pub fn request_rescan(&self) {
         // Without a worker, nobody needs to know.
         let _ = self.changed.send(None);
     }
 
     /// The stored certificate of a host.
-    pub fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        let (name, entry) = self.entry_of(host)?;
-        entry.certified(&name, &self.settings().secrets)
+    pub fn certificate_for(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let (name, entry) = self.entry_for(host)?;
+        entry.certified_key(&name, &self.settings().secrets)
     }
 
     /// True if a host shows a stored certificate. No key is decrypted for this.
     pub fn has_certificate(&self, host: &str) -> bool {
-        self.entry_of(host).is_some()
+        self.entry_for(host).is_some()
     }
 
     /// The record with a host's certificate: its own, or for a stored domain that of its wildcard.
-    pub(super) fn entry_of(&self, host: &str) -> Option<(String, Arc<Entry>)> {
+    pub(super) fn entry_for(&self, host: &str) -> Option<(String, Arc<KeystoreEntry>)> {
         let table = self.table();
         if table.expiries.is_empty() {
             return None;
         }
         let settings = self.settings();
         let find = |name: String| {
-            let entry =
-                table.entry(&name).filter(|entry| entry.record.readable(&settings.secrets).is_some())?;
+            let entry = table
+                .entry(&name)
+                .filter(|entry| entry.record.usable_certificate(&settings.secrets).is_some())?;
             Some((name, Arc::clone(entry)))
         };
         find(host.to_owned()).or_else(|| {
@@ -137,15 +139,15 @@ impl Keystore {
     }
 
     /// The key authorization for a token, if an order waits for its challenge. An unknown one may be in the store.
-    pub async fn authorization(&self, token: &str) -> Option<String> {
-        if self.table().authorization(token).is_none() {
+    pub async fn key_authorization(&self, token: &str) -> Option<String> {
+        if self.table().key_authorization(token).is_none() {
             self.catch_up().await.ok()?;
         }
-        self.table().authorization(token)
+        self.table().key_authorization(token)
     }
 
     /// Applies all changes that the store has now. Callers that wait for their turn share the next reading.
-    pub(super) async fn catch_up(&self) -> Answer<()> {
+    pub(super) async fn catch_up(&self) -> ControlResult<()> {
         let asked = Instant::now();
         let mut read_at = self.read_at.lock().await;
         if *read_at > asked {
@@ -155,11 +157,11 @@ impl Keystore {
         loop {
             let position = self.table().position;
             match news(store, position).await? {
-                Some(News::Changes(position, records)) => self.apply(position, records),
-                Some(News::Gap) => {
-                    let all = Table::read(store).await?;
+                Some(KeystoreUpdate::Changes(position, records)) => self.apply(position, records),
+                Some(KeystoreUpdate::Gap) => {
+                    let all = KeystoreTable::read(store).await?;
                     *self.table.write() = all;
-                    self.look_again();
+                    self.request_rescan();
                 }
                 None => break,
             }
@@ -168,13 +170,15 @@ impl Keystore {
         Ok(())
     }
 
-    fn apply(&self, position: LogId, records: Writes) {
+    fn apply(&self, position: LogId, records: KeystoreWrites) {
         let settings = self.settings();
         let mut table = self.table.write();
         table.position = position;
         for (name, record) in records {
             let id = record.as_ref().and_then(|record| Some(record.key.as_ref()?.by.as_str()));
-            if let Some(id) = id.filter(|id| settings.lacks(id) && !table.sealed.contains_key(*id)) {
+            if let Some(id) =
+                id.filter(|id| settings.is_secret_missing(id) && !table.keys_per_secret.contains_key(*id))
+            {
                 tracing::error!(
                     id,
                     "this member lacks the secret of a stored key; add it to tls.secret_file, and reload"
@@ -186,9 +190,12 @@ impl Keystore {
     }
 
     /// Stores what `plan` makes of the current table. It is called again if another change comes first.
-    pub(super) async fn change(&self, mut plan: impl FnMut(&Table) -> Answer<Writes>) -> Answer<()> {
-        let end = Instant::now() + DOMAIN_CHANGE_TIME;
-        let mut sent: Option<(LogId, Writes)> = None;
+    pub(super) async fn update(
+        &self,
+        mut plan: impl FnMut(&KeystoreTable) -> ControlResult<KeystoreWrites>,
+    ) -> ControlResult<()> {
+        let end = Instant::now() + DOMAIN_CHANGE_TIMEOUT;
+        let mut sent: Option<(LogId, KeystoreWrites)> = None;
         while Instant::now() < end {
             self.catch_up().await?;
             let command = {
@@ -205,16 +212,16 @@ impl Keystore {
                 if writes.is_empty() {
                     return Ok(());
                 }
-                let encode = |record: &Record| serde_json::to_string(record).unwrap_or_default();
+                let encode = |record: &KeystoreRecord| serde_json::to_string(record).unwrap_or_default();
                 let encoded =
                     writes.iter().map(|(name, it)| (name.clone(), it.as_ref().map(encode))).collect();
                 sent = Some((table.position, writes));
                 keystore::command(table.position, &encoded)
             };
-            match self.administration.ask(keystore::key(), command).await {
-                Some(Reply::Done) => return self.catch_up().await,
-                Some(Reply::Exists) => {}
-                _ => sleep(DOMAIN_RETRY_PAUSE).await,
+            match self.administration.request(keystore::key(), command).await {
+                Some(CommandReply::Done) => return self.catch_up().await,
+                Some(CommandReply::Exists) => {}
+                _ => sleep(DOMAIN_RETRY_DELAY).await,
             }
         }
         let message =
@@ -224,13 +231,17 @@ impl Keystore {
 
     /// Makes the other members apply the changes that the store has now. Returns the name of each, and the ids of its
     /// secrets. Those are `None` if it does not answer.
-    pub(super) async fn ask_members(&self) -> Vec<(Box<str>, Option<Vec<String>>)> {
-        let answers = self.administration.ask_members(Question::Certificates.encode()).await.into_iter();
+    pub(super) async fn sync_members(&self) -> Vec<(Box<str>, Option<Vec<String>>)> {
+        let answers = self
+            .administration
+            .request_all_members(MemberAdminRequest::Certificates.encode())
+            .await
+            .into_iter();
         answers.map(|(name, answer)| (name, answer.and_then(|it| serde_json::from_slice(&it).ok()))).collect()
     }
 
     /// Answers that question of another member. The answer is empty if the store failed.
-    pub(crate) async fn answer_member(&self) -> Bytes {
+    pub(crate) async fn handle_sync_request(&self) -> Bytes {
         if self.catch_up().await.is_err() {
             return Bytes::new();
         }
@@ -239,14 +250,14 @@ impl Keystore {
 
     /// The id of the secret for new keys: the first one that all members have. If a member does not answer, it must
     /// be in use already. A member that starts checks its secrets by itself.
-    pub(super) async fn common_secret(&self) -> Answer<String> {
-        let (members, settings) = (self.ask_members().await, self.settings());
+    pub(super) async fn common_secret(&self) -> ControlResult<String> {
+        let (members, settings) = (self.sync_members().await, self.settings());
         let table = self.table();
         let obstacle = |id: &str| {
             members.iter().find_map(|(name, ids)| match ids {
                 Some(ids) if ids.iter().any(|theirs| theirs == id) => None,
                 Some(_) => Some(format!("the member {name} lacks the secret {id} in its tls.secret_file")),
-                None if table.sealed.contains_key(id) => None,
+                None if table.keys_per_secret.contains_key(id) => None,
                 None => Some(format!("the member {name} does not answer, and may lack the secret {id}")),
             })
         };

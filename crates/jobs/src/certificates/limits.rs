@@ -8,34 +8,34 @@ use stentor_engine::Backoff;
 pub(crate) const CHAIN_BYTES_MAX: usize = 24 << 10;
 
 /// Records of the keystore, or changes of it, that are read at once.
-pub(crate) const KEYSTORE_PAGE: u32 = 128;
+pub(crate) const KEYSTORE_PAGE_SIZE: u32 = 128;
 
 /// The time between two readings of the keystore's log, for a change of which a member was not told.
-pub(crate) const KEYSTORE_POLL: Duration = Duration::from_secs(60);
+pub(crate) const KEYSTORE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Keys that one change encrypts with a new secret. The change is a stanza, and may go to another member.
-pub(crate) const SEALED_AT_ONCE_MAX: usize = 8;
+pub(crate) const REENCRYPT_BATCH_MAX: usize = 8;
 
 /// Changed domains or certificates that wait for the worker. After more, it looks at all domains again.
 pub(crate) const CHANGED_NAMES_MAX: usize = 1_024;
 
 /// Entries in a page of `certificate list`. Each can have several reasons of the authority.
-pub(crate) const CERTIFICATES_PAGE: usize = 100;
+pub(crate) const CERTIFICATES_PAGE_SIZE: usize = 100;
 
 /// Stored certificates of which the log warns each day. The others expire later.
 pub(crate) const CERTIFICATE_WARNINGS_MAX: usize = 100;
 
 /// The time between two checks whether this member is in charge of orders, and whether one is due. They read no store.
-pub(crate) const ORDER_CHECK: Duration = Duration::from_secs(1);
+pub(crate) const ORDER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time limit for an order. An authority tries to reach a name for up to a minute.
-pub(crate) const ORDER_TIME: Duration = Duration::from_secs(300);
+pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Seconds after the first, the second and later failures of a domain's orders. Let's Encrypt allows five in an hour.
-pub(crate) const ORDER_PAUSES: [u64; 5] = [60, 600, 6_000, 6 * 3_600, 24 * 3_600];
+pub(crate) const ORDER_RETRY_DELAYS: [u64; 5] = [60, 600, 6_000, 6 * 3_600, 24 * 3_600];
 
 /// Longer pauses shrink to these seconds, as the end of the certificate comes near.
-pub(crate) const ORDER_PAUSE_SHORTEST_LATE: u64 = 1_800;
+pub(crate) const ORDER_RETRY_DELAY_NEAR_EXPIRY: u64 = 1_800;
 
 /// Attempts that are repeated at once if they were interrupted. Later ones count as failures.
 pub(crate) const ORDERS_RESUMED_MAX: u32 = 3;
@@ -44,22 +44,22 @@ pub(crate) const ORDERS_RESUMED_MAX: u32 = 3;
 pub(crate) const NAME_ATTEMPTS: u32 = 3;
 
 /// Seconds after an order at which the names are tried again that the authority has refused.
-pub(crate) const MISSING_NAME_PAUSES: [u64; 3] = [3_600, 24 * 3_600, 7 * 24 * 3_600];
+pub(crate) const MISSING_NAME_RETRY_DELAYS: [u64; 3] = [3_600, 24 * 3_600, 7 * 24 * 3_600];
 
 /// Seconds that a domain waits at most if the authority asks for that. The limits of Let's Encrypt last for a week.
 pub(crate) const RETRY_AFTER_MAX: u64 = 7 * 24 * 3_600;
 
 /// The same for the other domains, if the limit is not one of a name.
-pub(crate) const AUTHORITY_PAUSE_MAX: u64 = 900;
+pub(crate) const CA_PAUSE_MAX: u64 = 900;
 
 /// Names whose limits are remembered. Below further ones, each domain learns of the limit by its own order.
 pub(crate) const PAUSED_NAMES_MAX: usize = 100;
 
 /// The pauses between questions for the state of an order.
-pub(crate) const ACME_POLL_PAUSES: Backoff = Backoff::from_millis(250, 4_000);
+pub(crate) const ACME_POLL_BACKOFF: Backoff = Backoff::from_millis(250, 4_000);
 
 /// Bytes of an authority's answer. The largest is a chain of certificates.
-pub(crate) const ACME_ANSWER_BYTES_MAX: usize = 1 << 20;
+pub(crate) const ACME_RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Characters of an authority's reason that are stored.
 pub(crate) const ACME_REASON_CHARS_MAX: usize = 500;

@@ -20,7 +20,7 @@ mod table;
 mod worker;
 
 pub(crate) use changes::erase;
-pub use keystore::{Keystore, Settings};
+pub use keystore::{Keystore, KeystoreSettings};
 pub(crate) use limits::CHANGED_NAMES_MAX;
-pub use report::{CertificateEntry, Counts};
-pub use table::Table;
+pub use report::{CertificateEntry, KeystoreStats};
+pub use table::KeystoreTable;

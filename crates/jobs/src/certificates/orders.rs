@@ -7,19 +7,19 @@ use tokio::time::{Instant, sleep, timeout};
 use zeroize::Zeroizing;
 
 use super::Keystore;
-use super::acme::{self, Failure, Refused};
-use super::https::Https;
-use super::keystore::Writes;
-use super::limits::{MISSING_NAME_PAUSES, NAME_ATTEMPTS, ORDER_TIME};
-use super::record::{Certificate, Order, Record, authority_name, now};
+use super::acme::{self, AcmeError, RejectedNames};
+use super::https::AcmeHttpClient;
+use super::keystore::KeystoreWrites;
+use super::limits::{MISSING_NAME_RETRY_DELAYS, NAME_ATTEMPTS, ORDER_TIMEOUT};
+use super::record::{AcmeOrderState, KeystoreRecord, StoredCertificate, ca_record_name, now};
 use super::report::date;
-use super::schedule::{Need, retry_time};
-use super::table::Table;
-use crate::limits::DOMAIN_WORK_PAUSE;
-use crate::{Answer, ControlError, ControlErrorKind};
+use super::schedule::{OrderReason, retry_time};
+use super::table::KeystoreTable;
+use crate::limits::DOMAIN_WORK_DELAY;
+use crate::{ControlError, ControlErrorKind, ControlResult};
 
 /// One order of a domain's certificate, from its claim to its stored result.
-pub(super) struct Attempt<'a> {
+pub(super) struct OrderAttempt<'a> {
     keystore: &'a Keystore,
     config: &'a AcmeConfig,
     directory: &'a str,
@@ -28,13 +28,13 @@ pub(super) struct Attempt<'a> {
 }
 
 /// The result of an attempt that has not failed.
-struct Outcome {
+struct OrderOutcome {
     /// The new certificate and its key. `None` if it would only repeat the stored one.
-    issued: Option<Record>,
-    missing: Refused,
+    issued: Option<KeystoreRecord>,
+    missing: RejectedNames,
 }
 
-impl<'a> Attempt<'a> {
+impl<'a> OrderAttempt<'a> {
     pub(super) fn new(keystore: &'a Keystore, config: &'a AcmeConfig, domain: &'a str) -> Option<Self> {
         Some(Self {
             keystore,
@@ -50,42 +50,46 @@ impl<'a> Attempt<'a> {
     ///
     /// # Errors
     /// The store did not take a change.
-    pub(super) async fn run(&self, need: Need, interrupted: impl Future<Output = ()>) -> Answer<()> {
+    pub(super) async fn run(
+        &self,
+        order_reason: OrderReason,
+        interrupted: impl Future<Output = ()>,
+    ) -> ControlResult<()> {
         let Some(names) = self.claim().await? else { return Ok(()) };
         tracing::info!(domain = self.domain, names = names.join(", "), "ordering a certificate");
-        let (result, limited_until) = match Https::new(self.config) {
-            Ok(https) => tokio::select! {
-                result = timeout(ORDER_TIME, self.order(&https, names, need)) => {
-                    let late = || format!("the order took more than {} seconds", ORDER_TIME.as_secs()).into();
-                    (result.unwrap_or_else(|_| Err(late())), https.limited_until())
+        let (result, limited_until) = match AcmeHttpClient::new(self.config) {
+            Ok(client) => tokio::select! {
+                result = timeout(ORDER_TIMEOUT, self.order(&client, names, order_reason)) => {
+                    let late = || format!("the order took more than {} seconds", ORDER_TIMEOUT.as_secs()).into();
+                    (result.unwrap_or_else(|_| Err(late())), client.limited_until())
                 }
                 () = interrupted => return Ok(()),
             },
             Err(why) => (Err(why.into()), None),
         };
         // Authorities issue only a few certificates with the same names. So this one waits for a failover of the store.
-        let end = Instant::now() + ORDER_TIME;
+        let end = Instant::now() + ORDER_TIMEOUT;
         loop {
-            let finish = |table: &Table| match &result {
-                Ok(outcome) => self.succeed(table, outcome),
-                Err(failure) => self.fail(table, failure, limited_until),
+            let finish = |table: &KeystoreTable| match &result {
+                Ok(outcome) => self.success_writes(table, outcome),
+                Err(failure) => self.failure_writes(table, failure, limited_until),
             };
-            match self.keystore.change(finish).await {
+            match self.keystore.update(finish).await {
                 Ok(()) => break,
                 Err(error) if error.kind == ControlErrorKind::Conflict => return Ok(()),
                 Err(error) if Instant::now() >= end => return Err(error),
-                Err(_) => sleep(DOMAIN_WORK_PAUSE).await,
+                Err(_) => sleep(DOMAIN_WORK_DELAY).await,
             }
         }
-        self.keystore.ask_members().await;
+        self.keystore.sync_members().await;
         self.log(&result);
         Ok(())
     }
 
-    fn log(&self, result: &Result<Outcome, Failure>) {
+    fn log(&self, result: &Result<OrderOutcome, AcmeError>) {
         let domain = self.domain;
         match result {
-            Ok(Outcome { issued, missing }) => {
+            Ok(OrderOutcome { issued, missing }) => {
                 if let Some(certificate) = issued.as_ref().and_then(|record| record.certificate.as_ref()) {
                     tracing::info!(domain, expires = date(certificate.expires), "stored a new certificate");
                 }
@@ -98,108 +102,122 @@ impl<'a> Attempt<'a> {
                     );
                 }
             }
-            Err(failure) => {
-                let next = self.keystore.needs(domain).into_iter().map(|(_, at)| at).min().map(date);
-                tracing::warn!(domain, error = failure.text, next, "could not get a certificate");
+            Err(acme_error) => {
+                let next = self.keystore.due_orders(domain).into_iter().map(|(_, at)| at).min().map(date);
+                tracing::warn!(domain, error = acme_error.text, next, "could not get a certificate");
             }
         }
     }
 
     /// Stores the attempt, if it is still due. Returns the names to order.
-    async fn claim(&self) -> Answer<Option<Vec<String>>> {
+    async fn claim(&self) -> ControlResult<Option<Vec<String>>> {
         self.keystore.catch_up().await?;
         let seen = self.keystore.table().get(self.domain).cloned();
-        let is_due = self.keystore.needs(self.domain).iter().any(|(_, at)| *at <= now());
+        let is_due = self.keystore.due_orders(self.domain).iter().any(|(_, at)| *at <= now());
         let mut names = None;
         self.keystore
-            .change(|table| {
+            .update(|table| {
                 let is_unchanged = table.get(self.domain) == seen.as_ref();
                 names = self.keystore.ordered_names(self.domain).filter(|_| is_due && is_unchanged);
                 if names.is_none() {
-                    return Ok(Writes::new());
+                    return Ok(KeystoreWrites::new());
                 }
                 let mut record = seen.clone().unwrap_or_default();
                 let (order, expires) = (&mut record.order, record.certificate.as_ref().map(|it| it.expires));
                 (order.claim, order.attempts) = (Some(self.claim), order.attempts.saturating_add(1));
                 order.retries = retry_time(order.attempts, expires, now());
                 // An attempt counts even if it reaches no authority. Otherwise all domains would fail at once.
-                Ok([(self.domain.to_owned(), Some(record)), self.authority(table, |it| self.book(it))].into())
+                Ok([
+                    (self.domain.to_owned(), Some(record)),
+                    self.updated_ca_record(table, |it| self.count_order(it)),
+                ]
+                .into())
             })
             .await?;
         Ok(names)
     }
 
     /// A copy of the domain's record, if this attempt still has the claim.
-    fn claimed(&self, table: &Table) -> Answer<Record> {
+    fn claimed_record(&self, table: &KeystoreTable) -> ControlResult<KeystoreRecord> {
         let record = table.get(self.domain).filter(|record| record.order.claim == Some(self.claim));
         record.cloned().ok_or_else(|| ControlError::conflict("the order was replaced"))
     }
 
     /// The authority's record, after this change.
-    fn authority(&self, table: &Table, change: impl FnOnce(&mut Record)) -> (String, Option<Record>) {
-        let name = authority_name(self.directory);
+    fn updated_ca_record(
+        &self,
+        table: &KeystoreTable,
+        change: impl FnOnce(&mut KeystoreRecord),
+    ) -> (String, Option<KeystoreRecord>) {
+        let name = ca_record_name(self.directory);
         let mut record = table.get(&name).cloned().unwrap_or_default();
         change(&mut record);
         (name, Some(record))
     }
 
-    fn book(&self, record: &mut Record) {
-        record.authority.book(self.config.orders_per_hour_max, now());
+    fn count_order(&self, record: &mut KeystoreRecord) {
+        record.authority.count_order(self.config.orders_per_hour_max, now());
     }
 
-    async fn change_authority(&self, change: impl Fn(&mut Record)) -> Answer<()> {
-        self.keystore.change(|table| Ok([self.authority(table, &change)].into())).await
+    async fn update_ca_record(&self, change: impl Fn(&mut KeystoreRecord)) -> ControlResult<()> {
+        self.keystore.update(|table| Ok([self.updated_ca_record(table, &change)].into())).await
     }
 
     /// Orders the names. If the authority refuses others than the domain itself, it orders the rest.
-    async fn order(&self, https: &Https, mut names: Vec<String>, need: Need) -> Result<Outcome, Failure> {
+    async fn order(
+        &self,
+        client: &AcmeHttpClient,
+        mut names: Vec<String>,
+        order_reason: OrderReason,
+    ) -> Result<OrderOutcome, AcmeError> {
         let id = self.keystore.common_secret().await?;
-        let account = self.account(https, &id).await?;
-        let before = self.claimed(&self.keystore.table())?;
-        let old = before.readable(&self.keystore.settings().secrets);
+        let account = self.account(client, &id).await?;
+        let before = self.claimed_record(&self.keystore.table())?;
+        let old = before.usable_certificate(&self.keystore.settings().secrets);
         let has = |name: &String| old.is_some_and(|old| old.names.contains(name));
         // A name that fails for a moment must not drop out of a certificate that is good for another day.
-        let can_wait = need != Need::Asked
+        let can_wait = order_reason != OrderReason::Requested
             && before.order.attempts <= NAME_ATTEMPTS
             && old.is_some_and(|old| old.expires > now() + 24 * 3_600);
-        let mut missing = Refused::new();
+        let mut missing = RejectedNames::new();
         let order = loop {
-            if need == Need::Names && names.iter().all(has) {
-                return Ok(Outcome { issued: None, missing });
+            if order_reason == OrderReason::MissingNames && names.iter().all(has) {
+                return Ok(OrderOutcome { issued: None, missing });
             }
             if !missing.is_empty() {
-                self.change_authority(|record| self.book(record)).await?;
+                self.update_ca_record(|record| self.count_order(record)).await?;
             }
-            let refused = match acme::authorize(&account, &names, |open| self.publish(open)).await? {
-                Ok(order) => break order,
-                Err(refused) => refused,
-            };
+            let rejected_names =
+                match acme::authorize(&account, &names, |open| self.publish_challenges(open)).await? {
+                    Ok(order) => break order,
+                    Err(rejected_names) => rejected_names,
+                };
             let is_needed =
                 |name: &String| names.first() == Some(name) || !names.contains(name) || has(name) && can_wait;
-            if let Some((name, why)) = refused.iter().find(|(name, _)| is_needed(name)) {
+            if let Some((name, why)) = rejected_names.iter().find(|(name, _)| is_needed(name)) {
                 return Err(format!("{name}: {why}").into());
             }
-            names.retain(|name| !refused.contains_key(name));
-            missing.extend(refused);
+            names.retain(|name| !rejected_names.contains_key(name));
+            missing.extend(rejected_names);
         };
         let (chain, key) = acme::issue(order).await?;
-        let (mut certificate, key) = Certificate::read(chain.as_bytes(), key.as_bytes(), now())?;
+        let (mut certificate, key) = StoredCertificate::from_pem(chain.as_bytes(), key.as_bytes(), now())?;
         // Otherwise the certificate would count as outdated, and be ordered again at once.
         let lacking = names.iter().filter(|name| !certificate.names.contains(name));
         missing.extend(lacking.map(|name| (name.clone(), "the authority left it out".to_owned())));
         certificate.directory = Some(self.directory.to_owned());
         let key = self.keystore.seal(&id, self.domain, &key)?;
-        Ok(Outcome { issued: Some(Record::of(certificate, key)), missing })
+        Ok(OrderOutcome { issued: Some(KeystoreRecord::new(certificate, key)), missing })
     }
 
     /// The stored account, or else a new one.
-    async fn account(&self, https: &Https, id: &str) -> Result<Account, Failure> {
+    async fn account(&self, client: &AcmeHttpClient, id: &str) -> Result<Account, AcmeError> {
         // `instant-acme` panics at a URL that it cannot parse.
         self.directory
             .parse::<stentor_outbound::Uri>()
             .map_err(|why| format!("acme.directory is no URL: {why}"))?;
         let (name, builder) =
-            (authority_name(self.directory), Account::builder_with_http(Box::new(https.clone())));
+            (ca_record_name(self.directory), Account::builder_with_http(Box::new(client.clone())));
         let stored = self.keystore.table().get(&name).cloned().unwrap_or_default();
         let opened = stored.key.as_ref().and_then(|key| self.keystore.settings().secrets.open(&name, key));
         let credentials = opened.and_then(|json| serde_json::from_slice::<AccountCredentials>(&json).ok());
@@ -208,7 +226,7 @@ impl<'a> Attempt<'a> {
             let account = builder.from_credentials(credentials).await?;
             if stored.authority.contact != contact {
                 account.update_contacts(&contact).await?;
-                self.change_authority(|record| record.authority.contact.clone_from(&self.config.contact))
+                self.update_ca_record(|record| record.authority.contact.clone_from(&self.config.contact))
                     .await?;
             }
             return Ok(account);
@@ -218,7 +236,7 @@ impl<'a> Attempt<'a> {
         let (account, credentials) = builder.create(&new, self.directory.to_owned(), None).await?;
         let json = Zeroizing::new(serde_json::to_vec(&credentials).map_err(|error| error.to_string())?);
         let key = self.keystore.seal(id, &name, &json)?;
-        self.change_authority(|record| {
+        self.update_ca_record(|record| {
             record.key = Some(key.clone());
             record.authority.contact.clone_from(&self.config.contact);
         })
@@ -228,43 +246,52 @@ impl<'a> Attempt<'a> {
     }
 
     /// Stores the challenges. A member reads the store when the authority asks it for one that it does not know.
-    async fn publish(&self, challenges: Vec<String>) -> Answer<()> {
-        let plan = |table: &Table| {
-            let mut record = self.claimed(table)?;
+    async fn publish_challenges(&self, challenges: Vec<String>) -> ControlResult<()> {
+        let plan = |table: &KeystoreTable| {
+            let mut record = self.claimed_record(table)?;
             record.order.challenges.clone_from(&challenges);
             Ok([(self.domain.to_owned(), Some(record))].into())
         };
-        self.keystore.change(plan).await
+        self.keystore.update(plan).await
     }
 
-    fn succeed(&self, table: &Table, Outcome { issued, missing }: &Outcome) -> Answer<Writes> {
-        let (before, now) = (self.claimed(table)?, now());
-        let mut order = Order { missing: missing.clone(), ..Order::default() };
+    fn success_writes(
+        &self,
+        table: &KeystoreTable,
+        OrderOutcome { issued, missing }: &OrderOutcome,
+    ) -> ControlResult<KeystoreWrites> {
+        let (before, now) = (self.claimed_record(table)?, now());
+        let mut order = AcmeOrderState { missing: missing.clone(), ..AcmeOrderState::default() };
         if issued.is_none() {
             order.is_asked = before.order.is_asked;
             order.missing_retries.extend(before.order.missing_retries.iter().filter(|at| **at > now));
         } else if missing.keys().any(|name| !before.order.missing.contains_key(name)) {
             // Names that stay missing for good are tried only with each renewal.
-            order.missing_retries.extend(MISSING_NAME_PAUSES.map(|pause| now + pause));
+            order.missing_retries.extend(MISSING_NAME_RETRY_DELAYS.map(|pause| now + pause));
         }
         let mut record = issued.clone().unwrap_or(before);
         record.order = order;
         Ok([(self.domain.to_owned(), Some(record))].into())
     }
 
-    fn fail(&self, table: &Table, failure: &Failure, limited_until: Option<u64>) -> Answer<Writes> {
-        let (mut record, now) = (self.claimed(table)?, now());
+    fn failure_writes(
+        &self,
+        table: &KeystoreTable,
+        acme_error: &AcmeError,
+        limited_until: Option<u64>,
+    ) -> ControlResult<KeystoreWrites> {
+        let (mut record, now) = (self.claimed_record(table)?, now());
         let (order, expires) = (&mut record.order, record.certificate.as_ref().map(|it| it.expires));
-        (order.claim, order.challenges, order.error) = (None, Vec::new(), Some(failure.text.clone()));
+        (order.claim, order.challenges, order.error) = (None, Vec::new(), Some(acme_error.text.clone()));
         order.retries = retry_time(order.attempts, expires, now);
         order.limited_until = limited_until.unwrap_or_default();
-        let mut writes = Writes::from([(self.domain.to_owned(), Some(record))]);
-        if limited_until.is_some() || failure.is_account_gone {
-            writes.extend([self.authority(table, |record| {
+        let mut writes = KeystoreWrites::from([(self.domain.to_owned(), Some(record))]);
+        if limited_until.is_some() || acme_error.is_account_unknown {
+            writes.extend([self.updated_ca_record(table, |record| {
                 if let Some(until) = limited_until {
-                    record.authority.pause(&failure.text, until, now);
+                    record.authority.record_rate_limit(&acme_error.text, until, now);
                 }
-                record.key.take_if(|_| failure.is_account_gone);
+                record.key.take_if(|_| acme_error.is_account_unknown);
             })]);
         }
         Ok(writes)

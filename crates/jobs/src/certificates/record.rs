@@ -11,39 +11,45 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use stentor_config::{certificate_names, in_order};
+use stentor_config::{certificate_names, sort_chain};
 use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 use super::limits::CHAIN_BYTES_MAX;
-use super::secrets::{Sealed, Secrets};
+use super::secrets::{KeystoreSecrets, SealedKey};
 
 /// What the keystore has for one name: a domain, a wildcard or an authority.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct KeystoreRecord {
     v: u8,
     /// The key of the certificate, or the credentials of the account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) key: Option<Sealed>,
+    pub(super) key: Option<SealedKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) certificate: Option<Certificate>,
+    pub(super) certificate: Option<StoredCertificate>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) order: Order,
+    pub(super) order: AcmeOrderState,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) authority: Authority,
+    pub(super) authority: CaState,
 }
 
-impl Default for Record {
+impl Default for KeystoreRecord {
     fn default() -> Self {
-        Self { v: 1, key: None, certificate: None, order: Order::default(), authority: Authority::default() }
+        Self {
+            v: 1,
+            key: None,
+            certificate: None,
+            order: AcmeOrderState::default(),
+            authority: CaState::default(),
+        }
     }
 }
 
 /// A certificate with its issuers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Certificate {
+pub(super) struct StoredCertificate {
     /// The certificates in DER, the domain's own first.
-    pub(super) chain: Vec<Base64>,
+    pub(super) chain: Vec<Base64Bytes>,
     /// Its names, in ASCII.
     pub(super) names: Vec<String>,
     pub(super) expires: u64,
@@ -56,7 +62,7 @@ pub(super) struct Certificate {
 /// The state of a domain's orders.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Order {
+pub(super) struct AcmeOrderState {
     /// A random number of the attempt that runs, or that was interrupted. Only that attempt can store its result.
     pub(super) claim: Option<u64>,
     /// The key authorizations that members serve for that attempt (RFC 8555 8.1).
@@ -80,7 +86,7 @@ pub(super) struct Order {
 /// The server's standing with an authority.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Authority {
+pub(super) struct CaState {
     /// The addresses that the account has.
     pub(super) contact: Vec<String>,
     /// Each order moves this time on, by its share of an hour. In milliseconds.
@@ -96,7 +102,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-pub(super) fn authority_name(directory: &str) -> String {
+pub(super) fn ca_record_name(directory: &str) -> String {
     format!("acme {directory}")
 }
 
@@ -104,15 +110,15 @@ pub(super) fn now() -> u64 {
     stentor_files::unix_time().as_secs()
 }
 
-impl Certificate {
+impl StoredCertificate {
     /// Reads a chain and its key, both in PEM, and checks that they can be used now. Returns the key in DER.
-    pub(super) fn read(chain: &[u8], key: &[u8], now: u64) -> Result<(Self, Zeroizing<Vec<u8>>), String> {
+    pub(super) fn from_pem(chain: &[u8], key: &[u8], now: u64) -> Result<(Self, Zeroizing<Vec<u8>>), String> {
         let chain = stentor_files::certificates(chain).map_err(|why| format!("the certificate {why}"))?;
         let key = stentor_files::private_key(key).map_err(|why| format!("the key {why}"))?;
         if chain.iter().map(|one| one.len()).sum::<usize>() > CHAIN_BYTES_MAX {
             return Err(format!("the certificate and its issuers have more than {CHAIN_BYTES_MAX} bytes"));
         }
-        let (chain, der) = (in_order(chain, &key), Zeroizing::new(key.secret_der().to_vec()));
+        let (chain, der) = (sort_chain(chain, &key), Zeroizing::new(key.secret_der().to_vec()));
         let leaf = chain.first().ok_or("there is no certificate")?;
         let (_, parsed) =
             X509Certificate::from_der(leaf).map_err(|_| "the certificate is no X.509 certificate")?;
@@ -122,7 +128,7 @@ impl Certificate {
         let mut names = certificate_names(leaf);
         names.sort();
         let certificate = Self {
-            chain: chain.iter().map(|one| Base64(Bytes::copy_from_slice(one))).collect(),
+            chain: chain.iter().map(|one| Base64Bytes(Bytes::copy_from_slice(one))).collect(),
             names,
             expires,
             // The last third is left for attempts that fail.
@@ -145,38 +151,38 @@ impl Certificate {
     }
 }
 
-impl Record {
+impl KeystoreRecord {
     /// A certificate, with no order open.
-    pub(super) fn of(certificate: Certificate, key: Sealed) -> Self {
+    pub(super) fn new(certificate: StoredCertificate, key: SealedKey) -> Self {
         Self { key: Some(key), certificate: Some(certificate), ..Self::default() }
     }
 
-    pub(super) fn with_key(&self, key: Sealed) -> Self {
+    pub(super) fn with_key(&self, key: SealedKey) -> Self {
         Self { key: Some(key), ..self.clone() }
     }
 
     /// The certificate, if one of the secrets has encrypted its key.
-    pub(super) fn readable(&self, secrets: &Secrets) -> Option<&Certificate> {
+    pub(super) fn usable_certificate(&self, secrets: &KeystoreSecrets) -> Option<&StoredCertificate> {
         self.certificate.as_ref().filter(|_| self.key.as_ref().is_some_and(|key| secrets.contains(&key.by)))
     }
 
     /// The certificate and the decrypted key of the record `name`.
-    pub(super) fn certified(&self, name: &str, secrets: &Secrets) -> Option<CertifiedKey> {
+    pub(super) fn certified_key(&self, name: &str, secrets: &KeystoreSecrets) -> Option<CertifiedKey> {
         self.certificate.as_ref()?.with_key(&secrets.open(name, self.key.as_ref()?)?).ok()
     }
 }
 
 /// Bytes that are stored in base64.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Base64(pub(super) Bytes);
+pub(super) struct Base64Bytes(pub(super) Bytes);
 
-impl Serialize for Base64 {
+impl Serialize for Base64Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&STANDARD.encode(&self.0))
     }
 }
 
-impl<'de> Deserialize<'de> for Base64 {
+impl<'de> Deserialize<'de> for Base64Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(de::Error::custom)?;
         Ok(Self(bytes.into()))

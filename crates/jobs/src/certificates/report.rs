@@ -7,15 +7,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_config::covers;
+use stentor_config::covers_domain;
 use stentor_config::limits::PEM_BYTES_MAX;
 
 use super::Keystore;
-use super::changes::prepared;
-use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE};
-use super::record::{Record, authority_name, now};
-use super::schedule::has_orders;
-use crate::{Answer, ControlError};
+use super::changes::normalize_name;
+use super::limits::{CERTIFICATE_WARNINGS_MAX, CERTIFICATES_PAGE_SIZE};
+use super::record::{KeystoreRecord, ca_record_name, now};
+use super::schedule::uses_acme;
+use crate::{ControlError, ControlResult};
 
 /// The certificate of a domain, or of a wildcard.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -41,7 +41,7 @@ pub struct CertificateEntry {
 }
 
 /// The numbers for metrics.
-pub struct Counts {
+pub struct KeystoreStats {
     /// Certificates in the store.
     pub stored: usize,
     /// Keys whose secret this member lacks.
@@ -58,51 +58,53 @@ pub(super) fn date(seconds: u64) -> String {
 
 impl Keystore {
     /// The domains and stored certificates after a name, and whether more follow.
-    pub async fn list(&self, after: &str) -> Answer<(Vec<CertificateEntry>, bool)> {
+    pub async fn list(&self, after: &str) -> ControlResult<(Vec<CertificateEntry>, bool)> {
         let (entries, has_more) = self.list_stored(after).await?;
-        Ok((entries.into_iter().map(|entry| self.with_shown(entry)).collect(), has_more))
+        Ok((entries.into_iter().map(|entry| self.with_served_certificate(entry)).collect(), has_more))
     }
 
     /// The same, with the names and dates only of the domains' own stored certificates. It opens no file.
-    pub async fn list_stored(&self, after: &str) -> Answer<(Vec<CertificateEntry>, bool)> {
+    pub async fn list_stored(&self, after: &str) -> ControlResult<(Vec<CertificateEntry>, bool)> {
         self.catch_up().await?;
-        let (hosts, wanted) = (self.administration.hosts(), CERTIFICATES_PAGE + 1);
-        let listed = hosts.domains.listed().map(|served| served.host).filter(|host| *host.domain > *after);
+        let (hosts, wanted) = (self.administration.hosts(), CERTIFICATES_PAGE_SIZE + 1);
+        let listed =
+            hosts.domains.configured().map(|served| served.host).filter(|host| *host.domain > *after);
         let stored = hosts.domains.stored_after(after).take(wanted).map(|host| &**host);
         let mut names: BTreeSet<_> = listed.chain(stored).map(|host| host.domain.to_string()).collect();
         let table = self.table();
         let records = table.after(after).filter(|(_, record)| record.certificate.is_some());
         names.extend(records.take(wanted).map(|(name, _)| name.to_owned()));
         drop(table);
-        let entries = names.iter().take(CERTIFICATES_PAGE).map(|name| self.describe(name)).collect();
-        Ok((entries, names.len() > CERTIFICATES_PAGE))
+        let entries = names.iter().take(CERTIFICATES_PAGE_SIZE).map(|name| self.describe(name)).collect();
+        Ok((entries, names.len() > CERTIFICATES_PAGE_SIZE))
     }
 
     /// The entry of one domain or wildcard.
-    pub async fn show(&self, name: &str) -> Answer<CertificateEntry> {
-        let name = prepared(name)?;
+    pub async fn show(&self, name: &str) -> ControlResult<CertificateEntry> {
+        let name = normalize_name(name)?;
         self.catch_up().await?;
         if self.administration.hosts().domains.host(&name).is_none() && self.table().get(&name).is_none() {
             return Err(ControlError::not_found(format!("there is no domain {name}")));
         }
-        Ok(self.with_shown(self.describe(&name)))
+        Ok(self.with_served_certificate(self.describe(&name)))
     }
 
-    fn file_of(&self, name: &str) -> Option<PathBuf> {
+    fn certificate_file(&self, name: &str) -> Option<PathBuf> {
         let hosts = self.administration.hosts();
-        Some(self.settings().config.settings_of(hosts.domains.host(name)?.host)?.certificate)
+        Some(self.settings().config.host_config(hosts.domains.host(name)?.host)?.certificate)
     }
 
     /// Adds the names and the date of a certificate that comes from a file or a wildcard.
-    fn with_shown(&self, entry: CertificateEntry) -> CertificateEntry {
+    fn with_served_certificate(&self, entry: CertificateEntry) -> CertificateEntry {
         let shown = || match entry.source.as_str() {
             "wildcard" => {
-                self.entry_of(&entry.domain)?.1.record.certificate.clone().map(|it| (it.names, it.expires))
+                self.entry_for(&entry.domain)?.1.record.certificate.clone().map(|it| (it.names, it.expires))
             }
             "files" => {
-                let text = stentor_files::read(&self.file_of(&entry.domain)?, PEM_BYTES_MAX).ok()?.bytes;
+                let text =
+                    stentor_files::read(&self.certificate_file(&entry.domain)?, PEM_BYTES_MAX).ok()?.bytes;
                 let chain = stentor_files::certificates(&text).ok()?;
-                let leaf = chain.iter().find(|it| covers(it, &entry.domain)).or(chain.first())?;
+                let leaf = chain.iter().find(|it| covers_domain(it, &entry.domain)).or(chain.first())?;
                 let (end, _) = stentor_config::expiry("".as_ref(), leaf, UNIX_EPOCH)?;
                 Some((stentor_config::certificate_names(leaf), end.try_into().ok()?))
             }
@@ -116,18 +118,18 @@ impl Keystore {
 
     fn describe(&self, name: &str) -> CertificateEntry {
         let (settings, entry) = (self.settings(), self.table().entry(name).cloned());
-        let none = Record::default();
+        let none = KeystoreRecord::default();
         let record = entry.as_ref().map_or(&none, |entry| &entry.record);
-        let is_usable = record.readable(&settings.secrets).is_some()
+        let is_usable = record.usable_certificate(&settings.secrets).is_some()
             && !entry.as_ref().is_some_and(|entry| entry.is_damaged());
         let source = match record.certificate.as_ref().filter(|_| is_usable) {
             Some(certificate) if certificate.directory.is_some() => "acme",
             Some(_) => "added",
-            None if self.entry_of(name).is_some_and(|(shown, _)| shown != name) => "wildcard",
-            None if self.file_of(name).is_some_and(|file| file.exists()) => "files",
+            None if self.entry_for(name).is_some_and(|(shown, _)| shown != name) => "wildcard",
+            None if self.certificate_file(name).is_some_and(|file| file.exists()) => "files",
             None => "none",
         };
-        let next = self.needs(name).into_iter().map(|(_, at)| at).min();
+        let next = self.due_orders(name).into_iter().map(|(_, at)| at).min();
         let order = match (record.order.claim, &record.order.error) {
             (Some(_), _) => "running",
             (None, Some(_)) => "failed",
@@ -143,18 +145,20 @@ impl Keystore {
             expires: record.certificate.as_ref().map(|it| date(it.expires)),
             encrypted_by: record.key.as_ref().map(|key| key.by.clone()),
             order: next.map(|_| order.to_owned()),
-            next_order: next.filter(|_| record.order.claim.is_none()).map(|at| date(at.max(self.free_at()))),
+            next_order: next
+                .filter(|_| record.order.claim.is_none())
+                .map(|at| date(at.max(self.next_order_time()))),
             error: record.order.error.clone().filter(|_| next.is_some()).or(unusable),
             missing_names: record.order.missing.clone(),
         }
     }
 
     /// When the authority can get the next order. It is never in the past.
-    pub(super) fn free_at(&self) -> u64 {
+    pub(super) fn next_order_time(&self) -> u64 {
         let settings = self.settings();
         let (acme, table) = (&settings.config.acme, self.table());
-        let record = acme.directory.as_ref().and_then(|directory| table.get(&authority_name(directory)));
-        record.map_or(0, |record| record.authority.free_at(acme.orders_per_hour_max)).max(now())
+        let record = acme.directory.as_ref().and_then(|directory| table.get(&ca_record_name(directory)));
+        record.map_or(0, |record| record.authority.next_order_time(acme.orders_per_hour_max)).max(now())
     }
 
     /// The first `count` stored certificates to expire, each with the seconds that it has left. Those of closed or
@@ -162,7 +166,7 @@ impl Keystore {
     pub fn expiring(&self, count: usize) -> Vec<(Box<str>, i64)> {
         let (hosts, settings, table) = (self.administration.hosts(), self.settings(), self.table());
         let is_used = |name: &str| {
-            table.get(name).is_some_and(|record| record.readable(&settings.secrets).is_some())
+            table.get(name).is_some_and(|record| record.usable_certificate(&settings.secrets).is_some())
                 && hosts.domains.host(name).map_or(name.starts_with("*."), |it| !it.host.state.is_closed())
         };
         let used = table.expiries.iter().filter(|(_, name)| is_used(name)).take(count);
@@ -183,12 +187,12 @@ impl Keystore {
     }
 
     /// The numbers for metrics.
-    pub fn counts(&self) -> Counts {
+    pub fn stats(&self) -> KeystoreStats {
         let (settings, hosts, table) = (self.settings(), self.administration.hosts(), self.table());
-        let unreadable = table.sealed.iter().filter(|(id, _)| !settings.secrets.contains(id));
+        let unreadable = table.keys_per_secret.iter().filter(|(id, _)| !settings.secrets.contains(id));
         let is_ordered =
-            |name: &str| hosts.domains.host(name).is_some_and(|it| has_orders(&settings.config, it.host));
-        Counts {
+            |name: &str| hosts.domains.host(name).is_some_and(|it| uses_acme(&settings.config, it.host));
+        KeystoreStats {
             stored: table.expiries.len(),
             unreadable: unreadable.map(|(_, count)| count).sum(),
             failing: table.failing.iter().filter(|name| is_ordered(name)).count(),

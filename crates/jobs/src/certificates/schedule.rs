@@ -3,35 +3,37 @@
 use std::collections::BTreeSet;
 
 use stentor_config::Config;
-use stentor_entities::{Host, State};
+use stentor_entities::{DomainState, VirtualHost};
 
 use super::Keystore;
 use super::limits::{
-    AUTHORITY_PAUSE_MAX, ORDER_PAUSE_SHORTEST_LATE, ORDER_PAUSES, ORDERS_RESUMED_MAX, PAUSED_NAMES_MAX,
+    CA_PAUSE_MAX, ORDER_RETRY_DELAY_NEAR_EXPIRY, ORDER_RETRY_DELAYS, ORDERS_RESUMED_MAX, PAUSED_NAMES_MAX,
 };
-use super::record::{Authority, Certificate, Order, authority_name};
+use super::record::{AcmeOrderState, CaState, StoredCertificate, ca_record_name};
 
 const HOUR_MILLISECONDS: u64 = 3_600_000;
 
 /// Why a domain needs an order. If several are due, the first reason goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(super) enum OrderReason {
     /// An operator has asked for it.
-    Asked,
+    Requested,
     /// Its certificate ends, or does not fit the settings.
     Renewal,
     /// It has no certificate.
     First,
     /// Its certificate lacks names, which may be reachable by now.
-    Names,
+    MissingNames,
 }
 
 /// The names under which a host is reached by TLS, in ASCII and its own first.
-pub(super) fn names_of(config: &Config, host: &Host) -> Option<Vec<String>> {
-    let settings = config.settings_of(host)?;
+pub(super) fn tls_names(config: &Config, host: &VirtualHost) -> Option<Vec<String>> {
+    let settings = config.host_config(host)?;
     let mut names = vec![settings.domain.clone()];
     if config.federation.enabled {
-        names.extend([settings.rooms_at(), settings.pubsub_at()].into_iter().flatten());
+        names.extend(
+            [settings.effective_rooms_domain(), settings.effective_pubsub_domain()].into_iter().flatten(),
+        );
         let federated = config.components.federated.iter();
         names.extend(federated.filter(|it| config.host_of_component(it) == settings.domain).cloned());
     }
@@ -49,11 +51,11 @@ pub(super) fn names_of(config: &Config, host: &Host) -> Option<Vec<String>> {
 }
 
 /// True if the certificate of a host is ordered.
-pub(super) fn has_orders(config: &Config, host: &Host) -> bool {
+pub(super) fn uses_acme(config: &Config, host: &VirtualHost) -> bool {
     config.acme.directory.is_some()
         && match host.profile_name() {
             Some(name) => {
-                host.state == State::Open && config.profile(name).is_some_and(|it| it.settings.acme)
+                host.state == DomainState::Open && config.profile(name).is_some_and(|it| it.settings.acme)
             }
             None => config.hosts.iter().any(|listed| listed.acme && *listed.domain == *host.domain),
         }
@@ -63,109 +65,125 @@ impl Keystore {
     /// The names that are ordered for a domain. `None` if it gets no orders.
     pub(super) fn ordered_names(&self, domain: &str) -> Option<Vec<String>> {
         let (settings, hosts) = (self.settings(), self.administration.hosts());
-        let host =
-            hosts.domains.host(domain).filter(|served| has_orders(&settings.config, served.host))?.host;
-        names_of(&settings.config, host)
+        let host = hosts.domains.host(domain).filter(|served| uses_acme(&settings.config, served.host))?.host;
+        tls_names(&settings.config, host)
     }
 
     /// When a domain needs an order, for each reason. It is empty if the domain gets no orders.
-    pub(super) fn needs(&self, domain: &str) -> Vec<(Need, u64)> {
+    pub(super) fn due_orders(&self, domain: &str) -> Vec<(OrderReason, u64)> {
         let (settings, entry) = (self.settings(), self.table().entry(domain).cloned());
         let (Some(names), Some(directory)) = (self.ordered_names(domain), &settings.config.acme.directory)
         else {
             return Vec::new();
         };
-        let authority = self.table().entry(&authority_name(directory)).cloned();
-        let paused = authority.zip(names.first()).map_or(0, |(it, name)| it.record.authority.pause_of(name));
-        let Some(entry) = entry else { return vec![(Need::First, paused)] };
-        let certificate = entry.record.readable(&settings.secrets).filter(|_| !entry.is_damaged());
+        let authority = self.table().entry(&ca_record_name(directory)).cloned();
+        let paused =
+            authority.zip(names.first()).map_or(0, |(it, name)| it.record.authority.paused_until_for(name));
+        let Some(entry) = entry else { return vec![(OrderReason::First, paused)] };
+        let certificate = entry.record.usable_certificate(&settings.secrets).filter(|_| !entry.is_damaged());
         let needs = needs(certificate, &entry.record.order, &names, directory).into_iter();
         // Let's Encrypt exempts renewals from the limit of a name.
-        let is_new = |need| matches!(need, Need::First | Need::Names);
-        needs.map(|(need, at)| (need, if is_new(need) { at.max(paused) } else { at })).collect()
+        let is_new = |order_reason| matches!(order_reason, OrderReason::First | OrderReason::MissingNames);
+        needs
+            .map(|(order_reason, at)| (order_reason, if is_new(order_reason) { at.max(paused) } else { at }))
+            .collect()
     }
 }
 
 /// The worker runs one order at a time, and asks between them. So an order with a claim was interrupted.
 fn needs(
-    certificate: Option<&Certificate>,
-    order: &Order,
+    certificate: Option<&StoredCertificate>,
+    order: &AcmeOrderState,
     names: &[String],
     directory: &str,
-) -> Vec<(Need, u64)> {
-    let mut needs = Vec::from_iter(order.is_asked.then_some((Need::Asked, 0)));
+) -> Vec<(OrderReason, u64)> {
+    let mut needs = Vec::from_iter(order.is_asked.then_some((OrderReason::Requested, 0)));
     match certificate {
-        None => needs.push((Need::First, 0)),
+        None => needs.push((OrderReason::First, 0)),
         Some(certificate) => {
             let is_new =
                 |name: &String| !certificate.names.contains(name) && !order.missing.contains_key(name);
             let is_outdated = |from: &String| from != directory || names.iter().any(is_new);
             let is_outdated = certificate.directory.as_ref().is_some_and(is_outdated);
-            needs.push((Need::Renewal, if is_outdated { 0 } else { certificate.renews }));
+            needs.push((OrderReason::Renewal, if is_outdated { 0 } else { certificate.renews }));
             let is_missed = names.iter().any(|name| order.missing.contains_key(name));
-            needs.extend(order.missing_retries.first().filter(|_| is_missed).map(|at| (Need::Names, *at)));
+            needs.extend(
+                order
+                    .missing_retries
+                    .first()
+                    .filter(|_| is_missed)
+                    .map(|at| (OrderReason::MissingNames, *at)),
+            );
         }
     }
     // An order that ends the process each time must not be repeated at once for ever.
     let is_resumed = order.claim.is_some() && order.attempts <= ORDERS_RESUMED_MAX;
     let earliest = order.limited_until.max(if is_resumed { 0 } else { order.retries });
-    needs.into_iter().map(|(need, at)| (need, at.max(earliest))).collect()
+    needs.into_iter().map(|(order_reason, at)| (order_reason, at.max(earliest))).collect()
 }
 
 /// The time of the next attempt, after so many have failed. Attempts are closer if the certificate ends soon.
 pub(super) fn retry_time(attempts: u32, expires: Option<u64>, now: u64) -> u64 {
-    let pause = ORDER_PAUSES.iter().take(attempts as usize).next_back().copied().unwrap_or_default();
+    let pause = ORDER_RETRY_DELAYS.iter().take(attempts as usize).next_back().copied().unwrap_or_default();
     let left = expires.and_then(|expires| expires.checked_sub(now));
-    now + left.map_or(pause, |left| pause.min(ORDER_PAUSE_SHORTEST_LATE.max(left / 4)))
+    now + left.map_or(pause, |left| pause.min(ORDER_RETRY_DELAY_NEAR_EXPIRY.max(left / 4)))
 }
 
-impl Authority {
+impl CaState {
     /// When the next order may begin. The orders of an hour can follow each other at once.
-    pub(super) fn free_at(&self, per_hour_max: u64) -> u64 {
+    pub(super) fn next_order_time(&self, per_hour_max: u64) -> u64 {
         let booked = self.booked_until + HOUR_MILLISECONDS / per_hour_max;
         self.paused_until.max(booked.saturating_sub(HOUR_MILLISECONDS).div_ceil(1_000))
     }
 
     /// The end of the pause for new certificates of this name.
-    fn pause_of(&self, name: &str) -> u64 {
+    fn paused_until_for(&self, name: &str) -> u64 {
         let names = std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1));
         names.filter_map(|name| self.paused_names.get(name)).copied().max().unwrap_or_default()
     }
 
     /// Notes a limit that the authority has reported. Only the words of its reason say whom the limit is for: Let's
     /// Encrypt quotes a name, or speaks of the "exact set" of one certificate's names.
-    pub(super) fn pause(&mut self, reason: &str, until: u64, now: u64) {
+    pub(super) fn record_rate_limit(&mut self, reason: &str, until: u64, now: u64) {
         self.paused_names.retain(|_, until| *until > now);
         let quoted = reason.split_once(" for \"").and_then(|(_, rest)| rest.split_once('"'));
         match quoted {
             Some((name, _)) if self.paused_names.len() < PAUSED_NAMES_MAX => {
                 self.paused_names.insert(name.to_owned(), until);
             }
-            None if !reason.contains("exact set") => self.paused_until = until.min(now + AUTHORITY_PAUSE_MAX),
+            None if !reason.contains("exact set") => self.paused_until = until.min(now + CA_PAUSE_MAX),
             _ => {}
         }
     }
 
     /// Counts an order.
-    pub(super) fn book(&mut self, per_hour_max: u64, now: u64) {
+    pub(super) fn count_order(&mut self, per_hour_max: u64, now: u64) {
         self.booked_until = self.booked_until.max(now * 1_000) + HOUR_MILLISECONDS / per_hour_max;
     }
 }
 
 /// The domains in the order in which they are due. An entry may be outdated, so the worker asks again when it is due.
 #[derive(Default)]
-pub(super) struct Schedule(BTreeSet<(Need, u64, Box<str>)>);
+pub(super) struct OrderSchedule(BTreeSet<(OrderReason, u64, Box<str>)>);
 
-impl Schedule {
-    pub(super) fn add(&mut self, domain: &str, needs: Vec<(Need, u64)>) {
-        self.0.extend(needs.into_iter().map(|(need, at)| (need, at, domain.into())));
+impl OrderSchedule {
+    pub(super) fn add(&mut self, domain: &str, needs: Vec<(OrderReason, u64)>) {
+        self.0.extend(needs.into_iter().map(|(order_reason, at)| (order_reason, at, domain.into())));
     }
 
     /// Takes the most urgent entry that is due.
     pub(super) fn take_due(&mut self, now: u64) -> Option<Box<str>> {
-        let first =
-            |need| self.0.range((need, 0, Box::default())..).next().filter(|it| it.0 == need && it.1 <= now);
-        let due = [Need::Asked, Need::Renewal, Need::First, Need::Names].into_iter().find_map(first)?.clone();
+        let first = |order_reason| {
+            self.0
+                .range((order_reason, 0, Box::default())..)
+                .next()
+                .filter(|it| it.0 == order_reason && it.1 <= now)
+        };
+        let due =
+            [OrderReason::Requested, OrderReason::Renewal, OrderReason::First, OrderReason::MissingNames]
+                .into_iter()
+                .find_map(first)?
+                .clone();
         self.0.take(&due).map(|(.., domain)| domain)
     }
 }
@@ -174,9 +192,9 @@ impl Schedule {
 mod tests {
     use std::path::Path;
 
-    use stentor_entities::Profile;
+    use stentor_entities::HostProfile;
 
-    use super::Need::{Asked, First, Names, Renewal};
+    use super::OrderReason::{First, MissingNames, Renewal, Requested};
     use super::*;
 
     #[test]
@@ -186,7 +204,7 @@ mod tests {
                 "{text}\n[[host]]\ndomain = 'a.example'\npubsub = false\n[[host]]\ndomain = 'ü.example'"
             );
             let config = Config::parse(Path::new("/s.toml"), &text, &[]).unwrap().config;
-            let names = names_of(&config, &Host::new(domain, Profile::default())).unwrap();
+            let names = tls_names(&config, &VirtualHost::new(domain, HostProfile::default())).unwrap();
             assert_eq!(names.join(" "), expected, "{text}");
         };
         check("", "a.example", "a.example rooms.a.example");
@@ -203,14 +221,14 @@ mod tests {
     #[test]
     fn orders_are_due_in_time() {
         let names = ["a.example".to_owned(), "rooms.a.example".to_owned()];
-        let of = |count: usize, directory: Option<&str>| Certificate {
+        let of = |count: usize, directory: Option<&str>| StoredCertificate {
             chain: Vec::new(),
             names: names[..count].to_vec(),
             expires: 900,
             renews: 600,
             directory: directory.map(str::to_owned),
         };
-        let (whole, short, none) = (of(2, Some("ca")), of(1, Some("ca")), Order::default);
+        let (whole, short, none) = (of(2, Some("ca")), of(1, Some("ca")), AcmeOrderState::default);
         let missing = [(names[1].clone(), String::new())].into();
         for (certificate, order, expected) in [
             (None, none(), &[(First, 0)][..]),
@@ -220,16 +238,16 @@ mod tests {
             (Some(&of(1, None)), none(), &[(Renewal, 600)]),
             (
                 Some(&short),
-                Order { missing, missing_retries: vec![50], ..none() },
-                &[(Renewal, 600), (Names, 50)],
+                AcmeOrderState { missing, missing_retries: vec![50], ..none() },
+                &[(Renewal, 600), (MissingNames, 50)],
             ),
-            (None, Order { attempts: 1, retries: 60, ..none() }, &[(First, 60)]),
-            (None, Order { attempts: 1, retries: 60, claim: Some(1), ..none() }, &[(First, 0)]),
-            (None, Order { attempts: 9, retries: 60, claim: Some(1), ..none() }, &[(First, 60)]),
+            (None, AcmeOrderState { attempts: 1, retries: 60, ..none() }, &[(First, 60)]),
+            (None, AcmeOrderState { attempts: 1, retries: 60, claim: Some(1), ..none() }, &[(First, 0)]),
+            (None, AcmeOrderState { attempts: 9, retries: 60, claim: Some(1), ..none() }, &[(First, 60)]),
             (
                 Some(&whole),
-                Order { is_asked: true, limited_until: 70, ..none() },
-                &[(Asked, 70), (Renewal, 600)],
+                AcmeOrderState { is_asked: true, limited_until: 70, ..none() },
+                &[(Requested, 70), (Renewal, 600)],
             ),
         ] {
             assert_eq!(needs(certificate, &order, &names, "ca"), expected, "{certificate:?} {order:?}");
@@ -246,10 +264,10 @@ mod tests {
 
     #[test]
     fn many_orders_keep_the_hourly_limit() {
-        let (mut authority, start) = (Authority::default(), 1_000_000);
+        let (mut ca_state, start) = (CaState::default(), 1_000_000);
         let mut begin = |_| {
-            let at = authority.free_at(90).max(start);
-            authority.book(90, at);
+            let at = ca_state.next_order_time(90).max(start);
+            ca_state.count_order(90, at);
             at - start
         };
         let begun: Vec<_> = (0..200).map(&mut begin).collect();
@@ -258,9 +276,9 @@ mod tests {
 
     #[test]
     fn renewals_overtake_new_domains() {
-        let mut schedule = Schedule::default();
+        let mut schedule = OrderSchedule::default();
         for (domain, need, at) in
-            [("new", First, 0), ("gap", Names, 0), ("old", Renewal, 9), ("late", Renewal, 11)]
+            [("new", First, 0), ("gap", MissingNames, 0), ("old", Renewal, 9), ("late", Renewal, 11)]
         {
             schedule.add(domain, vec![(need, at)]);
         }
@@ -274,12 +292,15 @@ mod tests {
             (r#"too many certificates (50) already issued for "a.example" in the last 168h"#, [0, 5_000, 0]),
             (r#"too many failed authorizations (5) for "rooms.x.a.example" in the last 1h"#, [0, 0, 0]),
             ("too many certificates (5) already issued for this exact set of identifiers", [0, 0, 0]),
-            ("the service is down", [AUTHORITY_PAUSE_MAX, 0, 0]),
+            ("the service is down", [CA_PAUSE_MAX, 0, 0]),
         ] {
-            let mut authority = Authority::default();
-            authority.pause(reason, 5_000, 0);
-            let found =
-                [authority.free_at(90), authority.pause_of("x.a.example"), authority.pause_of("xa.example")];
+            let mut ca_state = CaState::default();
+            ca_state.record_rate_limit(reason, 5_000, 0);
+            let found = [
+                ca_state.next_order_time(90),
+                ca_state.paused_until_for("x.a.example"),
+                ca_state.paused_until_for("xa.example"),
+            ];
             assert_eq!(found, expected, "{reason}");
         }
     }

@@ -11,24 +11,24 @@ use sha2::{Digest, Sha256};
 use stentor_config::GossipKeyBytes;
 use zeroize::Zeroizing;
 
-use super::record::Base64;
+use super::record::Base64Bytes;
 
 const NONCE_BYTES: usize = 24;
 
 /// An encrypted key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Sealed {
+pub(super) struct SealedKey {
     /// The id of the secret.
     pub(super) by: String,
     /// The nonce, and the ciphertext with its tag.
-    data: Base64,
+    data: Base64Bytes,
 }
 
 /// The secrets of a member, the preferred one first.
 #[derive(Default)]
-pub(super) struct Secrets(Vec<(String, XChaCha20Poly1305)>);
+pub(super) struct KeystoreSecrets(Vec<(String, XChaCha20Poly1305)>);
 
-impl Secrets {
+impl KeystoreSecrets {
     pub(super) fn new(secrets: &[GossipKeyBytes]) -> Self {
         let make = |secret: &GossipKeyBytes| {
             // A secret has 32 random bytes, so these digests do not help to guess it.
@@ -54,15 +54,18 @@ impl Secrets {
     }
 
     /// Encrypts the key of the record `name`. `None` without that secret, or without random numbers.
-    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Option<Sealed> {
+    pub(super) fn seal(&self, id: &str, name: &str, key: &[u8]) -> Option<SealedKey> {
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).ok()?;
         let text = self.cipher(id)?.encrypt(&XNonce::from(nonce), Payload { msg: key, aad: name.as_bytes() });
-        Some(Sealed { by: id.to_owned(), data: Base64(Bytes::from([&nonce[..], &text.ok()?].concat())) })
+        Some(SealedKey {
+            by: id.to_owned(),
+            data: Base64Bytes(Bytes::from([&nonce[..], &text.ok()?].concat())),
+        })
     }
 
     /// Decrypts the key of the record `name`. `None` without its secret, or if it was changed.
-    pub(super) fn open(&self, name: &str, sealed: &Sealed) -> Option<Zeroizing<Vec<u8>>> {
+    pub(super) fn open(&self, name: &str, sealed: &SealedKey) -> Option<Zeroizing<Vec<u8>>> {
         let (nonce, msg) = sealed.data.0.split_first_chunk::<NONCE_BYTES>()?;
         let key =
             self.cipher(&sealed.by)?.decrypt(&XNonce::from(*nonce), Payload { msg, aad: name.as_bytes() });
@@ -77,7 +80,7 @@ mod tests {
     #[test]
     fn key_opens_only_with_its_secret_and_name() {
         let secrets =
-            |bytes: &[u8]| Secrets::new(&bytes.iter().map(|it| [*it; 32].into()).collect::<Vec<_>>());
+            |bytes: &[u8]| KeystoreSecrets::new(&bytes.iter().map(|it| [*it; 32].into()).collect::<Vec<_>>());
         let own = secrets(&[1]);
         let sealed = own.seal(own.ids().next().unwrap(), "a.example", b"key").unwrap();
         assert_eq!(*secrets(&[2, 1]).open("a.example", &sealed).unwrap(), b"key");

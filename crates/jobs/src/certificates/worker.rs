@@ -7,51 +7,51 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_engine::FormatLevel;
-use stentor_entities::{DomainRecord, State, keystore};
+use stentor_entities::{DomainRecord, DomainState, keystore};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::Keystore;
-use super::limits::{KEYSTORE_PAGE, KEYSTORE_POLL, ORDER_CHECK};
-use super::orders::Attempt;
+use super::limits::{KEYSTORE_PAGE_SIZE, KEYSTORE_POLL_INTERVAL, ORDER_CHECK_INTERVAL};
+use super::orders::OrderAttempt;
 use super::record::now;
-use super::schedule::Schedule;
+use super::schedule::OrderSchedule;
 use crate::job::{Job, is_in_charge};
-use crate::limits::DOMAIN_WORK_PAUSE;
-use crate::{Answer, Context, ControlError};
+use crate::limits::DOMAIN_WORK_DELAY;
+use crate::{ControlError, ControlResult, JobContext};
 
 /// The job of the member in charge.
-struct Worker<'a> {
+struct CertificateWorker<'a> {
     keystore: &'a Keystore,
     changed: Receiver<Option<Box<str>>>,
     /// `None` if all domains have to be looked at.
-    schedule: Option<Schedule>,
+    schedule: Option<OrderSchedule>,
     /// When it looks for keys with an old secret.
-    encrypts_at: Instant,
+    reencrypt_at: Instant,
 }
 
-/// The job of every member: it reads the keystore's changes, and passes those of domains on to the [`Worker`].
-struct Follower<'a> {
+/// The job of every member: it reads the keystore's changes, and passes those of domains on to the [`CertificateWorker`].
+struct KeystoreFollower<'a> {
     keystore: &'a Keystore,
     domains: Receiver<DomainRecord>,
 }
 
-impl Context {
-    pub(crate) async fn keep_certificates(&self) {
-        let (keystore, domains) = (&*self.keystore, self.keeper.applied.subscribe());
+impl JobContext {
+    pub(crate) async fn run_certificate_jobs(&self) {
+        let (keystore, domains) = (&*self.keystore, self.catalog_sync.applied.subscribe());
         let level = self.administration.level().require(FormatLevel::V2, "ordering certificates");
         if let Some(error) = level.err().filter(|_| keystore.settings().config.acme.directory.is_some()) {
             tracing::warn!(%error, "no certificates are ordered yet");
         }
         let order = async {
-            self.administration.reached_level(FormatLevel::V2).await;
-            let (changed, encrypts_at) = (keystore.changed.subscribe(), Instant::now());
-            let worker = Worker { keystore, changed, schedule: None, encrypts_at };
-            self.run("certificates", Some(keystore::ADDRESS), worker).await;
+            self.administration.wait_for_level(FormatLevel::V2).await;
+            let (changed, reencrypt_at) = (keystore.changed.subscribe(), Instant::now());
+            let worker = CertificateWorker { keystore, changed, schedule: None, reencrypt_at };
+            self.run_job("certificates", Some(keystore::ADDRESS), worker).await;
         };
-        tokio::join!(self.run("keystore", None, Follower { keystore, domains }), order);
+        tokio::join!(self.run_job("keystore", None, KeystoreFollower { keystore, domains }), order);
     }
 }
 
@@ -62,108 +62,113 @@ impl Keystore {
     }
 
     /// Resolves when this member is no longer in charge.
-    async fn relieved(&self) {
+    async fn wait_until_not_in_charge(&self) {
         while self.has_secret() && is_in_charge(&self.administration, keystore::ADDRESS).await {
-            sleep(ORDER_CHECK).await;
+            sleep(ORDER_CHECK_INTERVAL).await;
         }
     }
 }
 
-impl Job for Follower<'_> {
-    async fn round(&mut self) -> Answer<Duration> {
+impl Job for KeystoreFollower<'_> {
+    async fn run_round(&mut self) -> ControlResult<Duration> {
         if self.keystore.has_secret() {
             self.keystore.catch_up().await?;
         }
-        Ok(KEYSTORE_POLL)
+        Ok(KEYSTORE_POLL_INTERVAL)
     }
 
-    fn failed(&self, error: &ControlError, _: bool) -> Duration {
+    fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         tracing::warn!(%error, "could not read the stored certificates");
-        KEYSTORE_POLL
+        KEYSTORE_POLL_INTERVAL
     }
 
     /// The removal of a domain deletes its certificate. The channel stays open as long as the jobs run.
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         loop {
             let domain = self.domains.recv().await.ok();
             let _ = self.keystore.changed.send(domain.as_ref().map(|it| it.domain.as_str().into()));
-            if domain.is_none_or(|domain| domain.state == State::Removed) {
+            if domain.is_none_or(|domain| domain.state == DomainState::Removed) {
                 return;
             }
         }
     }
 }
 
-impl Job for Worker<'_> {
-    async fn stand_by(&mut self) -> Answer<Duration> {
-        (self.schedule, self.encrypts_at) = (None, Instant::now());
+impl Job for CertificateWorker<'_> {
+    async fn run_standby(&mut self) -> ControlResult<Duration> {
+        (self.schedule, self.reencrypt_at) = (None, Instant::now());
         if self.keystore.has_secret() {
-            return Ok(ORDER_CHECK);
+            return Ok(ORDER_CHECK_INTERVAL);
         }
         let _ = self.changed.recv().await;
         Ok(Duration::ZERO)
     }
 
-    fn failed(&self, error: &ControlError, is_first: bool) -> Duration {
+    fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
             tracing::warn!(%error, "could not look after the stored certificates; trying again");
         }
-        DOMAIN_WORK_PAUSE
+        DOMAIN_WORK_DELAY
     }
 
-    async fn round(&mut self) -> Answer<Duration> {
+    async fn run_round(&mut self) -> ControlResult<Duration> {
         if !self.keystore.has_secret() {
-            return self.stand_by().await;
+            return self.run_standby().await;
         }
         self.take_changes();
         let (keystore, settings) = (self.keystore, self.keystore.settings());
         let config = &settings.config.acme;
         if self.schedule.is_none() {
             keystore.catch_up().await?;
-            self.schedule = Some(self.look_at_all().await);
+            self.schedule = Some(self.scan_all_domains().await);
         }
-        if Instant::now() >= self.encrypts_at {
-            self.encrypts_at = Instant::now() + KEYSTORE_POLL;
-            keystore.encrypt_again().await?;
+        if Instant::now() >= self.reencrypt_at {
+            self.reencrypt_at = Instant::now() + KEYSTORE_POLL_INTERVAL;
+            keystore.reencrypt_keys().await?;
         }
-        let Some(schedule) = self.schedule.as_mut().filter(|_| keystore.free_at() <= now()) else {
-            return Ok(ORDER_CHECK);
+        let Some(schedule) = self.schedule.as_mut().filter(|_| keystore.next_order_time() <= now()) else {
+            return Ok(ORDER_CHECK_INTERVAL);
         };
-        let Some(domain) = schedule.take_due(now()) else { return Ok(ORDER_CHECK) };
-        let need =
-            keystore.needs(&domain).into_iter().filter(|(_, at)| *at <= now()).map(|(need, _)| need).min();
+        let Some(domain) = schedule.take_due(now()) else { return Ok(ORDER_CHECK_INTERVAL) };
+        let need = keystore
+            .due_orders(&domain)
+            .into_iter()
+            .filter(|(_, at)| *at <= now())
+            .map(|(need, _)| need)
+            .min();
         let mut result = Ok(());
-        if let Some((need, attempt)) = need.zip(Attempt::new(keystore, config, &domain)) {
-            result = attempt.run(need, keystore.relieved()).await;
+        if let Some((need, attempt)) = need.zip(OrderAttempt::new(keystore, config, &domain)) {
+            result = attempt.run(need, keystore.wait_until_not_in_charge()).await;
         }
-        schedule.add(&domain, keystore.needs(&domain));
+        schedule.add(&domain, keystore.due_orders(&domain));
         result.map(|()| Duration::ZERO)
     }
 }
 
-impl Worker<'_> {
+impl CertificateWorker<'_> {
     fn take_changes(&mut self) {
         loop {
             match (self.changed.try_recv(), &mut self.schedule) {
-                (Ok(Some(name)), Some(schedule)) => schedule.add(&name, self.keystore.needs(&name)),
+                (Ok(Some(name)), Some(schedule)) => schedule.add(&name, self.keystore.due_orders(&name)),
                 (Ok(Some(_)), None) => {}
                 (Ok(None) | Err(TryRecvError::Lagged(_)), _) => {
-                    (self.schedule, self.encrypts_at) = (None, Instant::now())
+                    (self.schedule, self.reencrypt_at) = (None, Instant::now())
                 }
                 (Err(_), _) => return,
             }
         }
     }
 
-    async fn look_at_all(&self) -> Schedule {
+    async fn scan_all_domains(&self) -> OrderSchedule {
         let (hosts, settings) = (self.keystore.administration.hosts(), self.keystore.settings());
         let has_orders = settings.config.profiles.iter().any(|profile| profile.settings.acme);
-        let listed: Vec<_> = hosts.domains.listed().map(|served| Arc::clone(&served.host.domain)).collect();
+        let listed: Vec<_> =
+            hosts.domains.configured().map(|served| Arc::clone(&served.host.domain)).collect();
         let stored = hosts.domains.stored_after("").take_while(|_| has_orders);
         let domains: Vec<_> = listed.into_iter().chain(stored.map(|host| Arc::clone(&host.domain))).collect();
-        let mut schedule = Schedule::default();
-        for portion in domains.chunks(KEYSTORE_PAGE as usize) {
-            portion.iter().for_each(|domain| schedule.add(domain, self.keystore.needs(domain)));
+        let mut schedule = OrderSchedule::default();
+        for batch in domains.chunks(KEYSTORE_PAGE_SIZE as usize) {
+            batch.iter().for_each(|domain| schedule.add(domain, self.keystore.due_orders(domain)));
             // This thread also accepts connections.
             yield_now().await;
         }

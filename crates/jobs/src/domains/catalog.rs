@@ -1,27 +1,29 @@
 //! Reads the catalog of domains from the store. No entity is loaded for that.
 
 use stentor_config::DEFAULT_PROFILE;
-use stentor_engine::{Flaw, Key, LogId, LogRow, MemberId, Query, Record, Rows};
-use stentor_entities::catalog::{self, Change, DOMAINS, RULES, SALT};
-use stentor_entities::{DomainRecord, Domains, RemovalStep, Rules, State};
-use stentor_runtime::Administration;
-use stentor_store::{Fault, LaneId, Question, Shared, Store};
+use stentor_engine::{
+    DecodeError, EntityKey, LogId, LogRow, MemberId, QueryResult, StoreQuery, StoredRecord,
+};
+use stentor_entities::catalog::{self, CatalogChange, DOMAINS, RULES, SALT};
+use stentor_entities::{DomainRecord, DomainState, DomainTable, HostRules, RemovalStep};
+use stentor_runtime::RuntimeHandle;
+use stentor_store::{LaneId, QueryRequest, SharedStore, Store, StoreError};
 use tokio::sync::oneshot;
 
-use crate::limits::{CATALOG_CHANGES_PAGE, CATALOG_PAGE};
-use crate::{Answer, ControlError};
+use crate::limits::{CATALOG_CHANGES_PAGE_SIZE, CATALOG_PAGE_SIZE};
+use crate::{ControlError, ControlResult};
 
 /// What the catalog has after a position.
 #[derive(Debug, Default)]
-pub struct Changes {
+pub struct CatalogChanges {
     /// The last change that is included.
     pub position: LogId,
     /// The records, in the order in which they have to be applied.
     pub domains: Vec<DomainRecord>,
-    /// See [`Change::salt`]. `None` if it has not changed.
+    /// See [`CatalogChange::salt`]. `None` if it has not changed.
     pub salt: Option<u64>,
     /// The rules of hosts, in the order in which they have to be applied.
-    rules: Vec<Rules>,
+    rules: Vec<HostRules>,
     /// True if no other rules exist.
     has_all_rules: bool,
 }
@@ -30,26 +32,28 @@ pub struct Changes {
 ///
 /// # Errors
 /// [`crate::ControlErrorKind::Unavailable`] if the store did not answer. Otherwise the catalog cannot be read.
-pub async fn read_all(store: &Store) -> Answer<Changes> {
+pub async fn read_all(store: &Store) -> ControlResult<CatalogChanges> {
     let all = records(store).await?;
-    if all.position == LogId(0) { Ok(all) } else { follow(store, all).await }
+    if all.position == LogId(0) { Ok(all) } else { read_log_tail(store, all).await }
 }
 
 /// The changes after a position.
-pub(super) async fn read_after(store: &Store, position: LogId) -> Answer<Changes> {
-    follow(store, Changes { position, ..Changes::default() }).await
+pub(super) async fn read_after(store: &Store, position: LogId) -> ControlResult<CatalogChanges> {
+    read_log_tail(store, CatalogChanges { position, ..CatalogChanges::default() }).await
 }
 
 /// Adds the rest of the log. If that has a gap, all records are read instead.
-async fn follow(store: &Store, mut changes: Changes) -> Answer<Changes> {
+async fn read_log_tail(store: &Store, mut changes: CatalogChanges) -> ControlResult<CatalogChanges> {
     loop {
-        let log = Query::LogAfter { after: changes.position, limit: CATALOG_CHANGES_PAGE };
-        let rows = read(store, catalog::key(), vec![Query::Tail, log]).await?;
-        let [Rows::Tail(tail), Rows::Log(entries)] = &rows[..] else { return Err(unavailable()) };
+        let log = StoreQuery::LogAfter { after: changes.position, limit: CATALOG_CHANGES_PAGE_SIZE };
+        let query_result = read(store, catalog::key(), vec![StoreQuery::Tail, log]).await?;
+        let [QueryResult::Tail(tail), QueryResult::Log(entries)] = &query_result[..] else {
+            return Err(unavailable());
+        };
         if *tail <= changes.position {
             return Ok(changes);
         }
-        if entries.is_empty() || !changes.add(entries) {
+        if entries.is_empty() || !changes.append_log_entries(entries) {
             changes = records(store).await?;
         }
         if *tail <= changes.position {
@@ -58,19 +62,21 @@ async fn follow(store: &Store, mut changes: Changes) -> Answer<Changes> {
     }
 }
 
-impl Changes {
+impl CatalogChanges {
     /// Gives a table the rules.
-    pub fn apply_rules(&self, table: &mut Domains) {
-        let earlier = table.all_rules().filter(|_| self.has_all_rules).map(|rules| Rules::none(&rules.host));
+    pub fn apply_rules(&self, table: &mut DomainTable) {
+        let earlier =
+            table.all_rules().filter(|_| self.has_all_rules).map(|rules| HostRules::empty(&rules.host));
         for rules in earlier.collect::<Vec<_>>().iter().chain(&self.rules) {
             table.set_rules(rules);
         }
     }
 
     /// Adds entries of the log. False if one is missing, or cannot be read.
-    fn add(&mut self, entries: &[LogRow]) -> bool {
+    fn append_log_entries(&mut self, entries: &[LogRow]) -> bool {
         entries.iter().all(|entry| {
-            let change = Change::read(&entry.value).ok().filter(|_| entry.id == self.position.next());
+            let change =
+                CatalogChange::decode(&entry.value).ok().filter(|_| entry.id == self.position.next());
             let Some(change) = change else { return false };
             (self.position, self.salt) = (entry.id, change.salt.or(self.salt));
             self.rules.extend(change.rules());
@@ -81,28 +87,37 @@ impl Changes {
 }
 
 /// All records, with the position before the first was read. Later pages may be newer, so the log must follow.
-async fn records(store: &Store) -> Answer<Changes> {
-    let rows = read(store, catalog::key(), vec![Query::Tail, salt_query()]).await?;
-    let [Rows::Tail(position), Rows::Record(salt)] = &rows[..] else { return Err(unavailable()) };
-    let salt = catalog::salt_in(salt.as_ref()).map_err(|flaw| unreadable(SALT.1, flaw))?;
-    let mut all =
-        Changes { position: *position, salt: Some(salt), has_all_rules: true, ..Changes::default() };
+async fn records(store: &Store) -> ControlResult<CatalogChanges> {
+    let query_result = read(store, catalog::key(), vec![StoreQuery::Tail, salt_query()]).await?;
+    let [QueryResult::Tail(position), QueryResult::Record(salt)] = &query_result[..] else {
+        return Err(unavailable());
+    };
+    let salt = catalog::decode_salt(salt.as_ref()).map_err(|error| unreadable(SALT.1, error))?;
+    let mut all = CatalogChanges {
+        position: *position,
+        salt: Some(salt),
+        has_all_rules: true,
+        ..CatalogChanges::default()
+    };
     let (mut after, mut has_more) = (None, *position > LogId(0));
     while has_more {
-        let page = page(store, catalog::key(), DOMAINS, after, CATALOG_PAGE).await?;
+        let page = page(store, catalog::key(), DOMAINS, after, CATALOG_PAGE_SIZE).await?;
         for record in &page {
-            all.domains.push(domain_in(record)?);
+            all.domains.push(decode_domain(record)?);
         }
-        (after, has_more) = (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE as usize);
+        (after, has_more) =
+            (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE_SIZE as usize);
     }
     let (mut after, mut has_more) = (None, *position > LogId(0));
     while has_more {
-        let page = page(store, catalog::key(), RULES, after, CATALOG_PAGE).await?;
+        let page = page(store, catalog::key(), RULES, after, CATALOG_PAGE_SIZE).await?;
         for record in &page {
-            match Rules::read(record) {
+            match HostRules::decode(record) {
                 Ok(rules) => all.rules.push(rules),
-                Err(Flaw::Newer) => return Err(unreadable(&record.key, Flaw::Newer)),
-                Err(Flaw::Damaged) => {
+                Err(DecodeError::NewerVersion) => {
+                    return Err(unreadable(&record.key, DecodeError::NewerVersion));
+                }
+                Err(DecodeError::Corrupt) => {
                     tracing::error!(
                         host = &*record.key,
                         "the bans and room defaults of a host are damaged; set them again"
@@ -110,52 +125,58 @@ async fn records(store: &Store) -> Answer<Changes> {
                 }
             }
         }
-        (after, has_more) = (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE as usize);
+        (after, has_more) =
+            (page.last().map(|last| last.key.clone()), page.len() == CATALOG_PAGE_SIZE as usize);
     }
     // A removed domain frees its names before another one takes them.
-    all.domains.sort_by_key(|record| record.state != State::Removed);
+    all.domains.sort_by_key(|record| record.state != DomainState::Removed);
     Ok(all)
 }
 
 /// The records of those of these domains that were ever stored, and the position at which they were read.
-pub(super) async fn named(store: &Store, domains: &[String]) -> Answer<Changes> {
+pub(super) async fn read_domains(store: &Store, domains: &[String]) -> ControlResult<CatalogChanges> {
     let keys = domains.iter().map(|domain| domain.as_str().into()).collect();
-    let rows =
-        read(store, catalog::key(), vec![Query::Tail, Query::RecordsNamed { collection: DOMAINS, keys }])
-            .await?;
-    let [Rows::Tail(position), Rows::Records(records)] = &rows[..] else { return Err(unavailable()) };
-    let domains = records.iter().map(domain_in).collect::<Result<_, _>>()?;
-    Ok(Changes { position: *position, domains, ..Changes::default() })
+    let query_result = read(
+        store,
+        catalog::key(),
+        vec![StoreQuery::Tail, StoreQuery::RecordsByKey { collection: DOMAINS, keys }],
+    )
+    .await?;
+    let [QueryResult::Tail(position), QueryResult::Records(records)] = &query_result[..] else {
+        return Err(unavailable());
+    };
+    let domains = records.iter().map(decode_domain).collect::<Result<_, _>>()?;
+    Ok(CatalogChanges { position: *position, domains, ..CatalogChanges::default() })
 }
 
 /// A domain whose record is damaged counts as closed. So it is not taken for a remote one, and an operator can open
 /// or remove it.
-fn domain_in(record: &Record) -> Answer<DomainRecord> {
-    match DomainRecord::read(record) {
+fn decode_domain(record: &StoredRecord) -> ControlResult<DomainRecord> {
+    match DomainRecord::decode(record) {
         Ok(domain) => Ok(domain),
-        Err(Flaw::Newer) => Err(unreadable(&record.key, Flaw::Newer)),
-        Err(Flaw::Damaged) => {
+        Err(DecodeError::NewerVersion) => Err(unreadable(&record.key, DecodeError::NewerVersion)),
+        Err(DecodeError::Corrupt) => {
             tracing::error!(
                 domain = &*record.key,
                 "the record of a domain is damaged; the domain counts as closed"
             );
             let mut domain = DomainRecord::new(&record.key, DEFAULT_PROFILE, None);
-            domain.state = State::Closed;
+            domain.state = DomainState::Closed;
             Ok(domain)
         }
     }
 }
 
 /// The time up to which the uploaded files of a domain belong to a removed one, in milliseconds since 1970 UTC.
-pub async fn last_removal(administration: &Administration, domain: &str) -> Answer<Option<u64>> {
-    if administration.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
+pub async fn last_removal(runtime_handle: &RuntimeHandle, domain: &str) -> ControlResult<Option<u64>> {
+    if runtime_handle.hosts().domains.host(domain).is_some_and(|it| it.host.profile_name().is_none()) {
         return Ok(None);
     }
-    let Some(record) = named(administration.store(), &[domain.to_owned()]).await?.domains.pop() else {
+    let Some(record) = read_domains(runtime_handle.store(), &[domain.to_owned()]).await?.domains.pop() else {
         return Ok(None);
     };
     // This step erases the names of the removed accounts.
-    Ok(if record.state == State::Removing(RemovalStep::Services) {
+    Ok(if record.state == DomainState::Removing(RemovalStep::Services) {
         Some(u64::MAX)
     } else {
         record.removed_at
@@ -166,55 +187,61 @@ pub async fn last_removal(administration: &Administration, domain: &str) -> Answ
 ///
 /// # Errors
 /// The store did not answer, or the record cannot be read.
-pub fn salt(store: &(impl Shared + ?Sized)) -> Result<u64, Fault> {
+pub fn salt(store: &(impl SharedStore + ?Sized)) -> Result<u64, StoreError> {
     // Only a commit needs the lane of a member.
     let reader = store.backend(LaneId { member: MemberId(0), lane: 0 })?.reader();
     match reader.query(&catalog::key(), &[salt_query()]).pop() {
-        Some(Rows::Record(record)) => {
-            catalog::salt_in(record.as_ref()).map_err(|flaw| Fault::Engine(unreadable(SALT.1, flaw).message))
-        }
-        Some(Rows::Failed(why)) => Err(Fault::Engine(why)),
-        _ => Err(Fault::Engine(unavailable().message)),
+        Some(QueryResult::Record(record)) => catalog::decode_salt(record.as_ref())
+            .map_err(|error| StoreError::Engine(unreadable(SALT.1, error).message)),
+        Some(QueryResult::Failed(why)) => Err(StoreError::Engine(why)),
+        _ => Err(StoreError::Engine(unavailable().message)),
     }
 }
 
-fn salt_query() -> Query {
-    Query::Record { collection: SALT.0, key: SALT.1.into() }
+fn salt_query() -> StoreQuery {
+    StoreQuery::Record { collection: SALT.0, key: SALT.1.into() }
 }
 
 /// The word for a state in `stentor domain list`.
-pub fn state_name(state: State) -> &'static str {
+pub fn state_name(state: DomainState) -> &'static str {
     match state {
-        State::Adding => "adding",
-        State::Open => "open",
-        State::Closed | State::Removed => "closed",
-        State::Removing(_) => "removing",
+        DomainState::Adding => "adding",
+        DomainState::Open => "open",
+        DomainState::Closed | DomainState::Removed => "closed",
+        DomainState::Removing(_) => "removing",
     }
 }
 
 /// A page of an owner's records.
 pub(crate) async fn page(
     store: &Store,
-    owner: Key,
+    owner: EntityKey,
     collection: stentor_engine::Collection,
     after: Option<Box<str>>,
     limit: u32,
-) -> Answer<Vec<Record>> {
-    match read(store, owner, vec![Query::Records { collection, after, limit }]).await?.pop() {
-        Some(Rows::Records(records)) => Ok(records),
+) -> ControlResult<Vec<StoredRecord>> {
+    match read(store, owner, vec![StoreQuery::Records { collection, after, limit }]).await?.pop() {
+        Some(QueryResult::Records(records)) => Ok(records),
         _ => Err(unavailable()),
     }
 }
 
 /// The store's answers. It needs no runtime, which starts only when the domains are known.
-pub(crate) async fn read(store: &Store, owner: Key, queries: Vec<Query>) -> Answer<Vec<Rows>> {
-    let (answer, answered) = oneshot::channel();
-    let reply = Box::new(move |rows: Vec<Rows>| drop(answer.send(rows)));
-    store.query(Question { arbiter: u16::MAX, owner, queries, reply }).map_err(|_| unavailable())?;
-    let rows = answered.await.map_err(|_| unavailable())?;
-    match rows.iter().find_map(|rows| if let Rows::Failed(why) = rows { Some(why) } else { None }) {
+pub(crate) async fn read(
+    store: &Store,
+    owner: EntityKey,
+    queries: Vec<StoreQuery>,
+) -> ControlResult<Vec<QueryResult>> {
+    let (control_result, answered) = oneshot::channel();
+    let reply = Box::new(move |query_result: Vec<QueryResult>| drop(control_result.send(query_result)));
+    store.query(QueryRequest { arbiter: u16::MAX, owner, queries, reply }).map_err(|_| unavailable())?;
+    let query_result = answered.await.map_err(|_| unavailable())?;
+    match query_result
+        .iter()
+        .find_map(|query_result| if let QueryResult::Failed(why) = query_result { Some(why) } else { None })
+    {
         Some(why) => Err(ControlError::unavailable(format!("the store failed: {why}"))),
-        None => Ok(rows),
+        None => Ok(query_result),
     }
 }
 
@@ -222,10 +249,10 @@ fn unavailable() -> ControlError {
     ControlError::unavailable("the store did not answer a question about domains")
 }
 
-fn unreadable(record: &str, flaw: Flaw) -> ControlError {
-    let why = match flaw {
-        Flaw::Newer => "was written by a newer version of Stentor",
-        Flaw::Damaged => "is damaged",
+fn unreadable(record: &str, error: DecodeError) -> ControlError {
+    let why = match error {
+        DecodeError::NewerVersion => "was written by a newer version of Stentor",
+        DecodeError::Corrupt => "is damaged",
     };
-    ControlError::fault(format!("the record {record} in the catalog of domains {why}"))
+    ControlError::internal(format!("the record {record} in the catalog of domains {why}"))
 }

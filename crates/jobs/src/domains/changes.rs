@@ -2,22 +2,22 @@
 
 use std::time::Instant;
 
-use stentor_engine::{FormatLevel, LogId, Reply};
-use stentor_entities::catalog::{self, Change};
-use stentor_entities::{DomainRecord, Host, Hosts, RemovalStep, State};
+use stentor_engine::{CommandReply, FormatLevel, LogId};
+use stentor_entities::catalog::{self, CatalogChange};
+use stentor_entities::{DomainRecord, DomainState, Hosts, RemovalStep, VirtualHost};
 use stentor_xmpp::prepare_domainpart;
 use tokio::time::sleep;
 
-use super::Keeper;
-use super::catalog::named;
-use super::members::Standing;
-use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE, STORED_DOMAINS_MAX};
-use crate::{Answer, ControlError};
+use super::CatalogSync;
+use super::catalog::read_domains;
+use super::members::MemberSyncState;
+use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY, STORED_DOMAINS_MAX};
+use crate::{ControlError, ControlResult};
 
-type Standings = Vec<(Box<str>, Standing)>;
+type MemberSyncStates = Vec<(Box<str>, MemberSyncState)>;
 
 /// Domains to be added.
-pub struct Addition<'a> {
+pub struct DomainAddition<'a> {
     /// Their names.
     pub domains: &'a [String],
     /// The profile that gives them their settings.
@@ -26,93 +26,110 @@ pub struct Addition<'a> {
     pub tenant: Option<&'a str>,
 }
 
-impl Keeper {
+impl CatalogSync {
     /// Adds all of these domains, or none. They open only when every member knows them. So no member takes the domain
     /// of a message for a remote one.
-    pub async fn add(&self, addition: Addition<'_>) -> Answer<()> {
+    pub async fn add(&self, addition: DomainAddition<'_>) -> ControlResult<()> {
         if !self.is_agreed(self.catch_up().await?) {
             let message = "the members have different hosts, profiles, webhooks or scripts: reload them all with the same ones";
             return Err(ControlError::unavailable(message));
         }
-        let standings =
-            self.change(addition.domains, |hosts, earlier| addition.records(hosts, &earlier)).await?;
-        self.open_added(addition.domains, &standings).await
+        let sync_states =
+            self.update(addition.domains, |hosts, earlier| addition.records(hosts, &earlier)).await?;
+        self.open_added(addition.domains, &sync_states).await
     }
 
     /// Opens those of these domains that are being added. All members know them, and have answered so.
-    pub(super) async fn open_added(&self, domains: &[String], standings: &Standings) -> Answer<()> {
+    pub(super) async fn open_added(
+        &self,
+        domains: &[String],
+        sync_states: &MemberSyncStates,
+    ) -> ControlResult<()> {
         if let Some((name, profile)) =
-            standings.iter().find_map(|(name, it)| Some((name, it.missing_profile.as_ref()?)))
+            sync_states.iter().find_map(|(name, it)| Some((name, it.missing_profile.as_ref()?)))
         {
             let message =
                 format!("the member {name} lacks the profile {profile}; new domains open once it has it");
             return Err(ControlError::unavailable(message));
         }
-        self.advance(domains, State::Adding, State::Open).await
+        self.advance(domains, DomainState::Adding, DomainState::Open).await
     }
 
     /// Brings those of these domains that have one state to the next.
-    pub(super) async fn advance(&self, domains: &[String], from: State, to: State) -> Answer<()> {
-        let now = crate::Context::now();
+    pub(super) async fn advance(
+        &self,
+        domains: &[String],
+        from: DomainState,
+        to: DomainState,
+    ) -> ControlResult<()> {
+        let now = crate::JobContext::now();
         let plan = |_: &Hosts, mut records: Vec<DomainRecord>| {
             records.retain(|record| record.state == from);
             for record in &mut records {
                 record.state = to;
-                record.removed_at = (to == State::Removed).then_some(now).or(record.removed_at);
+                record.removed_at = (to == DomainState::Removed).then_some(now).or(record.removed_at);
             }
             Ok(records)
         };
-        self.change(domains, plan).await.map(drop)
+        self.update(domains, plan).await.map(drop)
     }
 
     /// Closes a stored domain.
-    pub async fn close(&self, domain: &str) -> Answer<()> {
-        self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Closed))
-            .await
+    pub async fn close(&self, domain: &str) -> ControlResult<()> {
+        self.set_state(domain, |state| {
+            matches!(state, DomainState::Open | DomainState::Closed).then_some(DomainState::Closed)
+        })
+        .await
     }
 
     /// Opens a closed domain again.
-    pub async fn open(&self, domain: &str) -> Answer<()> {
-        self.set_state(domain, |state| matches!(state, State::Open | State::Closed).then_some(State::Open))
-            .await
+    pub async fn open(&self, domain: &str) -> ControlResult<()> {
+        self.set_state(domain, |state| {
+            matches!(state, DomainState::Open | DomainState::Closed).then_some(DomainState::Open)
+        })
+        .await
     }
 
     /// Closes a stored domain, and begins to erase it. The worker of one member does the rest.
-    pub async fn remove(&self, domain: &str) -> Answer<()> {
+    pub async fn remove(&self, domain: &str) -> ControlResult<()> {
         let next = |state| match state {
-            State::Removing(_) => Some(state),
-            _ => Some(State::Removing(RemovalStep::Accounts)),
+            DomainState::Removing(_) => Some(state),
+            _ => Some(DomainState::Removing(RemovalStep::Accounts)),
         };
         self.set_state(domain, next).await
     }
 
-    async fn set_state(&self, domain: &str, next: impl Fn(State) -> Option<State>) -> Answer<()> {
+    async fn set_state(
+        &self,
+        domain: &str,
+        next: impl Fn(DomainState) -> Option<DomainState>,
+    ) -> ControlResult<()> {
         let plan = |hosts: &Hosts, mut records: Vec<DomainRecord>| {
-            let Some(mut record) = records.pop().filter(|record| record.state != State::Removed) else {
-                return Err(not_stored(hosts, domain));
+            let Some(mut record) = records.pop().filter(|record| record.state != DomainState::Removed) else {
+                return Err(not_stored_error(hosts, domain));
             };
             let Some(state) = next(record.state) else {
-                let doing = if record.state == State::Adding { "added" } else { "removed" };
+                let doing = if record.state == DomainState::Adding { "added" } else { "removed" };
                 return Err(ControlError::conflict(format!("{domain} is being {doing}")));
             };
             let is_changed = std::mem::replace(&mut record.state, state) != state;
             Ok(is_changed.then_some(record).into_iter().collect())
         };
-        self.change(&[domain.to_owned()], plan).await.map(drop)
+        self.update(&[domain.to_owned()], plan).await.map(drop)
     }
 
     /// Stores the records that `plan` makes of those of these domains. It is called again if another change comes
     /// first, or if the result is unknown.
-    async fn change(
+    async fn update(
         &self,
         domains: &[String],
-        plan: impl Fn(&Hosts, Vec<DomainRecord>) -> Answer<Vec<DomainRecord>>,
-    ) -> Answer<Standings> {
-        let turn = self.changing.lock().await;
-        let (begun, unannounced) = (Instant::now(), self.unannounced());
+        plan: impl Fn(&Hosts, Vec<DomainRecord>) -> ControlResult<Vec<DomainRecord>>,
+    ) -> ControlResult<MemberSyncStates> {
+        let turn = self.change_lock.lock().await;
+        let (begun, unannounced) = (Instant::now(), self.announce_guard());
         let mut has_tried = false;
         loop {
-            let earlier = named(self.administration.store(), domains).await?;
+            let earlier = read_domains(self.administration.store(), domains).await?;
             if self.catch_up().await?.position == earlier.position {
                 let records = match plan(&self.administration.hosts(), earlier.domains) {
                     Ok(records) => records,
@@ -123,32 +140,34 @@ impl Keeper {
                     }
                 };
                 has_tried = true;
-                if records.is_empty() || self.commit(Change::new(records, None), earlier.position).await? {
+                if records.is_empty()
+                    || self.commit(CatalogChange::new(records, None), earlier.position).await?
+                {
                     break;
                 }
             }
-            if begun.elapsed() >= DOMAIN_CHANGE_TIME {
+            if begun.elapsed() >= DOMAIN_CHANGE_TIMEOUT {
                 let message =
                     "the change was not confirmed in time; `stentor domain list` shows whether it was made";
                 return Err(ControlError::timed_out(message));
             }
-            sleep(DOMAIN_RETRY_PAUSE).await;
+            sleep(DOMAIN_RETRY_DELAY).await;
         }
         drop(turn);
         unannounced.announce().await
     }
 
     /// Stores a change that follows this position, and applies it here. False if it may not have been stored.
-    pub(super) async fn commit(&self, change: Change, after: LogId) -> Answer<bool> {
-        let reply = self.administration.ask(catalog::key(), change.command(after)).await;
+    pub(super) async fn commit(&self, change: CatalogChange, after: LogId) -> ControlResult<bool> {
+        let reply = self.administration.request(catalog::key(), change.command(after)).await;
         self.catch_up().await?;
-        Ok(reply == Some(Reply::Done))
+        Ok(reply == Some(CommandReply::Done))
     }
 
     /// Puts this member's hosts and profiles in force, if all members have the same.
-    pub(super) async fn agree(&self) -> Answer<()> {
+    pub(super) async fn agree_on_config(&self) -> ControlResult<()> {
         let Some(member) = &self.member else { return Ok(()) };
-        let turn = self.changing.lock().await;
+        let turn = self.change_lock.lock().await;
         let known = self.catch_up().await?;
         if self.is_agreed(known) {
             return Ok(());
@@ -156,14 +175,14 @@ impl Keeper {
         // A program of level 1 does not read the salt, so it could only join with the hosts of before.
         let allowed = self.administration.level().require(FormatLevel::V2, "changing them while members run");
         allowed.map_err(ControlError::conflict)?;
-        let standings = self.ask_members().await?;
+        let sync_states = self.sync_members().await?;
         let others: Vec<_> =
-            standings.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();
+            sync_states.iter().filter(|(_, it)| it.digest != known.digest).map(|(name, _)| &**name).collect();
         if !others.is_empty() {
             return Err(ControlError::conflict(format!("reload {} with the same ones", others.join(", "))));
         }
-        let unannounced = self.unannounced();
-        let change = Change::new(Vec::new(), Some(known.digest ^ member.joined_with));
+        let unannounced = self.announce_guard();
+        let change = CatalogChange::new(Vec::new(), Some(known.digest ^ member.settings_digest));
         if !self.commit(change, known.position).await? && !self.is_agreed(self.catch_up().await?) {
             return Err(ControlError::unavailable("the server tries again by itself"));
         }
@@ -172,9 +191,9 @@ impl Keeper {
     }
 }
 
-impl Addition<'_> {
+impl DomainAddition<'_> {
     /// The new records. A domain that the same command has begun to add needs none.
-    fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> Answer<Vec<DomainRecord>> {
+    fn records(&self, hosts: &Hosts, earlier: &[DomainRecord]) -> ControlResult<Vec<DomainRecord>> {
         let (mut table, mut records) = (hosts.domains.clone(), Vec::new());
         for domain in self.domains {
             let mut record = DomainRecord::new(domain, self.profile, self.tenant);
@@ -183,7 +202,7 @@ impl Addition<'_> {
             if before == Some(&record) {
                 continue;
             }
-            for name in Host::stored(&record).names() {
+            for name in VirtualHost::from_record(&record).domain_names() {
                 if prepare_domainpart(&name).ok().as_deref() != Some(&*name) {
                     return Err(ControlError::refused(format!(
                         "{domain} cannot be added: {name} is no domain"
@@ -195,7 +214,7 @@ impl Addition<'_> {
                     return Err(ControlError::conflict(format!("{domain} cannot be added: {why}")));
                 }
             }
-            table.store(&record);
+            table.apply_record(&record);
             records.push(record);
         }
         if table.stored_count() > STORED_DOMAINS_MAX {
@@ -207,15 +226,15 @@ impl Addition<'_> {
     }
 }
 
-fn taken(name: &str, by: &Host) -> String {
+fn taken(name: &str, by: &VirtualHost) -> String {
     match by.state {
-        State::Removing(_) => format!("{} is still being removed", by.domain),
+        DomainState::Removing(_) => format!("{} is still being removed", by.domain),
         _ if *by.domain == *name => format!("{name} is a domain of this server already"),
         _ => format!("{name} belongs to {}", by.domain),
     }
 }
 
-fn not_stored(hosts: &Hosts, domain: &str) -> ControlError {
+fn not_stored_error(hosts: &Hosts, domain: &str) -> ControlError {
     if hosts.get(domain).is_some() {
         let message =
             format!("{domain} is a [[host]] of the configuration: change it there, and run `stentor reload`");

@@ -5,32 +5,33 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stentor_engine::MemberId;
-use stentor_runtime::cluster::{ClusterHandle, Joined};
+use stentor_runtime::cluster::{ClusterHandle, JoinedMember};
 
-use super::Keeper;
-use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE};
-use crate::members::{Question, ask_all};
-use crate::{Answer, ControlError};
+use super::CatalogSync;
+use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY};
+use crate::members::{MemberAdminRequest, request_from_all_members};
+use crate::{ControlError, ControlResult};
 
 /// This process as a member of a cluster.
-pub struct Member {
+pub struct LocalMembership {
     id: MemberId,
     pub(super) cluster: ClusterHandle,
     /// The digest of its settings in the routing table. It stays the same while members run.
-    pub joined_with: u64,
+    pub settings_digest: u64,
 }
 
-impl Member {
+impl LocalMembership {
     /// The member that has joined.
-    pub fn of(joined: &Joined) -> Self {
-        let joined_with = joined.table().member(joined.member()).map_or(0, |member| member.info.settings);
-        Self { id: joined.member(), cluster: joined.handle(), joined_with }
+    pub fn from_joined(joined: &JoinedMember) -> Self {
+        let settings_digest =
+            joined.table().member(joined.member()).map_or(0, |member| member.info.settings_digest);
+        Self { id: joined.member(), cluster: joined.handle(), settings_digest }
     }
 }
 
 /// The answer of a member that has applied all changes of the catalog.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Standing {
+pub(super) struct MemberSyncState {
     /// The digest of the hosts and profiles in its configuration.
     pub(super) digest: u64,
     /// A profile of stored domains that its configuration lacks.
@@ -38,13 +39,13 @@ pub(super) struct Standing {
 }
 
 /// A change that the other members have to learn of. If it is dropped, the worker tells them.
-pub(super) struct Unannounced<'a>(Option<&'a Keeper>);
+pub(super) struct AnnounceGuard<'a>(Option<&'a CatalogSync>);
 
-impl Unannounced<'_> {
-    /// See [`Keeper::ask_members`].
-    pub(super) async fn announce(mut self) -> Answer<Vec<(Box<str>, Standing)>> {
-        let Some(keeper) = self.0 else { return Ok(Vec::new()) };
-        let standings = keeper.ask_members().await?;
+impl AnnounceGuard<'_> {
+    /// See [`CatalogSync::sync_members`].
+    pub(super) async fn announce(mut self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
+        let Some(catalog_sync) = self.0 else { return Ok(Vec::new()) };
+        let standings = catalog_sync.sync_members().await?;
         self.0 = None;
         Ok(standings)
     }
@@ -55,37 +56,46 @@ impl Unannounced<'_> {
     }
 }
 
-impl Drop for Unannounced<'_> {
+impl Drop for AnnounceGuard<'_> {
     fn drop(&mut self) {
-        if let Some(keeper) = self.0 {
-            keeper.is_unannounced.store(true, Ordering::SeqCst);
-            keeper.work.notify_one();
+        if let Some(catalog_sync) = self.0 {
+            catalog_sync.is_unannounced.store(true, Ordering::SeqCst);
+            catalog_sync.worker_wakeup.notify_one();
         }
     }
 }
 
-impl Keeper {
-    /// Answers [`Self::ask_members`] of another member. The answer is empty if the store failed.
-    pub(crate) async fn answer_member(&self) -> Bytes {
+impl CatalogSync {
+    /// Answers [`Self::sync_members`] of another member. The answer is empty if the store failed.
+    pub(crate) async fn handle_sync_request(&self) -> Bytes {
         let Ok(known) = self.catch_up().await else { return Bytes::new() };
         let missing_profile =
             self.administration.hosts().domains.missing_profile().map(|(name, _)| name.to_owned());
-        serde_json::to_vec(&Standing { digest: known.digest, missing_profile }).unwrap_or_default().into()
+        serde_json::to_vec(&MemberSyncState { digest: known.digest, missing_profile })
+            .unwrap_or_default()
+            .into()
     }
 
-    pub(super) fn unannounced(&self) -> Unannounced<'_> {
-        Unannounced(Some(self))
+    pub(super) fn announce_guard(&self) -> AnnounceGuard<'_> {
+        AnnounceGuard(Some(self))
     }
 
     /// Makes all other members apply the changes that the store has now. Returns their names and answers.
     ///
     /// # Errors
     /// A member did not answer in time, and is still a member.
-    pub(super) async fn ask_members(&self) -> Answer<Vec<(Box<str>, Standing)>> {
-        let Some(member) = &self.member else { return Ok(Vec::new()) };
-        let times = (DOMAIN_RETRY_PAUSE, DOMAIN_CHANGE_TIME);
-        let (administration, Member { id, cluster, .. }) = (&self.administration, member);
-        let answers = ask_all(administration, cluster, |it| it.0 != id, Question::Domains, |_| true, times);
+    pub(super) async fn sync_members(&self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
+        let Some(membership) = &self.member else { return Ok(Vec::new()) };
+        let times = (DOMAIN_RETRY_DELAY, DOMAIN_CHANGE_TIMEOUT);
+        let (administration, LocalMembership { id, cluster, .. }) = (&self.administration, membership);
+        let answers = request_from_all_members(
+            administration,
+            cluster,
+            |it| it.0 != id,
+            MemberAdminRequest::Domains,
+            |_| true,
+            times,
+        );
         let then = "the server goes on by itself once it does, or has left";
         answers.await.map_err(|silent| ControlError::timed_out(format!("{silent} does not answer; {then}")))
     }

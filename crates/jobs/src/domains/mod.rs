@@ -7,14 +7,14 @@
 
 mod catalog;
 mod changes;
-mod keeper;
 mod members;
 mod removal;
 mod rules;
+mod sync;
 mod worker;
 
-pub use catalog::{Changes, last_removal, read_all, salt, state_name};
+pub use catalog::{CatalogChanges, last_removal, read_all, salt, state_name};
 pub(crate) use catalog::{page, read};
-pub use changes::Addition;
-pub use keeper::{Keeper, check_configuration};
-pub use members::Member;
+pub use changes::DomainAddition;
+pub use members::LocalMembership;
+pub use sync::{CatalogSync, check_configuration};

@@ -2,24 +2,33 @@
 
 use std::time::Instant;
 
-use stentor_entities::Rules;
-use stentor_entities::catalog::Change;
+use stentor_entities::HostRules;
+use stentor_entities::catalog::CatalogChange;
 use tokio::time::sleep;
 
-use super::Keeper;
-use crate::limits::{DOMAIN_CHANGE_TIME, DOMAIN_RETRY_PAUSE, RULES_BYTES_MAX};
-use crate::{Answer, ControlError};
+use super::CatalogSync;
+use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY, RULES_BYTES_MAX};
+use crate::{ControlError, ControlResult};
 
-impl Keeper {
+impl CatalogSync {
     /// Changes the rules of a host, or of all. Returns the earlier ones when all members have the new ones. `change` is
     /// called again if another change comes first.
-    pub async fn change_rules(&self, host: &str, change: impl Fn(&mut Rules) -> Answer<()>) -> Answer<Rules> {
-        let turn = self.changing.lock().await;
-        let (begun, unannounced) = (Instant::now(), self.unannounced());
+    pub async fn change_rules(
+        &self,
+        host: &str,
+        change: impl Fn(&mut HostRules) -> ControlResult<()>,
+    ) -> ControlResult<HostRules> {
+        let turn = self.change_lock.lock().await;
+        let (begun, unannounced) = (Instant::now(), self.announce_guard());
         let earlier = loop {
             let position = self.catch_up().await?.position;
-            let earlier =
-                self.administration.hosts().domains.rules(host).cloned().unwrap_or_else(|| Rules::none(host));
+            let earlier = self
+                .administration
+                .hosts()
+                .domains
+                .rules(host)
+                .cloned()
+                .unwrap_or_else(|| HostRules::empty(host));
             let mut rules = earlier.clone();
             change(&mut rules)?;
             if rules.banned.iter().chain(&rules.blocked).map(String::len).sum::<usize>() > RULES_BYTES_MAX {
@@ -28,13 +37,13 @@ impl Keeper {
                      and block their domains by federation.blocked"
                 )));
             }
-            if rules == earlier || self.commit(Change::of_rules(rules), position).await? {
+            if rules == earlier || self.commit(CatalogChange::from_rules(rules), position).await? {
                 break earlier;
             }
-            if begun.elapsed() >= DOMAIN_CHANGE_TIME {
+            if begun.elapsed() >= DOMAIN_CHANGE_TIMEOUT {
                 return Err(ControlError::timed_out("the change was not confirmed in time; repeat it"));
             }
-            sleep(DOMAIN_RETRY_PAUSE).await;
+            sleep(DOMAIN_RETRY_DELAY).await;
         };
         drop(turn);
         unannounced.announce().await?;

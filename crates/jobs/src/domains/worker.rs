@@ -7,94 +7,95 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use stentor_engine::{MemberId, Table};
-use stentor_entities::{State, catalog};
+use stentor_engine::{MemberId, RoutingTable};
+use stentor_entities::{DomainState, catalog};
 use tokio::sync::watch;
 
-use super::Keeper;
+use super::CatalogSync;
 use crate::job::Job;
-use crate::limits::{DOMAIN_WORK_PAUSE, DOMAINS_AT_ONCE_MAX};
-use crate::{Answer, Context, ControlError, ControlErrorKind};
+use crate::limits::{DOMAIN_WORK_DELAY, DOMAINS_PER_CHANGE_MAX};
+use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
 
 /// The job that follows the catalog. At the member in charge, it also opens and erases domains.
-struct Worker<'a> {
-    keeper: &'a Keeper,
-    tables: Option<watch::Receiver<Arc<Table>>>,
+struct DomainWorker<'a> {
+    catalog_sync: &'a CatalogSync,
+    tables: Option<watch::Receiver<Arc<RoutingTable>>>,
     /// The members at the beginning of the last round.
-    members: Option<Members>,
+    members: Option<MembershipSnapshot>,
 }
 
-impl Context {
-    pub(crate) async fn keep_domains(&self) {
-        let tables = self.keeper.member.as_ref().map(|member| member.cluster.tables());
-        let worker = Worker { keeper: &self.keeper, tables, members: None };
-        self.run("domains", Some(catalog::ADDRESS), worker).await;
+impl JobContext {
+    pub(crate) async fn run_domain_worker(&self) {
+        let tables = self.catalog_sync.member.as_ref().map(|member| member.cluster.watch_table());
+        let worker = DomainWorker { catalog_sync: &self.catalog_sync, tables, members: None };
+        self.run_job("domains", Some(catalog::ADDRESS), worker).await;
     }
 }
 
-impl Worker<'_> {
-    async fn work(&mut self, is_in_charge: bool) -> Answer<Duration> {
-        let keeper = self.keeper;
-        self.members = self.tables.as_mut().map(|tables| members_in(&tables.borrow_and_update()));
-        keeper.catch_up().await?;
-        if keeper.is_unannounced.swap(false, Ordering::SeqCst) {
-            keeper.unannounced().announce().await?;
+impl DomainWorker<'_> {
+    async fn work(&mut self, is_in_charge: bool) -> ControlResult<Duration> {
+        let catalog_sync = self.catalog_sync;
+        self.members = self.tables.as_mut().map(|tables| membership_snapshot(&tables.borrow_and_update()));
+        catalog_sync.catch_up().await?;
+        if catalog_sync.is_unannounced.swap(false, Ordering::SeqCst) {
+            catalog_sync.announce_guard().announce().await?;
         }
-        let is_agreed = match keeper.agree().await {
+        let is_agreed = match catalog_sync.agree_on_config().await {
             Err(error) if error.kind == ControlErrorKind::Conflict => false,
             agreed => agreed.map(|()| true)?,
         };
-        let passing: Vec<_> = keeper.administration.hosts().domains.passing().cloned().collect();
+        let passing: Vec<_> = catalog_sync.administration.hosts().domains.transitional().cloned().collect();
         if is_in_charge && !passing.is_empty() {
-            let standings = keeper.ask_members().await?;
-            let added = passing.iter().filter(|host| host.state == State::Adding);
+            let standings = catalog_sync.sync_members().await?;
+            let added = passing.iter().filter(|host| host.state == DomainState::Adding);
             let added: Vec<_> = added.map(|host| host.domain.to_string()).collect();
             let mut opened = Ok(());
-            for domains in added.chunks(DOMAINS_AT_ONCE_MAX) {
-                opened = opened.and(keeper.open_added(domains, &standings).await);
+            for domains in added.chunks(DOMAINS_PER_CHANGE_MAX) {
+                opened = opened.and(catalog_sync.open_added(domains, &standings).await);
             }
             for host in &passing {
-                keeper.erase(host).await?;
+                catalog_sync.erase(host).await?;
             }
             opened?;
         }
-        let is_done = is_agreed && keeper.administration.hosts().domains.passing().next().is_none();
-        Ok(if is_done { Duration::MAX } else { DOMAIN_WORK_PAUSE })
+        let is_done =
+            is_agreed && catalog_sync.administration.hosts().domains.transitional().next().is_none();
+        Ok(if is_done { Duration::MAX } else { DOMAIN_WORK_DELAY })
     }
 }
 
-impl Job for Worker<'_> {
-    async fn round(&mut self) -> Answer<Duration> {
+impl Job for DomainWorker<'_> {
+    async fn run_round(&mut self) -> ControlResult<Duration> {
         self.work(true).await
     }
 
-    async fn stand_by(&mut self) -> Answer<Duration> {
+    async fn run_standby(&mut self) -> ControlResult<Duration> {
         self.work(false).await
     }
 
-    fn failed(&self, error: &ControlError, is_first: bool) -> Duration {
+    fn on_failure(&self, error: &ControlError, is_first: bool) -> Duration {
         if is_first {
             tracing::warn!(%error, "could not finish a change of domains; trying again");
         }
-        DOMAIN_WORK_PAUSE
+        DOMAIN_WORK_DELAY
     }
 
     /// A member that has died may have told nobody of its last change. So a change of the members ends the pause too.
-    async fn woken(&mut self) {
+    async fn wait_for_wakeup(&mut self) {
         let changed = async {
             let (tables, before) = self.tables.as_mut().zip(self.members.take())?;
-            tables.wait_for(|table| members_in(table) != before).await.ok().map(drop)
+            tables.wait_for(|table| membership_snapshot(table) != before).await.ok().map(drop)
         };
         tokio::select! {
-            () = self.keeper.work.notified() => {}
+            () = self.catalog_sync.worker_wakeup.notified() => {}
             Some(()) = changed => {}
         }
     }
 }
 
 /// The members, and the owner of the catalog's slot.
-type Members = (Vec<MemberId>, Option<MemberId>);
+type MembershipSnapshot = (Vec<MemberId>, Option<MemberId>);
 
-fn members_in(table: &Table) -> Members {
+fn membership_snapshot(table: &RoutingTable) -> MembershipSnapshot {
     (table.members().keys().copied().collect(), table.owner(catalog::key().slot()).member)
 }

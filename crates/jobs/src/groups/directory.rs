@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entities::groups::{Edit, Head, Person};
+use stentor_entities::groups::{GroupEdit, GroupRecord, NewGroupMember};
 use stentor_xmpp::BareJid;
 
-use super::{check_name, other_source};
+use super::{check_name, source_conflict_error};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, GROUP_ROOMS_TRIED_MAX};
-use crate::{Answer, Context, ControlError, ControlErrorKind as Kind};
+use crate::{ControlError, ControlErrorKind as Kind, ControlResult, JobContext};
 
 /// A group as a directory has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryGroup {
     /// Its id: a localpart, which is also that of its room. [`group_id`] makes one.
     pub id: String,
-    /// See [`Head::entry`].
+    /// See [`GroupRecord::entry`].
     pub entry: Option<String>,
     /// The name that people see.
     pub name: String,
@@ -27,24 +27,25 @@ pub struct DirectoryGroup {
 
 /// Makes the id of a group from a name: `Sales & Support` becomes `sales-support`.
 pub fn group_id(name: &str) -> Option<String> {
-    stentor_xmpp::prepare_localpart(&stentor_transfer::Group::id_of(name)).ok().map(Into::into)
+    stentor_xmpp::prepare_localpart(&stentor_transfer::TransferGroup::id_from_name(name)).ok().map(Into::into)
 }
 
-fn address(domain: &str, id: &str) -> Answer<BareJid> {
+fn address(domain: &str, id: &str) -> ControlResult<BareJid> {
     BareJid::new(Some(id), domain)
         .map_err(|error| ControlError::refused(format!("the group {id:.80?}: {error}")))
 }
 
-impl Context {
+impl JobContext {
     /// The directory's groups at a domain with their ids, also deleted ones that have left a room.
     ///
     /// # Errors
     /// The domain is not served, or the store has failed.
-    pub async fn directory_groups(&self, domain: &str) -> Answer<Vec<(String, Head)>> {
+    pub async fn directory_groups(&self, domain: &str) -> ControlResult<Vec<(String, GroupRecord)>> {
         let (mut groups, mut after) = (Vec::new(), None);
         loop {
-            let page =
-                self.heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |it| it.is_directory).await?;
+            let page = self
+                .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |it| it.is_directory)
+                .await?;
             after = page.get(CONTROL_PAGE_ENTRIES_MAX - 1).map(|(id, _)| id.clone());
             groups.extend(page);
             if after.is_none() {
@@ -59,7 +60,7 @@ impl Context {
         domain: &str,
         group: &DirectoryGroup,
         used: &BTreeSet<String>,
-    ) -> Answer<String> {
+    ) -> ControlResult<String> {
         let mut number = 0;
         loop {
             number += 1;
@@ -70,7 +71,7 @@ impl Context {
             let address = address(domain, &id)?;
             let has_other_room = group.has_room
                 && number <= GROUP_ROOMS_TRIED_MAX
-                && self.room_refusal(&address, None).await?.is_some_and(|it| it.kind == Kind::Conflict);
+                && self.room_rejection(&address, None).await?.is_some_and(|it| it.kind == Kind::Conflict);
             // Another round may just have created this group, and then its room. So the group is read last.
             let head = self.stored_group(&address).await?.head;
             let is_same = head.is_directory && (&head.name, &head.entry) == (&group.name, &group.entry);
@@ -81,8 +82,12 @@ impl Context {
     }
 
     /// The reason for which a group can have no room.
-    async fn room_refusal(&self, group: &BareJid, head: Option<&Head>) -> Answer<Option<ControlError>> {
-        match self.expect_room_of(group, head).await {
+    async fn room_rejection(
+        &self,
+        group: &BareJid,
+        group_record: Option<&GroupRecord>,
+    ) -> ControlResult<Option<ControlError>> {
+        match self.check_room_available_for_head(group, group_record).await {
             Err(error) if matches!(error.kind, Kind::Conflict | Kind::Refused) => Ok(Some(error)),
             other => other.map(|()| None),
         }
@@ -97,17 +102,20 @@ impl Context {
         &self,
         domain: &str,
         group: &DirectoryGroup,
-    ) -> Answer<(bool, Option<ControlError>)> {
+    ) -> ControlResult<(bool, Option<ControlError>)> {
         let address = address(domain, &group.id)?;
         check_name(&group.name)?;
         let stored = self.stored_group(&address).await?;
         let head = &stored.head;
         if head.exists && !head.is_directory {
-            return Err(other_source(&address, true));
+            return Err(source_conflict_error(&address, true));
         }
-        let earlier = Some(head).filter(|head| head.goes_on_with(group.entry.as_deref()));
-        let refusal =
-            if group.has_room && !head.has_room { self.room_refusal(&address, earlier).await? } else { None };
+        let earlier = Some(head).filter(|head| head.continues_with(group.entry.as_deref()));
+        let refusal = if group.has_room && !head.has_room {
+            self.room_rejection(&address, earlier).await?
+        } else {
+            None
+        };
         let (name, has_room) = (group.name.clone(), group.has_room && refusal.is_none());
         let entry = group.entry.clone().or_else(|| earlier?.entry.clone());
 
@@ -115,13 +123,13 @@ impl Context {
             group.members.iter().map(|(jid, name)| (jid, name.as_ref())).collect();
         let known = |jid: &BareJid| {
             let (local, name) = (jid.local().filter(|_| jid.domain() == domain)?, None);
-            Some(Person { local: local.to_owned(), created: stored.member(local)?.created, name })
+            Some(NewGroupMember { local: local.to_owned(), created: stored.member(local)?.created, name })
         };
         let new: Vec<&BareJid> = names.keys().copied().filter(|jid| known(jid).is_none()).collect();
-        let mut found = self.people(&address, &new).await?.into_iter();
+        let mut found = self.resolve_members(&address, &new).await?.into_iter();
         let mut members = Vec::new();
         for (jid, name) in names {
-            let Some(person) = known(jid).or_else(|| found.next()?) else { continue };
+            let Some(member) = known(jid).or_else(|| found.next()?) else { continue };
             let name = name.filter(|name| !name.trim().is_empty()).filter(|name| {
                 let is_fit = check_name(name).is_ok();
                 if !is_fit {
@@ -129,11 +137,11 @@ impl Context {
                 }
                 is_fit
             });
-            members.push(Person { name: name.cloned(), ..person });
+            members.push(NewGroupMember { name: name.cloned(), ..member });
         }
 
         let is_stored =
-            |person: &Person| stored.member(&person.local).is_some_and(|it| it.name == person.name);
+            |member: &NewGroupMember| stored.member(&member.local).is_some_and(|it| it.name == member.name);
         let is_same =
             (&head.name, head.has_room, head.size, &head.entry) == (&name, has_room, members.len(), &entry);
         if head.exists && is_same && members.iter().all(is_stored) {
@@ -142,7 +150,7 @@ impl Context {
         self.change_group(
             &address,
             true,
-            Edit::Put { name, has_room, members, is_new: false, imported: None, entry },
+            GroupEdit::Put { name, has_room, members, is_new: false, imported: None, entry },
         )
         .await?;
         Ok((true, refusal))
@@ -152,11 +160,11 @@ impl Context {
     ///
     /// # Errors
     /// The group was made by hand.
-    pub async fn remove_directory_group(&self, domain: &str, id: &str) -> Answer<bool> {
+    pub async fn remove_directory_group(&self, domain: &str, id: &str) -> ControlResult<bool> {
         let address = address(domain, id)?;
         if !self.stored_group(&address).await?.head.exists {
             return Ok(false);
         }
-        self.change_group(&address, true, Edit::Delete).await.map(|_| true)
+        self.change_group(&address, true, GroupEdit::Delete).await.map(|_| true)
     }
 }

@@ -6,4 +6,4 @@ mod store;
 mod transfer;
 
 pub use directory::{DirectoryGroup, group_id};
-pub use store::{check_name, other_source};
+pub use store::{check_name, source_conflict_error};

@@ -1,14 +1,15 @@
 //! Reads and changes groups. A group is named by an address: its id, and its host.
 
 use futures_util::future::try_join_all;
-use stentor_engine::{Command, FormatLevel, Key, Query, Rows};
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
 use stentor_entities::groups::{
-    self, Change, Edit, HEADS, Head, MEMBERS_MAX, Person, Stored, Verdict, is_room_free, room_queries,
+    self, GROUP_RECORDS, GroupChange, GroupChangeOutcome, GroupEdit, GroupRecord, MEMBERS_MAX,
+    NewGroupMember, StoredGroup, is_room_free, room_queries,
 };
 use stentor_xmpp::BareJid;
 
-use crate::limits::{GROUP_ACCOUNTS_READ_AT_ONCE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX};
-use crate::{Answer, Context, ControlError};
+use crate::limits::{GROUP_ACCOUNT_READ_BATCH_SIZE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX};
+use crate::{ControlError, ControlResult, JobContext};
 
 /// The error for a group that does not exist.
 fn not_found(group: &BareJid) -> ControlError {
@@ -16,7 +17,7 @@ fn not_found(group: &BareJid) -> ControlError {
 }
 
 /// Refuses a name of a group or a member that a roster cannot show.
-pub fn check_name(name: &str) -> Answer<()> {
+pub fn check_name(name: &str) -> ControlResult<()> {
     let is_unfit = |it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}');
     if name.trim().is_empty() || name.len() > GROUP_NAME_BYTES_MAX || name.contains(is_unfit) {
         return Err(ControlError::refused(format!(
@@ -30,45 +31,54 @@ fn too_large(group: &BareJid) -> ControlError {
     ControlError::refused(format!("{group} would have more than {MEMBERS_MAX} members, which is the limit"))
 }
 
-impl Context {
+impl JobContext {
     /// The records of a group, also of one that does not exist.
-    pub(crate) async fn stored_group(&self, group: &BareJid) -> Answer<Stored> {
-        self.expect_served(group.domain())?;
-        let rows = self.read(groups::key(group), Stored::queries(group.local().unwrap_or_default())).await?;
-        Stored::read(&rows)
-            .ok_or_else(|| ControlError::fault(format!("the record of the group {group} cannot be read")))
+    pub(crate) async fn stored_group(&self, group: &BareJid) -> ControlResult<StoredGroup> {
+        self.require_served(group.domain())?;
+        let rows =
+            self.read(groups::key(group), StoredGroup::queries(group.local().unwrap_or_default())).await?;
+        StoredGroup::from_rows(&rows)
+            .ok_or_else(|| ControlError::internal(format!("the record of the group {group} cannot be read")))
     }
 
     /// The records of a group that exists.
-    pub async fn group(&self, group: &BareJid) -> Answer<Stored> {
+    pub async fn group(&self, group: &BareJid) -> ControlResult<StoredGroup> {
         Some(self.stored_group(group).await?).filter(|it| it.head.exists).ok_or_else(|| not_found(group))
     }
 
     /// At most `limit` groups of a host, with ids that are greater than `after`.
-    pub async fn groups(&self, host: &str, after: Option<&str>, limit: usize) -> Answer<Vec<(String, Head)>> {
-        self.heads(host, after, limit, |head| head.exists).await
-    }
-
-    /// The same for the records that are wanted, also those of deleted groups.
-    pub(super) async fn heads(
+    pub async fn groups(
         &self,
         host: &str,
         after: Option<&str>,
         limit: usize,
-        is_wanted: fn(&Head) -> bool,
-    ) -> Answer<Vec<(String, Head)>> {
-        self.expect_served(host)?;
+    ) -> ControlResult<Vec<(String, GroupRecord)>> {
+        self.group_heads(host, after, limit, |group_record| group_record.exists).await
+    }
+
+    /// The same for the records that are wanted, also those of deleted groups.
+    pub(super) async fn group_heads(
+        &self,
+        host: &str,
+        after: Option<&str>,
+        limit: usize,
+        is_wanted: fn(&GroupRecord) -> bool,
+    ) -> ControlResult<Vec<(String, GroupRecord)>> {
+        self.require_served(host)?;
         let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
         let (mut found, mut after) = (Vec::new(), after.map(Box::from));
         while found.len() < limit {
             let wanted = limit - found.len();
-            let query = Query::Records { collection: HEADS, after: after.take(), limit: wanted as u32 };
-            let Some(Rows::Records(records)) = self.read(key.clone(), vec![query]).await?.pop() else {
+            let query =
+                StoreQuery::Records { collection: GROUP_RECORDS, after: after.take(), limit: wanted as u32 };
+            let Some(QueryResult::Records(records)) = self.read(key.clone(), vec![query]).await?.pop() else {
                 break;
             };
             for record in &records {
-                match Head::parse(&record.value) {
-                    Some(head) if is_wanted(&head) => found.push((record.key.to_string(), head)),
+                match GroupRecord::parse(&record.value) {
+                    Some(group_record) if is_wanted(&group_record) => {
+                        found.push((record.key.to_string(), group_record))
+                    }
                     Some(_) => {}
                     None => {
                         tracing::error!(host, group = &*record.key, "the record of a group cannot be read")
@@ -83,33 +93,42 @@ impl Context {
 
     /// The address that a group's room has, or would have.
     pub fn room_of_group(&self, group: &BareJid) -> Option<BareJid> {
-        BareJid::new(group.local(), self.hosts().rooms_of(group.domain())?).ok()
+        BareJid::new(group.local(), self.hosts().muc_domain(group.domain())?).ok()
     }
 
-    /// True if the format level lets a group be more than its id: see [`Head::created`] and [`Head::entry`].
+    /// True if the format level lets a group be more than its id: see [`GroupRecord::created`] and [`GroupRecord::entry`].
     pub fn has_group_identities(&self) -> bool {
         self.administration.level() >= FormatLevel::V3
     }
 
     /// Refuses a room for a group, if its host has no rooms, or if another room has the address.
-    pub async fn expect_room_for(&self, group: &BareJid) -> Answer<()> {
+    pub async fn check_room_available(&self, group: &BareJid) -> ControlResult<()> {
         let head = self.stored_group(group).await?.head;
-        self.expect_room_of(group, Some(&head).filter(|head| head.exists)).await
+        self.check_room_available_for_head(group, Some(&head).filter(|head| head.exists)).await
     }
 
     /// The same for the group with this record, or for a new one.
-    pub(super) async fn expect_room_of(&self, group: &BareJid, head: Option<&Head>) -> Answer<()> {
-        let created = head.map_or(self.has_group_identities().then_some(u64::MAX), |head| head.created);
+    pub(super) async fn check_room_available_for_head(
+        &self,
+        group: &BareJid,
+        group_record: Option<&GroupRecord>,
+    ) -> ControlResult<()> {
+        let created = group_record
+            .map_or(self.has_group_identities().then_some(u64::MAX), |group_record| group_record.created);
         let room = self.room_of_group(group);
         let room = room.ok_or_else(|| ControlError::refused(format!("{} has no rooms", group.domain())))?;
-        if is_room_free(&self.read(Key::Room(room.clone()), room_queries()).await?, created) {
+        if is_room_free(&self.read(EntityKey::Room(room.clone()), room_queries()).await?, created) {
             return Ok(());
         }
         Err(ControlError::conflict(format!("there is a room {room} already, which is not the group's")))
     }
 
     /// These accounts as members of a group, in order. `None` for one that does not exist.
-    pub async fn people(&self, group: &BareJid, accounts: &[&BareJid]) -> Answer<Vec<Option<Person>>> {
+    pub async fn resolve_members(
+        &self,
+        group: &BareJid,
+        accounts: &[&BareJid],
+    ) -> ControlResult<Vec<Option<NewGroupMember>>> {
         if let Some(other) = accounts.iter().find(|account| account.domain() != group.domain()) {
             let domain = group.domain();
             return Err(ControlError::refused(format!(
@@ -119,44 +138,52 @@ impl Context {
             return Err(too_large(group));
         }
         let mut people = Vec::new();
-        for some in accounts.chunks(GROUP_ACCOUNTS_READ_AT_ONCE) {
-            let read = try_join_all(some.iter().map(|account| self.administration.person(account))).await;
+        for some in accounts.chunks(GROUP_ACCOUNT_READ_BATCH_SIZE) {
+            let read =
+                try_join_all(some.iter().map(|account| self.administration.group_member(account))).await;
             people.extend(read.map_err(ControlError::unavailable)?);
         }
         Ok(people)
     }
 
     /// Changes a group, and returns its number of members. The change is on disk then.
-    pub async fn change_group(&self, group: &BareJid, is_directory: bool, edit: Edit) -> Answer<usize> {
+    pub async fn change_group(
+        &self,
+        group: &BareJid,
+        is_directory: bool,
+        edit: GroupEdit,
+    ) -> ControlResult<usize> {
         self.administration.level().require(FormatLevel::new(2), "A group").map_err(ControlError::refused)?;
-        self.expect_served(group.domain())?;
-        self.expect_open(group.domain())?;
+        self.require_served(group.domain())?;
+        self.require_open(group.domain())?;
         let id = group.local().unwrap_or_default().to_owned();
         if id.len() > GROUP_NAME_BYTES_MAX {
             return Err(ControlError::refused(format!(
                 "the id of a group has at most {GROUP_NAME_BYTES_MAX} bytes"
             )));
         }
-        let command = Change { id, is_directory, created: None, edit }.command();
-        if matches!(&command, Command::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
+        let command = GroupChange { id, is_directory, created: None, edit }.command();
+        if matches!(&command, EntityCommand::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
             let message = format!(
                 "the addresses and names of the members have more than {GROUP_CHANGE_BYTES_MAX} bytes"
             );
             return Err(ControlError::refused(message));
         }
-        let reply = self.administration.ask(groups::key(group), command).await;
-        match reply.as_ref().and_then(Verdict::of).ok_or_else(ControlError::failed)? {
-            Verdict::Stored(size) => Ok(size),
-            Verdict::NotFound => Err(not_found(group)),
-            Verdict::Exists => Err(ControlError::conflict(format!("there is a group {group} already"))),
-            Verdict::OtherSource => Err(other_source(group, is_directory)),
-            Verdict::TooLarge => Err(too_large(group)),
+        let reply = self.administration.request(groups::key(group), command).await;
+        match reply.as_ref().and_then(GroupChangeOutcome::from_reply).ok_or_else(ControlError::failed)? {
+            GroupChangeOutcome::Stored(size) => Ok(size),
+            GroupChangeOutcome::NotFound => Err(not_found(group)),
+            GroupChangeOutcome::Exists => {
+                Err(ControlError::conflict(format!("there is a group {group} already")))
+            }
+            GroupChangeOutcome::OtherSource => Err(source_conflict_error(group, is_directory)),
+            GroupChangeOutcome::TooLarge => Err(too_large(group)),
         }
     }
 }
 
 /// The error for a directory that meets a group that was made by hand, or the other way round.
-pub fn other_source(group: &BareJid, is_directory: bool) -> ControlError {
+pub fn source_conflict_error(group: &BareJid, is_directory: bool) -> ControlError {
     ControlError::conflict(match is_directory {
         true => format!("the group {group} was made by hand, so the directory leaves it alone"),
         false => format!("the group {group} comes from the directory, and can only be changed there"),

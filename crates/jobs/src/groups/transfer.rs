@@ -1,32 +1,42 @@
 //! The import and export of a group. It is one piece.
 
-use stentor_entities::groups::{Edit, Imported, Person};
-use stentor_transfer::{Group, Known, Page, Piece, Portion, Progress};
+use stentor_entities::groups::{GroupEdit, GroupImport, NewGroupMember};
+use stentor_transfer::{
+    ExportPage, ImportBatch, ImportProgress, ImportedOwner, TransferGroup, TransferRecord,
+};
 use stentor_xmpp::BareJid;
 
 use super::check_name;
-use crate::{Answer, Context, ControlError};
+use crate::{ControlError, ControlResult, JobContext};
 
-impl Context {
+impl JobContext {
     /// Creates or renews an imported group. Its accounts were imported before.
-    pub async fn import_group(&self, address: &BareJid, portion: &Portion) -> Answer<Progress> {
+    pub async fn import_group(
+        &self,
+        address: &BareJid,
+        batch: &ImportBatch,
+    ) -> ControlResult<ImportProgress> {
         let head = self.stored_group(address).await?.head;
         let (source, is_renewable) = match &head.imported {
-            Some(Imported::Hash(source)) => (Some(source), false),
-            Some(Imported::Renewable(known)) => (Some(&known.revision), !known.is_used),
+            Some(GroupImport::Hash(source)) => (Some(source), false),
+            Some(GroupImport::Renewable(imported_owner)) => {
+                (Some(&imported_owner.revision), !imported_owner.is_used)
+            }
             None => (None, false),
         };
-        let group = match &portion.pieces[..] {
-            _ if head.exists && source == Some(&portion.source) => return Ok(Progress::FinishedBefore),
-            _ if head.exists && !(is_renewable && portion.renewal.is_some()) => return Ok(Progress::Exists),
-            _ if portion.renewal.as_ref().is_some_and(|renewal| renewal.is_removed) => {
-                if head.exists {
-                    self.change_group(address, head.is_directory, Edit::Delete).await?;
-                }
-                return Ok(Progress::Finished);
+        let group = match &batch.pieces[..] {
+            _ if head.exists && source == Some(&batch.source) => return Ok(ImportProgress::FinishedBefore),
+            _ if head.exists && !(is_renewable && batch.renewal.is_some()) => {
+                return Ok(ImportProgress::Exists);
             }
-            [] => return Ok(Progress::Stored(0)),
-            [Piece::Group(group)] => group,
+            _ if batch.renewal.as_ref().is_some_and(|renewal| renewal.is_removed) => {
+                if head.exists {
+                    self.change_group(address, head.is_directory, GroupEdit::Delete).await?;
+                }
+                return Ok(ImportProgress::Finished);
+            }
+            [] => return Ok(ImportProgress::Stored(0)),
+            [TransferRecord::Group(group)] => group,
             _ => return Err(ControlError::bad_request("a group is one piece")),
         };
         std::iter::once(&group.name)
@@ -34,32 +44,36 @@ impl Context {
             .try_for_each(|it| check_name(it))?;
         let named = group.members.iter().filter_map(|(jid, name)| Some((BareJid::parse(jid).ok()?, name)));
         let (accounts, names): (Vec<_>, Vec<_>) = named.unzip();
-        let people = self.people(address, &accounts.iter().collect::<Vec<_>>()).await?;
+        let people = self.resolve_members(address, &accounts.iter().collect::<Vec<_>>()).await?;
         let absent = group.members.len() - people.iter().flatten().count();
         if absent > 0 {
             tracing::warn!(group = %address, absent, "an imported group lacks the members that have no account");
         }
-        let members =
-            people.into_iter().zip(names).filter_map(|(it, name)| Some(Person { name: name.clone(), ..it? }));
-        let (name, has_room, revision) = (group.name.clone(), group.has_room, portion.source.clone());
-        let imported = Some(match portion.contents.clone() {
-            Some(contents) => Imported::Renewable(Box::new(Known { contents, revision, is_used: false })),
-            None => Imported::Hash(revision),
+        let members = people
+            .into_iter()
+            .zip(names)
+            .filter_map(|(it, name)| Some(NewGroupMember { name: name.clone(), ..it? }));
+        let (name, has_room, revision) = (group.name.clone(), group.has_room, batch.source.clone());
+        let group_import = Some(match batch.contents.clone() {
+            Some(contents) => {
+                GroupImport::Renewable(Box::new(ImportedOwner { contents, revision, is_used: false }))
+            }
+            None => GroupImport::Hash(revision),
         });
         let (members, is_new) = (members.collect(), !head.exists);
-        let edit = Edit::Put { name, has_room, members, is_new, imported, entry: None };
+        let edit = GroupEdit::Put { name, has_room, members, is_new, imported: group_import, entry: None };
         self.change_group(address, group.is_directory, edit).await?;
-        Ok(Progress::Finished)
+        Ok(ImportProgress::Finished)
     }
 
     /// The only page of a group's export.
-    pub async fn export_group(&self, address: &BareJid) -> Answer<Page> {
+    pub async fn export_group(&self, address: &BareJid) -> ControlResult<ExportPage> {
         let stored = self.group(address).await?;
         let members =
             stored.members().map(|(local, it)| (format!("{local}@{}", address.domain()), it.name.clone()));
         let (name, has_room, is_directory) =
             (stored.head.name.clone(), stored.head.has_room, stored.head.is_directory);
-        let group = Group { name, has_room, is_directory, members: members.collect() };
-        Ok(Page { pieces: vec![(0, Piece::Group(group))], ..Page::default() })
+        let group = TransferGroup { name, has_room, is_directory, members: members.collect() };
+        Ok(ExportPage { pieces: vec![(0, TransferRecord::Group(group))], ..ExportPage::default() })
     }
 }

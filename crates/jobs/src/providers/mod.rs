@@ -5,8 +5,8 @@
 //! of a message comes here.
 
 mod accounts;
-mod gate;
 pub mod ldap;
+mod limited;
 mod login;
 mod recheck;
 
@@ -15,42 +15,42 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
-use stentor_entities::Host;
+use stentor_entities::VirtualHost;
 use stentor_http::Metric;
-use stentor_logins::{LoginSettings, Provider};
-use stentor_runtime::Administration;
+use stentor_logins::{LoginProvider, LoginSettings};
+use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use crate::{Answer, Context, ControlError};
-pub use accounts::{Admission, ExternalState};
-pub use gate::Gate;
+use crate::{ControlError, ControlResult, JobContext};
+pub use accounts::{AdmissionOutcome, ExternalAccountState};
+pub use limited::LimitedProvider;
 
 /// The providers in force, and the counts of their answers.
-pub struct Providers {
-    administration: Administration,
+pub struct ProviderRegistry {
+    administration: RuntimeHandle,
     table: watch::Sender<Arc<ProviderTable>>,
-    /// The number of each [`Outcome`] since the start.
+    /// The number of each [`ProviderOutcome`] since the start.
     counts: [AtomicU64; 5],
-    ldap_changes: ldap::Changes,
+    ldap_changes: ldap::LdapSyncCounters,
     /// The time of the last listing of loaded accounts, and those of each provider that has not taken them yet.
-    listing: Mutex<(Instant, HashMap<Owner, Vec<BareJid>>)>,
+    listing: Mutex<(Instant, HashMap<ProviderScope, Vec<BareJid>>)>,
 }
 
 /// The providers of one configuration.
 #[derive(Default)]
-pub struct ProviderTable(HashMap<Owner, Arc<Gate>>);
+pub struct ProviderTable(HashMap<ProviderScope, Arc<LimitedProvider>>);
 
 /// The section that names a provider. All domains of a profile share it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Owner {
+enum ProviderScope {
     Host(String),
     Profile(String),
 }
 
 #[derive(Clone, Copy)]
-enum Outcome {
+enum ProviderOutcome {
     Accepted,
     Denied,
     Unavailable,
@@ -58,8 +58,8 @@ enum Outcome {
     RecheckFailed,
 }
 
-impl Owner {
-    fn of(host: &Host) -> Self {
+impl ProviderScope {
+    fn from_host(host: &VirtualHost) -> Self {
         host.profile_name()
             .map_or_else(|| Self::Host(host.domain.to_string()), |name| Self::Profile(name.to_owned()))
     }
@@ -78,27 +78,32 @@ impl ProviderTable {
     /// # Errors
     /// A provider cannot be built from its settings.
     pub fn new(config: &Config) -> Result<Self, String> {
-        let hosts = config.hosts.iter().map(|host| (Owner::Host(host.domain.clone()), &host.login));
-        let profiles = config.profiles.iter().map(|it| (Owner::Profile(it.name.clone()), &it.settings.login));
-        let gate = |(owner, settings): (Owner, &LoginSettings)| {
+        let hosts = config.hosts.iter().map(|host| (ProviderScope::Host(host.domain.clone()), &host.login));
+        let profiles =
+            config.profiles.iter().map(|it| (ProviderScope::Profile(it.name.clone()), &it.settings.login));
+        let gate = |(provider_scope, settings): (ProviderScope, &LoginSettings)| {
             let mut settings = settings.clone();
-            settings.jwt.is_shared = matches!(owner, Owner::Profile(_));
-            let provider = Provider::new(&settings).transpose()?;
-            let provider = provider.map_err(|why| format!("the login provider of {}: {why}", owner.name()));
-            Some(provider.map(|provider| (owner, Arc::new(Gate::new(provider, &settings)))))
+            settings.jwt.is_shared = matches!(provider_scope, ProviderScope::Profile(_));
+            let provider = LoginProvider::new(&settings).transpose()?;
+            let provider =
+                provider.map_err(|why| format!("the login provider of {}: {why}", provider_scope.name()));
+            Some(
+                provider
+                    .map(|provider| (provider_scope, Arc::new(LimitedProvider::new(provider, &settings)))),
+            )
         };
         hosts.chain(profiles).filter_map(gate).collect::<Result<_, _>>().map(Self)
     }
 }
 
-impl Providers {
+impl ProviderRegistry {
     /// The providers at the start.
-    pub fn new(administration: Administration, table: ProviderTable) -> Arc<Self> {
+    pub fn new(runtime_handle: RuntimeHandle, table: ProviderTable) -> Arc<Self> {
         Arc::new(Self {
-            administration,
+            administration: runtime_handle,
             table: watch::Sender::new(Arc::new(table)),
             counts: Default::default(),
-            ldap_changes: ldap::Changes::default(),
+            ldap_changes: ldap::LdapSyncCounters::default(),
             listing: Mutex::new((Instant::now(), HashMap::new())),
         })
     }
@@ -113,24 +118,27 @@ impl Providers {
     }
 
     /// The provider of a domain.
-    pub fn of(&self, domain: &str) -> Option<Arc<Gate>> {
+    pub fn for_domain(&self, domain: &str) -> Option<Arc<LimitedProvider>> {
         let table = self.table.borrow();
         if table.0.is_empty() {
             return None;
         }
-        table.0.get(&Owner::of(self.administration.hosts().domains.host(domain)?.host)).cloned()
+        table
+            .0
+            .get(&ProviderScope::from_host(self.administration.hosts().domains.host(domain)?.host))
+            .cloned()
     }
 
     /// The providers whose last call got no answer: the name of their host or profile, and the reason.
     pub fn failures(&self) -> Vec<(String, String)> {
         let table = self.table.borrow();
-        let failed = table.0.iter().filter_map(|(owner, gate)| Some((owner.name(), gate.failure()?)));
+        let failed = table.0.iter().filter_map(|(owner, gate)| Some((owner.name(), gate.last_failure()?)));
         let mut failures: Vec<_> = failed.collect();
         failures.sort();
         failures
     }
 
-    fn count(&self, outcome: Outcome) {
+    fn record_outcome(&self, outcome: ProviderOutcome) {
         if let Some(count) = self.counts.get(outcome as usize) {
             count.fetch_add(1, Ordering::Relaxed);
         }
@@ -142,11 +150,14 @@ impl Providers {
         if table.0.is_empty() {
             return Vec::new();
         }
-        let count = |it: Outcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
-        let logins = [Outcome::Accepted, Outcome::Denied, Outcome::Unavailable].map(count);
+        let count =
+            |it: ProviderOutcome| self.counts.get(it as usize).map_or(0, |it| it.load(Ordering::Relaxed));
+        let logins =
+            [ProviderOutcome::Accepted, ProviderOutcome::Denied, ProviderOutcome::Unavailable].map(count);
         let logins = ["accepted", "denied", "unavailable"].into_iter().zip(logins);
-        let rechecks = [("done", count(Outcome::Rechecked)), ("failed", count(Outcome::RecheckFailed))];
-        let calls: usize = table.0.values().map(|gate| gate.under_way()).sum();
+        let rechecks =
+            [("done", count(ProviderOutcome::Rechecked)), ("failed", count(ProviderOutcome::RecheckFailed))];
+        let calls: usize = table.0.values().map(|gate| gate.in_flight()).sum();
         let checked = "Logins that a provider had to check";
         let searches = "Searches for people whom a provider has disabled";
         let waiting = "Calls to login providers that are under way, or wait for their turn";
@@ -160,10 +171,10 @@ impl Providers {
     }
 }
 
-impl Context {
+impl JobContext {
     /// Refuses to set a password in a domain that has a provider.
-    pub fn expect_no_provider(&self, domain: &str) -> Answer<()> {
-        if self.providers.of(domain).is_none() {
+    pub fn require_no_provider(&self, domain: &str) -> ControlResult<()> {
+        if self.providers.for_domain(domain).is_none() {
             return Ok(());
         }
         Err(ControlError::refused(format!(

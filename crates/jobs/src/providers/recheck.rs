@@ -5,38 +5,43 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use stentor_engine::{Command, Key, Reply};
-use stentor_logins::{Jwt, Provider, Standing, Steps};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_logins::{JwtProvider, LoginProvider, LoginTrace, ProviderUserStatus};
 use stentor_xmpp::{BareJid, is_guest};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::login::lapsed_before;
-use super::{Gate, Outcome, Owner, Providers};
+use super::login::token_expiry_cutoff;
+use super::{LimitedProvider, ProviderOutcome, ProviderRegistry, ProviderScope};
 use crate::job::Job;
 use crate::limits::{
-    ALL_DISABLED_MIN, RECHECK_FAILURES_MAX, RECHECK_LISTING_TIME, RECHECK_PAGE, RECHECKED_AT_ONCE,
+    ALL_DISABLED_MIN, CONCURRENT_RECHECKS_MAX, RECHECK_FAILURES_MAX, RECHECK_LISTING_TTL, RECHECK_PAGE_SIZE,
 };
-use crate::{Answer, Context, ControlError};
+use crate::{ControlError, ControlResult, JobContext};
 
 /// The job that asks one provider about its people.
-struct Recheck {
-    context: Context,
-    owner: Owner,
-    gate: Arc<Gate>,
+struct RecheckJob {
+    context: JobContext,
+    owner: ProviderScope,
+    gate: Arc<LimitedProvider>,
     /// The beginning of the next round.
     due: Instant,
 }
 
-impl Context {
+impl JobContext {
     /// Keeps a job running for each provider. A reload begins new rounds.
     pub(crate) async fn recheck_logins(&self) {
         let mut tables = self.providers.table.subscribe();
-        let start = |(owner, gate): (&Owner, &Arc<Gate>)| {
-            let (context, name) = (self.clone(), format!("logins of {}", owner.name()));
-            let (owner, gate) = (owner.clone(), Arc::clone(gate));
-            let job = Recheck { context: self.clone(), owner, gate, due: Instant::now() };
-            async move { context.run(&name, None, job).await }
+        let start = |(provider_scope, provider): (&ProviderScope, &Arc<LimitedProvider>)| {
+            let (context, name) = (self.clone(), format!("logins of {}", provider_scope.name()));
+            let (provider_scope, provider) = (provider_scope.clone(), Arc::clone(provider));
+            let job = RecheckJob {
+                context: self.clone(),
+                owner: provider_scope,
+                gate: provider,
+                due: Instant::now(),
+            };
+            async move { context.run_job(&name, None, job).await }
         };
         loop {
             let _running: JoinSet<()> = tables.borrow_and_update().0.iter().map(start).collect();
@@ -46,74 +51,87 @@ impl Context {
     }
 }
 
-impl Providers {
+impl ProviderRegistry {
     /// The loaded accounts of a provider. They include all that have a session here. Providers that are due together
     /// share one listing.
-    async fn loaded(&self, owner: &Owner) -> Vec<BareJid> {
+    async fn loaded_accounts(&self, provider_scope: &ProviderScope) -> Vec<BareJid> {
         let mut listing = self.listing.lock().await;
         let (listed, found) = &mut *listing;
-        if listed.elapsed() > RECHECK_LISTING_TIME || !found.contains_key(owner) {
-            *found = self.table.borrow().0.keys().map(|owner| (owner.clone(), Vec::new())).collect();
+        if listed.elapsed() > RECHECK_LISTING_TTL || !found.contains_key(provider_scope) {
+            *found = self
+                .table
+                .borrow()
+                .0
+                .keys()
+                .map(|provider_scope| (provider_scope.clone(), Vec::new()))
+                .collect();
             let (hosts, mut after, mut has_more) = (self.administration.hosts(), None, true);
             while has_more {
-                let page = self.administration.loaded(after, RECHECK_PAGE).await;
-                (after, has_more) = (page.last().cloned(), page.len() == RECHECK_PAGE);
+                let page = self.administration.loaded_users(after, RECHECK_PAGE_SIZE).await;
+                (after, has_more) = (page.last().cloned(), page.len() == RECHECK_PAGE_SIZE);
                 for jid in page.into_iter().filter(|jid| jid.local().is_some() && !is_guest(jid)) {
-                    let owner = hosts.domains.host(jid.domain()).map(|served| Owner::of(served.host));
-                    if let Some(accounts) = owner.and_then(|owner| found.get_mut(&owner)) {
+                    let provider_scope =
+                        hosts.domains.host(jid.domain()).map(|served| ProviderScope::from_host(served.host));
+                    if let Some(accounts) =
+                        provider_scope.and_then(|provider_scope| found.get_mut(&provider_scope))
+                    {
                         accounts.push(jid);
                     }
                 }
             }
             *listed = Instant::now();
         }
-        found.remove(owner).unwrap_or_default()
+        found.remove(provider_scope).unwrap_or_default()
     }
 
     /// Also true if a stream waits to be resumed, or if the account does not answer.
     async fn has_sessions(&self, jid: &BareJid) -> bool {
-        match self.administration.ask(Key::User(jid.clone()), Command::Sessions).await {
-            Some(Reply::Sessions(sessions)) => !sessions.is_empty(),
-            reply => reply != Some(Reply::NotFound),
+        match self.administration.request(EntityKey::User(jid.clone()), EntityCommand::ListSessions).await {
+            Some(CommandReply::Sessions(sessions)) => !sessions.is_empty(),
+            reply => reply != Some(CommandReply::NotFound),
         }
     }
 
     /// Nobody can ask the issuer of tokens about a person. But it gives no new token to one whom it has disabled.
-    async fn end_lapsed(&self, jwt: &Jwt, accounts: Vec<BareJid>) -> Result<(), String> {
+    async fn end_expired_sessions(&self, jwt: &JwtProvider, accounts: Vec<BareJid>) -> Result<(), String> {
         // While the issuer is down, nobody could get a new token.
-        jwt.refresh(&mut Steps::default()).await.map_err(|why| why.0)?;
-        let before = lapsed_before(jwt);
+        jwt.refresh(&mut LoginTrace::default()).await.map_err(|why| why.0)?;
+        let before = token_expiry_cutoff(jwt);
         let lapse = |jid: BareJid| async move {
-            if self.has_sessions(&jid).await { self.lapse(&jid, before).await } else { Ok(()) }
+            if self.has_sessions(&jid).await { self.expire_sessions(&jid, before).await } else { Ok(()) }
         };
-        let results = stream::iter(accounts).map(lapse).buffer_unordered(RECHECKED_AT_ONCE);
+        let results = stream::iter(accounts).map(lapse).buffer_unordered(CONCURRENT_RECHECKS_MAX);
         results.fold(Ok(()), |all, one| async { all.and(one) }).await.map_err(|error| error.message)
     }
 
     /// Asks about each account that has a session. Half of the calls stay free for logins.
-    async fn ask_about_each(&self, gate: &Gate, accounts: Vec<BareJid>) -> Result<(), String> {
+    async fn recheck_accounts(
+        &self,
+        provider: &LimitedProvider,
+        accounts: Vec<BareJid>,
+    ) -> Result<(), String> {
         let ask = |jid: BareJid| async move {
-            let (user, mut steps) = (jid.local()?, Steps::default());
+            let (user, mut login_trace) = (jid.local()?, LoginTrace::default());
             self.has_sessions(&jid).await.then_some(())?;
-            let standing = gate.standing(user, jid.domain(), &mut steps).await;
-            Some((jid, standing))
+            let status = provider.account_status(user, jid.domain(), &mut login_trace).await;
+            Some((jid, status))
         };
-        let at_once = (gate.calls_max / 2).clamp(1, RECHECKED_AT_ONCE);
+        let at_once = (provider.calls_max / 2).clamp(1, CONCURRENT_RECHECKS_MAX);
         let mut answers = stream::iter(accounts).map(ask).buffer_unordered(at_once);
         let (mut disabled, mut has_enabled, mut failures, mut result) = (Vec::new(), false, 0, Ok(()));
         while failures < RECHECK_FAILURES_MAX
             && let Some(answer) = answers.next().await
         {
-            let Some((jid, standing)) = answer else { continue };
-            failures = if standing.is_ok() { 0 } else { failures + 1 };
-            match standing {
-                Ok(Standing::Enabled(person)) => {
+            let Some((jid, status)) = answer else { continue };
+            failures = if status.is_ok() { 0 } else { failures + 1 };
+            match status {
+                Ok(ProviderUserStatus::Enabled(person)) => {
                     has_enabled = true;
                     // This notices a name that has passed to another person.
                     result = result.and(self.admit(&jid, &person).await.map(drop).map_err(|it| it.message));
                 }
-                Ok(Standing::Disabled(reason)) => disabled.push((jid, reason)),
-                Ok(Standing::Unknown) => {}
+                Ok(ProviderUserStatus::Disabled(reason)) => disabled.push((jid, reason)),
+                Ok(ProviderUserStatus::Unknown) => {}
                 Err(why) => result = Err(why.0),
             }
         }
@@ -131,21 +149,29 @@ impl Providers {
     }
 }
 
-impl Job for Recheck {
-    async fn round(&mut self) -> Answer<Duration> {
-        self.due = Instant::now() + self.gate.recheck;
+impl Job for RecheckJob {
+    async fn run_round(&mut self) -> ControlResult<Duration> {
+        self.due = Instant::now() + self.gate.recheck_interval;
         let Self { context, owner, gate, due } = &*self;
         let providers = &context.providers;
         let result = match &gate.provider {
-            Provider::Ldap(ldap) => super::ldap::follow(context, owner, ldap).await,
-            Provider::Jwt(jwt) => providers.end_lapsed(jwt, providers.loaded(owner).await).await,
-            Provider::Http(_) => providers.ask_about_each(gate, providers.loaded(owner).await).await,
+            LoginProvider::Ldap(ldap) => super::ldap::sync_domains(context, owner, ldap).await,
+            LoginProvider::Jwt(jwt) => {
+                providers.end_expired_sessions(jwt, providers.loaded_accounts(owner).await).await
+            }
+            LoginProvider::Http(_) => {
+                providers.recheck_accounts(gate, providers.loaded_accounts(owner).await).await
+            }
         };
-        providers.count(if result.is_ok() { Outcome::Rechecked } else { Outcome::RecheckFailed });
+        providers.record_outcome(if result.is_ok() {
+            ProviderOutcome::Rechecked
+        } else {
+            ProviderOutcome::RecheckFailed
+        });
         result.map(|()| *due - Instant::now()).map_err(ControlError::unavailable)
     }
 
-    fn failed(&self, error: &ControlError, _: bool) -> Duration {
+    fn on_failure(&self, error: &ControlError, _: bool) -> Duration {
         let (provider, reason) = (self.owner.name(), &error.message);
         tracing::warn!(provider, reason, "could not find out whom a login provider has disabled");
         self.due - Instant::now()

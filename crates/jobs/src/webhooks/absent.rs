@@ -5,26 +5,29 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use serde_json::Value;
-use stentor_entities::webhooks::Event;
-use stentor_runtime::Administration;
+use stentor_entities::webhooks::WebhookEvent;
+use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 
 /// Accounts whose standing is read at once.
-const READ_AT_ONCE: usize = 200;
+const READ_BATCH_SIZE: usize = 200;
 
 /// Also removes the events that then list nobody. `None` if the store has failed.
-pub(super) async fn remove_stopped(administration: &Administration, events: &mut Vec<Event>) -> Option<()> {
+pub(super) async fn remove_disabled_accounts(
+    runtime_handle: &RuntimeHandle,
+    events: &mut Vec<WebhookEvent>,
+) -> Option<()> {
     let lists = events.iter().filter_map(|event| event.data.get("absent")?.as_array());
     let named: BTreeSet<&str> = lists.flatten().filter_map(Value::as_str).collect();
-    let hosts = administration.hosts();
+    let hosts = runtime_handle.hosts();
     let accounts = named.into_iter().filter_map(|jid| BareJid::parse(jid).ok());
     let accounts: Vec<BareJid> = accounts.filter(|jid| hosts.get(jid.domain()).is_some()).collect();
     let mut stopped = BTreeSet::new();
-    for some in accounts.chunks(READ_AT_ONCE) {
+    for some in accounts.chunks(READ_BATCH_SIZE) {
         for (jid, permits) in
-            some.iter().zip(join_all(some.iter().map(|jid| administration.permits(jid))).await)
+            some.iter().zip(join_all(some.iter().map(|jid| runtime_handle.permits(jid))).await)
         {
-            stopped.extend(permits?.standing.may_act().err().map(|_| jid.as_str()));
+            stopped.extend(permits?.status.check_active().err().map(|_| jid.as_str()));
         }
     }
     events.retain_mut(|event| {

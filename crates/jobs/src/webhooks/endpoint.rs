@@ -13,27 +13,27 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{Config, WebhookConfig, read_webhook_secrets};
-use stentor_entities::scripts::QUEUE;
-use stentor_entities::webhooks::Event;
-use stentor_outbound::{CallError, HttpClient, Request, StatusCode, Uri, header};
+use stentor_entities::scripts::QUEUE_PREFIX;
+use stentor_entities::webhooks::WebhookEvent;
+use stentor_outbound::{HttpCallError, HttpClient, Request, StatusCode, Uri, header};
 use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
 
-use super::limits::{ANSWER_BYTES_MAX, RETRY_AFTER_MAX};
-use super::scripts::Services;
-use crate::Context;
+use super::limits::{RESPONSE_BYTES_MAX, RETRY_AFTER_MAX};
+use super::scripts::ScriptServiceClient;
+use crate::JobContext;
 
 /// The keys that sign requests.
-pub(super) type Keys = Vec<Zeroizing<Vec<u8>>>;
+pub(super) type SigningKeys = Vec<Zeroizing<Vec<u8>>>;
 
 /// The receivers of a configuration, and the services of its scripts, by name.
 #[derive(Clone)]
-pub struct Endpoints {
-    pub(super) webhooks: BTreeMap<String, Arc<Endpoint>>,
-    pub(super) scripts: BTreeMap<String, Arc<Services>>,
+pub struct WebhookEndpoints {
+    pub(super) webhooks: BTreeMap<String, Arc<WebhookEndpoint>>,
+    pub(super) scripts: BTreeMap<String, Arc<ScriptServiceClient>>,
 }
 
-impl Endpoints {
+impl WebhookEndpoints {
     /// Reads the files of all webhooks and scripts.
     ///
     /// # Errors
@@ -42,8 +42,8 @@ impl Endpoints {
         fn named<T>(noun: &str, name: &str, made: Result<T, String>) -> Result<(String, Arc<T>), String> {
             made.map(|it| (name.to_owned(), Arc::new(it))).map_err(|why| format!("the {noun} {name}: {why}"))
         }
-        let webhooks = config.webhooks.iter().map(|it| named("webhook", &it.name, Endpoint::new(it)));
-        let scripts = config.scripts.iter().map(|it| named("script", &it.name, Services::new(it)));
+        let webhooks = config.webhooks.iter().map(|it| named("webhook", &it.name, WebhookEndpoint::new(it)));
+        let scripts = config.scripts.iter().map(|it| named("script", &it.name, ScriptServiceClient::new(it)));
         Ok(Self {
             webhooks: webhooks.collect::<Result<_, _>>()?,
             scripts: scripts.collect::<Result<_, _>>()?,
@@ -55,20 +55,20 @@ impl Endpoints {
         self.webhooks
             .keys()
             .cloned()
-            .chain(self.scripts.keys().map(|name| format!("{QUEUE}{name}")))
+            .chain(self.scripts.keys().map(|name| format!("{QUEUE_PREFIX}{name}")))
             .collect()
     }
 }
 
-pub(super) fn read_keys(path: &Path) -> Result<Keys, String> {
+pub(super) fn read_keys(path: &Path) -> Result<SigningKeys, String> {
     let text = stentor_files::read(path, PEM_BYTES_MAX);
     let text = text.map_err(|error| format!("its secret_file cannot be read: {error}"))?;
     read_webhook_secrets(&text.bytes).map_err(|why| format!("{} {why}", path.display()))
 }
 
 /// A request with a body in JSON. Without keys, it has no signature.
-pub(super) fn signed(uri: &Uri, keys: &Keys, id: &str, body: Bytes) -> Result<Request<Bytes>, String> {
-    let (mut request, timestamp) = (Request::post(uri.clone()), Context::now() / 1_000);
+pub(super) fn signed(uri: &Uri, keys: &SigningKeys, id: &str, body: Bytes) -> Result<Request<Bytes>, String> {
+    let (mut request, timestamp) = (Request::post(uri.clone()), JobContext::now() / 1_000);
     if !keys.is_empty() {
         request = request.header("webhook-signature", signatures(keys, id, timestamp, &body));
     }
@@ -77,37 +77,37 @@ pub(super) fn signed(uri: &Uri, keys: &Keys, id: &str, body: Bytes) -> Result<Re
 }
 
 /// A receiver.
-pub struct Endpoint {
+pub struct WebhookEndpoint {
     pub(super) config: WebhookConfig,
     uri: Uri,
-    keys: Keys,
+    keys: SigningKeys,
     client: HttpClient,
 }
 
 /// A receiver has not accepted a request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct WebhookError {
     /// The reason, for the operator. It has nothing that the receiver wrote.
     pub reason: String,
     /// The pause that the receiver has asked for.
     pub retry_after: Option<Duration>,
 }
 
-impl Failure {
-    pub(super) fn of(reason: impl ToString) -> Self {
+impl WebhookError {
+    pub(super) fn new(reason: impl ToString) -> Self {
         Self { reason: reason.to_string(), retry_after: None }
     }
 }
 
 #[derive(Serialize)]
-struct Body<'a> {
-    events: &'a [Event],
+struct WebhookBody<'a> {
+    events: &'a [WebhookEvent],
 }
 
-impl Endpoint {
+impl WebhookEndpoint {
     fn new(config: &WebhookConfig) -> Result<Self, String> {
         let keys = read_keys(&config.secret_file)?;
-        let uri = config.url.whole().parse().map_err(|error| format!("its url is invalid: {error}"))?;
+        let uri = config.url.full_url().parse().map_err(|error| format!("its url is invalid: {error}"))?;
         Ok(Self { config: config.clone(), uri, keys, client: HttpClient::new(config.authority.as_deref())? })
     }
 
@@ -115,21 +115,23 @@ impl Endpoint {
     ///
     /// # Errors
     /// There was no answer, or its status is not from 200 to 299.
-    pub async fn post(&self, events: &[Event]) -> Result<StatusCode, Failure> {
-        let body = serde_json::to_vec(&Body { events }).map_err(Failure::of)?;
-        let request = signed(&self.uri, &self.keys, &request_id(events), body.into()).map_err(Failure::of)?;
+    pub async fn post(&self, events: &[WebhookEvent]) -> Result<StatusCode, WebhookError> {
+        let body = serde_json::to_vec(&WebhookBody { events }).map_err(WebhookError::new)?;
+        let request =
+            signed(&self.uri, &self.keys, &request_id(events), body.into()).map_err(WebhookError::new)?;
         let time_max = Duration::from_secs(self.config.answer_seconds_max);
         let end = Instant::now() + time_max;
         let answer = timeout_at(end, self.client.send(request)).await;
-        let mut answer = answer.unwrap_or(Err(CallError::TimedOut(time_max))).map_err(Failure::of)?;
+        let mut answer =
+            answer.unwrap_or(Err(HttpCallError::TimedOut(time_max))).map_err(WebhookError::new)?;
         // The status decides. The body is read only so that the connection can be used again.
-        let _ = timeout_at(end, answer.body_mut().read_all(ANSWER_BYTES_MAX)).await;
+        let _ = timeout_at(end, answer.body_mut().read_all(RESPONSE_BYTES_MAX)).await;
         let status = answer.status();
         if status.is_success() {
             return Ok(status);
         }
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
-        Err(Failure {
+        Err(WebhookError {
             reason: format!("the answer has the status {}{hint}", status.as_u16()),
             retry_after: stentor_outbound::retry_after(&answer, SystemTime::now())
                 .map(|it| it.min(RETRY_AFTER_MAX)),
@@ -138,7 +140,7 @@ impl Endpoint {
 }
 
 /// Requests with the same id have the same events, so a receiver may skip an id that it knows.
-fn request_id(events: &[Event]) -> String {
+fn request_id(events: &[WebhookEvent]) -> String {
     let hash = events.iter().fold(Sha256::new(), |hash, event| hash.chain_update(&event.id)).finalize();
     format!("msg_{:.32}", data_encoding::HEXLOWER.encode(&hash))
 }

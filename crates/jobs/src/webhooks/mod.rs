@@ -1,89 +1,86 @@
 //! Sends the events that wait in the queues of webhooks. `docs/decisions/0038-webhooks.md` gives the reasons.
 //!
 //! - `endpoint.rs` signs a batch and posts it.
-//! - `courier.rs` empties one queue, on the member that owns the queue's slot.
+//! - `worker.rs` empties one queue, on the member that owns the queue's slot.
 //! - `scripts.rs` carries out the actions of scripts, which wait in such queues too, and asks their services.
-//! - `figures.rs` has what the couriers of this member have seen, for the metrics.
+//! - `metrics.rs` has what the couriers of this member have seen, for the metrics.
 
 mod absent;
-mod courier;
 mod endpoint;
-mod figures;
 mod limits;
+mod metrics;
 mod scripts;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use stentor_engine::FormatLevel;
-use stentor_entities::webhooks::QUEUES;
-use stentor_runtime::Administration;
+use stentor_entities::webhooks::QUEUE_COUNT;
+use stentor_runtime::RuntimeHandle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::Context;
-use courier::Courier;
-pub use endpoint::{Endpoint, Endpoints};
-pub use figures::Counts;
-use figures::Figures;
-pub use scripts::{Due, Performer};
+use crate::JobContext;
+pub use endpoint::{WebhookEndpoint, WebhookEndpoints};
+use metrics::WebhookMetrics;
+pub use metrics::WebhookStats;
+pub use scripts::{ActionExecutor, DueScriptAction};
+use worker::WebhookWorker;
 
 /// The webhooks of this process.
-pub struct Webhooks {
-    administration: Administration,
-    endpoints: watch::Sender<Endpoints>,
-    figures: Figures,
-    performer: OnceLock<Performer>,
+pub struct WebhookDispatcher {
+    administration: RuntimeHandle,
+    endpoints: watch::Sender<WebhookEndpoints>,
+    metrics: WebhookMetrics,
+    action_executor: OnceLock<ActionExecutor>,
 }
 
-impl Webhooks {
-    /// Nothing is sent before [`Context::run_jobs`].
-    pub fn new(administration: Administration, endpoints: Endpoints) -> Arc<Self> {
+impl WebhookDispatcher {
+    /// Nothing is sent before [`JobContext::run_jobs`].
+    pub fn new(runtime_handle: RuntimeHandle, endpoints: WebhookEndpoints) -> Arc<Self> {
         Arc::new(Self {
-            administration,
+            administration: runtime_handle,
             endpoints: watch::Sender::new(endpoints),
-            figures: Figures::default(),
-            performer: OnceLock::new(),
+            metrics: WebhookMetrics::default(),
+            action_executor: OnceLock::new(),
         })
     }
 
     /// Puts reloaded settings in force. Queues that wait after a failure try again at once.
-    pub fn reconfigure(&self, endpoints: Endpoints) {
+    pub fn reconfigure(&self, endpoints: WebhookEndpoints) {
         self.endpoints.send_replace(endpoints);
     }
 
     /// The settings and secrets in force of the webhook with this name.
-    pub fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
+    pub fn endpoint(&self, name: &str) -> Option<Arc<WebhookEndpoint>> {
         self.endpoints.borrow().webhooks.get(name).cloned()
     }
 
     /// The name of each webhook, with its figures at this member.
-    pub fn counts(&self) -> Vec<(String, Counts)> {
-        self.endpoints
-            .borrow()
-            .webhooks
-            .keys()
-            .map(|name| (name.clone(), self.figures.counts(name)))
-            .collect()
+    pub fn stats(&self) -> Vec<(String, WebhookStats)> {
+        self.endpoints.borrow().webhooks.keys().map(|name| (name.clone(), self.metrics.stats(name))).collect()
     }
 }
 
-impl Context {
+impl JobContext {
     /// Keeps a courier running for each queue, until the future is dropped.
     pub(crate) async fn send_webhooks(&self) {
         let mut endpoints = self.webhooks.endpoints.subscribe();
-        let mut couriers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
+        let mut workers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
         loop {
             let names: Vec<String> = endpoints.borrow_and_update().queues();
             let level = self.administration.level().require(FormatLevel::V2, "sending webhooks");
             if let Some(error) = level.err().filter(|_| !names.is_empty()) {
                 tracing::warn!(%error, "webhooks get no events yet");
             }
-            couriers.retain(|name, _| names.contains(name));
-            self.webhooks.figures.retain(&names);
+            workers.retain(|name, _| names.contains(name));
+            self.webhooks.metrics.retain(&names);
             for name in names {
-                couriers.entry(name.clone()).or_insert_with(|| {
-                    (0..QUEUES).map(|number| Courier::run(self.clone(), name.clone(), number)).collect()
+                workers.entry(name.clone()).or_insert_with(|| {
+                    (0..QUEUE_COUNT)
+                        .map(|number| WebhookWorker::run(self.clone(), name.clone(), number))
+                        .collect()
                 });
             }
             if endpoints.changed().await.is_err() {

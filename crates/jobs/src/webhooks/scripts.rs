@@ -9,22 +9,22 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
 use stentor_config::ScriptConfig;
-use stentor_entities::protocol::Internal;
-use stentor_entities::protocol::scripts::{Answered, Asks};
-use stentor_entities::scripts::{Action, Question};
-use stentor_entities::webhooks::Event;
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_entities::scripts::{ScriptAction, WebRequest};
+use stentor_entities::webhooks::WebhookEvent;
 use stentor_outbound::{HttpClient, Uri};
 use stentor_xmpp::{IqType, Stanza};
 use tokio::sync::Semaphore;
 
-use super::Webhooks;
-use super::endpoint::{Keys, read_keys, signed};
-use super::limits::{ACTION_ATTEMPTS_MAX, QUESTIONS_MAX, SERVICE_ANSWER_BYTES_MAX};
-use crate::{Answer, Context, ControlErrorKind};
+use super::WebhookDispatcher;
+use super::endpoint::{SigningKeys, read_keys, signed};
+use super::limits::{ACTION_ATTEMPTS_MAX, SERVICE_REQUESTS_MAX, SERVICE_RESPONSE_BYTES_MAX};
+use crate::{ControlErrorKind, ControlResult, JobContext};
 
 /// An action whose turn has come.
 #[derive(Debug)]
-pub struct Due {
+pub struct DueScriptAction {
     /// The script's name.
     pub script: String,
     /// The host of the account or room in which the script has run.
@@ -32,28 +32,28 @@ pub struct Due {
     /// The idempotency key.
     pub id: String,
     /// The message to send, or the operation to call.
-    pub action: Action,
+    pub action: ScriptAction,
 }
 
 /// Carries out an action. The operations are in a crate above this one.
-pub type Performer = Box<dyn Fn(Due) -> BoxFuture<'static, Answer<()>> + Send + Sync>;
+pub type ActionExecutor = Box<dyn Fn(DueScriptAction) -> BoxFuture<'static, ControlResult<()>> + Send + Sync>;
 
 /// The web services of one script.
-pub(super) struct Services {
+pub(super) struct ScriptServiceClient {
     uris: BTreeMap<String, Uri>,
-    keys: Keys,
+    keys: SigningKeys,
     /// `None` without services, since a client reads the system's authorities.
     client: Option<HttpClient>,
-    time_max: Duration,
-    places: Semaphore,
+    timeout: Duration,
+    permits: Semaphore,
 }
 
-impl Services {
+impl ScriptServiceClient {
     pub(super) fn new(config: &ScriptConfig) -> Result<Self, String> {
         let uris = config.services.iter().map(|(name, url)| {
             Ok((
                 name.clone(),
-                url.whole().parse().map_err(|why| format!("the URL of {name} is invalid: {why}"))?,
+                url.full_url().parse().map_err(|why| format!("the URL of {name} is invalid: {why}"))?,
             ))
         });
         Ok(Self {
@@ -62,20 +62,25 @@ impl Services {
             client: (!config.services.is_empty())
                 .then(|| HttpClient::new(config.authority.as_deref()))
                 .transpose()?,
-            time_max: Duration::from_secs(config.answer_seconds_max),
-            places: Semaphore::new(QUESTIONS_MAX),
+            timeout: Duration::from_secs(config.answer_seconds_max),
+            permits: Semaphore::new(SERVICE_REQUESTS_MAX),
         })
     }
 
-    async fn ask(&self, question: Question) -> Result<Value, String> {
-        let (uri, client) =
-            self.uris.get(&question.service).zip(self.client.as_ref()).ok_or("it is not in the settings")?;
-        let _place =
-            self.places.try_acquire().map_err(|_| format!("{QUESTIONS_MAX} questions are under way"))?;
+    async fn call(&self, service_request: WebRequest) -> Result<Value, String> {
+        let (uri, client) = self
+            .uris
+            .get(&service_request.service)
+            .zip(self.client.as_ref())
+            .ok_or("it is not in the settings")?;
+        let _place = self
+            .permits
+            .try_acquire()
+            .map_err(|_| format!("{SERVICE_REQUESTS_MAX} questions are under way"))?;
         let id = format!("ask_{:016x}", getrandom::u64().unwrap_or_default());
-        let request = signed(uri, &self.keys, &id, Bytes::from(question.body.to_string()))?;
+        let request = signed(uri, &self.keys, &id, Bytes::from(service_request.body.to_string()))?;
         let answer = client
-            .call(request, self.time_max, SERVICE_ANSWER_BYTES_MAX)
+            .call(request, self.timeout, SERVICE_RESPONSE_BYTES_MAX)
             .await
             .map_err(|why| why.to_string())?;
         match answer.status() {
@@ -86,60 +91,73 @@ impl Services {
     }
 }
 
-impl Context {
+impl JobContext {
     /// Asks a web service for the entity that has sent this request, and tells it the answer.
-    pub async fn ask_for_script(self, request: Stanza) {
-        let Some((Asks { id, script, question }, owner)) =
-            Asks::within(&request).zip(request.from().cloned())
+    pub async fn handle_script_request(self, request: Stanza) {
+        let Some((ScriptServiceRequest { id, script, request: question }, owner)) =
+            ScriptServiceRequest::from_stanza(&request).zip(request.from().cloned())
         else {
             return;
         };
         let services = self.webhooks.endpoints.borrow().scripts.get(&script).map(Arc::clone);
         let answer = match services {
-            Some(services) => services.ask(question).await,
+            Some(services) => services.call(question).await,
             None => Err("a reload has removed the script".to_owned()),
         };
-        let answered = Stanza::iq(IqType::Result, "script").with(&Answered { id, answer }.to_element());
-        self.administration.answer_call(answered.with_to(owner));
+        let response =
+            Stanza::iq(IqType::Result, "script").with(&ScriptServiceResponse { id, answer }.to_element());
+        self.administration.respond_to_call(response.with_to(owner));
     }
 }
 
 #[derive(Deserialize)]
-struct Data {
+struct ScriptActionPayload {
     owner: String,
-    action: Action,
+    action: ScriptAction,
 }
 
-impl Webhooks {
+impl WebhookDispatcher {
     /// Sets the function that carries out actions. They wait until then.
-    pub fn perform_by(&self, performer: Performer) {
+    pub fn set_action_executor(&self, executor: ActionExecutor) {
         // Only the first call counts.
-        let _ = self.performer.set(performer);
+        let _ = self.action_executor.set(executor);
     }
 
     /// Carries out the actions in these events. An action that is refused counts as the script's failure. The error is
     /// the reason for trying again.
-    pub(super) async fn perform(&self, script: &str, events: &[Event], attempts: u32) -> Result<(), String> {
+    pub(super) async fn execute_actions(
+        &self,
+        script: &str,
+        events: &[WebhookEvent],
+        attempts: u32,
+    ) -> Result<(), String> {
         use ControlErrorKind::{Fault, TimedOut, TooManyRequests, Unavailable};
-        let performer = self.performer.get().ok_or("the server starts")?;
+        let action_executor = self.action_executor.get().ok_or("the server starts")?;
         let fail = |owner: &str, reason: &str| {
-            self.administration.hosts().script(script).into_iter().for_each(|it| it.fail(owner, reason))
+            self.administration
+                .hosts()
+                .script(script)
+                .into_iter()
+                .for_each(|it| it.record_failure(owner, reason))
         };
         for event in events {
-            let Ok(Data { owner, action }) = Data::deserialize(&event.data) else {
+            let Ok(ScriptActionPayload { owner, action }) = ScriptActionPayload::deserialize(&event.data)
+            else {
                 fail("", &format!("actions were dropped, since too many waited: {}", event.data));
                 continue;
             };
             let name = match &action {
-                Action::Send { .. } => "send".to_owned(),
-                Action::Call { operation, .. } => operation.chars().take(64).collect(),
+                ScriptAction::Send { .. } => "send".to_owned(),
+                ScriptAction::HookCall { operation, .. } => operation.chars().take(64).collect(),
             };
             let (host, id) = (event.domain.clone().unwrap_or_default(), event.id.clone());
-            let Err(error) = performer(Due { script: script.to_owned(), host, id, action }).await else {
+            let Err(error) =
+                action_executor(DueScriptAction { script: script.to_owned(), host, id, action }).await
+            else {
                 continue;
             };
             let may_pass =
-                matches!(error.kind, Fault | TimedOut | TooManyRequests | Unavailable) && !error.is_lasting;
+                matches!(error.kind, Fault | TimedOut | TooManyRequests | Unavailable) && !error.is_permanent;
             if may_pass && attempts < ACTION_ATTEMPTS_MAX {
                 return Err(format!("{name}: {error}"));
             }

@@ -10,9 +10,9 @@ pub(crate) type Millis = u64;
 
 /// The clock of a run. It is monotonic.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock(Instant);
+pub(crate) struct RunClock(Instant);
 
-impl Clock {
+impl RunClock {
     pub(crate) fn start() -> Self {
         Self(Instant::now())
     }
@@ -38,58 +38,58 @@ pub(crate) fn seconds(time: Millis) -> f64 {
 
 /// Where an account or a room is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Site {
+pub(crate) enum HostingSite {
     Cluster,
     OtherServer,
     Component,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Account {
+pub(crate) struct ChaosAccount {
     pub(crate) jid: String,
-    pub(crate) site: Site,
+    pub(crate) site: HostingSite,
 }
 
 /// A phone, a laptop, or the component.
 #[derive(Clone, Debug)]
-pub(crate) struct Device {
+pub(crate) struct ChaosDevice {
     pub(crate) jid: String,
     pub(crate) account: usize,
     pub(crate) nickname: String,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Room {
+pub(crate) struct ChaosRoom {
     pub(crate) jid: String,
-    pub(crate) site: Site,
+    pub(crate) site: HostingSite,
     /// The accounts that subscribe to it. Nobody enters such a room.
     pub(crate) subscribers: Vec<usize>,
 }
 
 /// A PubSub node of the cluster, whose notifications wait for their subscribers.
 #[derive(Clone, Debug)]
-pub(crate) struct Node {
+pub(crate) struct ChaosNode {
     pub(crate) name: String,
-    pub(crate) subscribers: Vec<Recipient>,
+    pub(crate) subscribers: Vec<RecipientAddress>,
 }
 
 /// A bare address, or with a device a full one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Recipient {
+pub(crate) struct RecipientAddress {
     pub(crate) account: usize,
     pub(crate) device: Option<usize>,
 }
 
 /// Everybody and everything that takes part.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Cast {
-    pub(crate) accounts: Vec<Account>,
-    pub(crate) devices: Vec<Device>,
-    pub(crate) rooms: Vec<Room>,
-    pub(crate) nodes: Vec<Node>,
+pub(crate) struct TrafficTopology {
+    pub(crate) accounts: Vec<ChaosAccount>,
+    pub(crate) devices: Vec<ChaosDevice>,
+    pub(crate) rooms: Vec<ChaosRoom>,
+    pub(crate) nodes: Vec<ChaosNode>,
 }
 
-impl Cast {
+impl TrafficTopology {
     pub(crate) fn account_jid(&self, account: usize) -> &str {
         self.accounts.get(account).map_or("", |account| &account.jid)
     }
@@ -98,7 +98,7 @@ impl Cast {
         self.devices.get(device).map_or("", |device| &device.jid)
     }
 
-    pub(crate) fn recipient_jid(&self, recipient: Recipient) -> &str {
+    pub(crate) fn recipient_jid(&self, recipient: RecipientAddress) -> &str {
         recipient.device.map_or(self.account_jid(recipient.account), |device| self.device_jid(device))
     }
 
@@ -118,7 +118,7 @@ impl Cast {
         self.nodes.get(node).map_or("", |node| &node.name)
     }
 
-    pub(crate) fn subscribers(&self, node: usize) -> &[Recipient] {
+    pub(crate) fn subscribers(&self, node: usize) -> &[RecipientAddress] {
         self.nodes.get(node).map_or(&[], |node| &node.subscribers)
     }
 
@@ -126,46 +126,46 @@ impl Cast {
         self.devices.get(device).map_or(usize::MAX, |device| device.account)
     }
 
-    pub(crate) fn account_site(&self, account: usize) -> Site {
-        self.accounts.get(account).map_or(Site::Cluster, |account| account.site)
+    pub(crate) fn account_site(&self, account: usize) -> HostingSite {
+        self.accounts.get(account).map_or(HostingSite::Cluster, |account| account.site)
     }
 
-    pub(crate) fn room_site(&self, room: usize) -> Site {
-        self.rooms.get(room).map_or(Site::Cluster, |room| room.site)
+    pub(crate) fn room_site(&self, room: usize) -> HostingSite {
+        self.rooms.get(room).map_or(HostingSite::Cluster, |room| room.site)
     }
 
     /// Returns whether the device is one of those that the address means.
-    pub(crate) fn is_meant(&self, device: usize, recipient: Recipient) -> bool {
+    pub(crate) fn is_addressed(&self, device: usize, recipient: RecipientAddress) -> bool {
         recipient.device.map_or(self.account_of(device) == recipient.account, |named| named == device)
     }
 }
 
 /// Where a message goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Address {
-    Chat(Recipient),
-    Room(usize),
+pub(crate) enum MessageDestination {
+    Chat(RecipientAddress),
+    ChaosRoom(usize),
     /// A private message to the occupant that this device is.
     Occupant {
         room: usize,
         device: usize,
     },
-    Node(usize),
+    ChaosNode(usize),
 }
 
 /// A chat message, a message in a room, or a publication, with all that became of it.
 #[derive(Clone, Debug)]
-pub(crate) struct Message {
+pub(crate) struct TrackedMessage {
     /// The stream on which it was first sent.
     pub(crate) stream: usize,
-    pub(crate) to: Address,
+    pub(crate) to: MessageDestination,
     pub(crate) sent: Millis,
     /// When the client sent it again, because it had no acknowledgement.
-    pub(crate) repeated: Vec<Millis>,
+    pub(crate) resent: Vec<Millis>,
     /// By stream management. A publication is acknowledged by its result.
     pub(crate) acknowledged: Option<Millis>,
-    pub(crate) errors: Vec<Refusal>,
-    pub(crate) arrivals: Vec<Arrival>,
+    pub(crate) errors: Vec<MessageRejection>,
+    pub(crate) arrivals: Vec<MessageArrival>,
     /// When a client got it in a page of its archive during the traffic, and on which stream. That delivers a message
     /// which was still waiting.
     pub(crate) pages: Vec<(Millis, usize)>,
@@ -173,7 +173,7 @@ pub(crate) struct Message {
 
 /// An error that answered a message.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct MessageRejection {
     pub(crate) at: Millis,
     /// `None` if the client found it in a page of its archive.
     pub(crate) stream: Option<usize>,
@@ -182,13 +182,13 @@ pub(crate) struct Refusal {
 
 /// A message reached a client.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Arrival {
+pub(crate) struct MessageArrival {
     pub(crate) at: Millis,
     /// The number of arrivals before this one, in the whole run.
     pub(crate) order: u64,
     pub(crate) stream: usize,
     /// For a message of a room: the client's stay there, if it had one at that time.
-    pub(crate) stay: Option<usize>,
+    pub(crate) occupant_session: Option<usize>,
     pub(crate) is_carbon: bool,
     /// The number that the script has given it.
     pub(crate) count: Option<u64>,
@@ -198,7 +198,7 @@ pub(crate) struct Arrival {
 
 /// A session of a device. It goes on when it is resumed.
 #[derive(Clone, Debug)]
-pub(crate) struct Stream {
+pub(crate) struct StreamRecord {
     pub(crate) device: usize,
     pub(crate) began: Millis,
     /// When the server confirmed that it has handled the presence, and turned carbons on.
@@ -210,7 +210,7 @@ pub(crate) struct Stream {
 
 /// The time of a device in a room, from the room's confirmation on.
 #[derive(Clone, Debug)]
-pub(crate) struct Stay {
+pub(crate) struct OccupancyRecord {
     pub(crate) device: usize,
     pub(crate) room: usize,
     pub(crate) entered: Millis,
@@ -221,17 +221,17 @@ pub(crate) struct Stay {
 
 /// The occupants that a device saw in a room at the end.
 #[derive(Clone, Debug)]
-pub(crate) struct View {
+pub(crate) struct OccupantListSnapshot {
     pub(crate) device: usize,
     pub(crate) room: usize,
     pub(crate) nicknames: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Owner {
-    Account(usize),
-    Room(usize),
-    Node(usize),
+pub(crate) enum ArchiveOwner {
+    ChaosAccount(usize),
+    ChaosRoom(usize),
+    ChaosNode(usize),
 }
 
 /// A client reads this many of a node's items, the newest ones. A node keeps more.
@@ -239,8 +239,8 @@ pub(crate) const ITEMS_READ: usize = 500;
 
 /// An archive, or the items of a node, as they were read after the traffic.
 #[derive(Clone, Debug)]
-pub(crate) struct Archive {
-    pub(crate) owner: Owner,
+pub(crate) struct ArchiveSnapshot {
+    pub(crate) owner: ArchiveOwner,
     /// When the first page was asked for.
     pub(crate) read: Millis,
     /// Each message with its id in the archive.
@@ -249,7 +249,7 @@ pub(crate) struct Archive {
 
 /// An event that the receiver of the webhook has accepted.
 #[derive(Clone, Debug)]
-pub(crate) struct Event {
+pub(crate) struct WebhookRecord {
     pub(crate) at: Millis,
     pub(crate) id: String,
     pub(crate) kind: String,
@@ -262,14 +262,14 @@ pub(crate) struct Event {
 
 /// A time in which a client waited for a login or an acknowledgement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wait {
+pub(crate) struct WaitInterval {
     pub(crate) from: Millis,
     pub(crate) until: Millis,
 }
 
 /// A time in which a phone with push slept.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sleep {
+pub(crate) struct SleepInterval {
     pub(crate) device: usize,
     pub(crate) from: Millis,
     pub(crate) until: Millis,
@@ -278,9 +278,9 @@ pub(crate) struct Sleep {
 
 /// A fault as it took place.
 #[derive(Clone, Debug)]
-pub(crate) struct Episode {
+pub(crate) struct FaultRecord {
     pub(crate) name: String,
-    pub(crate) is_of_clients: bool,
+    pub(crate) is_client_fault: bool,
     pub(crate) from: Millis,
     /// `None` while it lasts.
     pub(crate) until: Option<Millis>,
@@ -288,21 +288,21 @@ pub(crate) struct Episode {
 
 /// All that is known about a run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct History {
-    pub(crate) cast: Cast,
+pub(crate) struct RunHistory {
+    pub(crate) topology: TrafficTopology,
     /// In the order in which they were sent.
-    pub(crate) messages: Vec<Message>,
+    pub(crate) messages: Vec<TrackedMessage>,
     pub(crate) arrivals: u64,
-    pub(crate) streams: Vec<Stream>,
-    pub(crate) stays: Vec<Stay>,
-    pub(crate) views: Vec<View>,
-    pub(crate) archives: Vec<Archive>,
+    pub(crate) streams: Vec<StreamRecord>,
+    pub(crate) occupant_sessions: Vec<OccupancyRecord>,
+    pub(crate) occupant_lists: Vec<OccupantListSnapshot>,
+    pub(crate) archives: Vec<ArchiveSnapshot>,
     /// In the order of their arrival. `None` without a webhook.
-    pub(crate) events: Option<Vec<Event>>,
+    pub(crate) events: Option<Vec<WebhookRecord>>,
     /// True if the cluster has the script of the verdict.
     pub(crate) has_script: bool,
-    pub(crate) waits: Vec<Wait>,
-    pub(crate) sleeps: Vec<Sleep>,
+    pub(crate) waits: Vec<WaitInterval>,
+    pub(crate) sleeps: Vec<SleepInterval>,
     /// For each account that has read its list of chats in the end: the unread count of each address.
     pub(crate) unread: BTreeMap<usize, BTreeMap<String, u64>>,
     /// Devices that were not served when all was healed, and what they waited for.
@@ -317,26 +317,26 @@ pub(crate) struct History {
     pub(crate) drained: Option<Millis>,
     /// When a connection between the two servers began or ended. `None` if that cannot be seen.
     pub(crate) reconnections: Option<Vec<Millis>>,
-    pub(crate) faults: Vec<Episode>,
+    pub(crate) faults: Vec<FaultRecord>,
 }
 
-impl History {
+impl RunHistory {
     pub(crate) fn device_of(&self, stream: usize) -> usize {
         self.streams.get(stream).map_or(usize::MAX, |stream| stream.device)
     }
 
     pub(crate) fn account_of(&self, stream: usize) -> usize {
-        self.cast.account_of(self.device_of(stream))
+        self.topology.account_of(self.device_of(stream))
     }
 
     /// Records a message, and returns its number.
-    pub(crate) fn send(&mut self, stream: usize, to: Address, sent: Millis) -> usize {
-        let (repeated, errors, arrivals, pages) = Default::default();
-        self.messages.push(Message {
+    pub(crate) fn record_sent(&mut self, stream: usize, to: MessageDestination, sent: Millis) -> usize {
+        let (resent, errors, arrivals, pages) = Default::default();
+        self.messages.push(TrackedMessage {
             stream,
             to,
             sent,
-            repeated,
+            resent,
             acknowledged: None,
             errors,
             arrivals,
@@ -345,29 +345,29 @@ impl History {
         self.messages.len() - 1
     }
 
-    pub(crate) fn acknowledge(&mut self, message: usize, now: Millis) {
+    pub(crate) fn record_ack(&mut self, message: usize, now: Millis) {
         if let Some(message) = self.messages.get_mut(message) {
             message.acknowledged.get_or_insert(now);
         }
     }
 
-    pub(crate) fn repeat(&mut self, message: usize, now: Millis) {
+    pub(crate) fn record_resend(&mut self, message: usize, now: Millis) {
         if let Some(message) = self.messages.get_mut(message) {
-            message.repeated.push(now);
+            message.resent.push(now);
         }
     }
 
     /// Records an arrival, and sets its `order`.
-    pub(crate) fn arrive(&mut self, message: usize, arrival: Arrival) {
+    pub(crate) fn record_arrival(&mut self, message: usize, arrival: MessageArrival) {
         if let Some(message) = self.messages.get_mut(message) {
-            message.arrivals.push(Arrival { order: self.arrivals, ..arrival });
+            message.arrivals.push(MessageArrival { order: self.arrivals, ..arrival });
             self.arrivals += 1;
         }
     }
 
     /// Records a new stream of the device, and returns its number.
     pub(crate) fn begin_stream(&mut self, device: usize, began: Millis) -> usize {
-        self.streams.push(Stream { device, began, ready: None, acknowledged: 0, ended: None });
+        self.streams.push(StreamRecord { device, began, ready: None, acknowledged: 0, ended: None });
         self.streams.len() - 1
     }
 
@@ -383,18 +383,19 @@ impl History {
     }
 
     /// Returns whether the servers are known to have had no fault in this time, nor shortly before it.
-    pub(crate) fn is_calm(&self, from: Millis, until: Millis) -> bool {
+    pub(crate) fn is_fault_free(&self, from: Millis, until: Millis) -> bool {
         /// The time in which servers still take over accounts, reconnect and repeat, after a fault is healed.
-        const AFTERMATH: Millis = 15_000;
-        let is_near =
-            |fault: &Episode| fault.from <= until && fault.until.is_none_or(|end| from <= end + AFTERMATH);
+        const GRACE_PERIOD: Millis = 15_000;
+        let is_near = |fault: &FaultRecord| {
+            fault.from <= until && fault.until.is_none_or(|end| from <= end + GRACE_PERIOD)
+        };
         // The faults of the user's own cluster are as unknown as its connections.
         self.reconnections.is_some()
-            && !self.faults.iter().any(|fault| !fault.is_of_clients && is_near(fault))
+            && !self.faults.iter().any(|fault| !fault.is_client_fault && is_near(fault))
     }
 
     /// A time as the reports show it: in seconds since the traffic began.
-    pub(crate) fn shown(&self, time: Millis) -> f64 {
+    pub(crate) fn display_seconds(&self, time: Millis) -> f64 {
         (time as f64 - self.traffic.start as f64) / 1000.0
     }
 }

@@ -19,15 +19,15 @@ use std::rc::Rc;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::LocalSet;
 
-use self::faults::Schedule;
-use self::history::{Clock, History, Millis, seconds};
-pub(crate) use self::options::Options;
-use self::report::Report;
-pub(crate) use self::testbed::Partitions;
-use self::testbed::{Design, Testbed};
-use self::traffic::{Kind, Plan, Receiver, Servers, Traffic};
-use self::upgrade::Upgrade;
-use self::verdict::Demands;
+use self::faults::FaultSchedule;
+use self::history::{Millis, RunClock, RunHistory, seconds};
+pub(crate) use self::options::ChaosArgs;
+use self::report::ChaosReport;
+pub(crate) use self::testbed::PartitionProxyArgs;
+use self::testbed::{ChaosTestbed, TestbedSpec};
+use self::traffic::{ChaosWebhookReceiver, TargetServers, TrafficKind, TrafficPlan, TrafficState};
+use self::upgrade::RollingUpgrade;
+use self::verdict::VerdictThresholds;
 
 /// A run proves nothing if less than one in so many of the planned messages is acknowledged. Without chats, most
 /// clients may have nothing to write.
@@ -36,13 +36,22 @@ const WITHOUT_CHATS_ONE_IN: f64 = 50.0;
 const ACKNOWLEDGED_MIN: u64 = 100;
 
 /// Makes a run, and prints its verdict. Returns whether it passed.
-pub(crate) fn run(options: &Options) -> Result<bool, String> {
+pub(crate) fn run(chaos_args: &ChaosArgs) -> Result<bool, String> {
     crate::process::raise_open_files_limit().map_err(|error| format!("open files: {error}"))?;
-    let seed = options.seed.map_or_else(|| random::fresh().map(|number| number % 1_000_000), Ok)?;
-    let (schedule, length) = options.schedule(seed)?;
-    let (accounts, upgrade) = (options.accounts()?, options.upgrade(seed)?);
-    let run = Run { options, seed, accounts, upgrade, schedule, length, clock: Clock::start() };
-    if let Some(folder) = &options.report {
+    let seed =
+        chaos_args.seed.map_or_else(|| random::system_random().map(|number| number % 1_000_000), Ok)?;
+    let (schedule, duration) = chaos_args.schedule(seed)?;
+    let (accounts, upgrade) = (chaos_args.accounts()?, chaos_args.upgrade(seed)?);
+    let run = ChaosRun {
+        options: chaos_args,
+        seed,
+        accounts,
+        upgrade,
+        schedule,
+        duration,
+        clock: RunClock::start(),
+    };
+    if let Some(folder) = &chaos_args.report {
         std::fs::create_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -50,24 +59,27 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
         .build()
         .map_err(|error| error.to_string())?;
     let (history, remarks) = LocalSet::new().block_on(&runtime, async {
-        tokio::select! { biased; error = interrupted() => Err(error), result = run.perform() => result }
+        tokio::select! { biased; error = interrupted() => Err(error), result = run.execute() => result }
     })?;
-    let planned = options.rate() * seconds(length);
-    let one_in =
-        if options.traffic().contains(&Kind::Chats) { ACKNOWLEDGED_ONE_IN } else { WITHOUT_CHATS_ONE_IN };
-    let demands = Demands {
-        acknowledged_min: ACKNOWLEDGED_MIN.max((planned / one_in) as u64),
-        recovery_max: options.recover_within.map(|time| time.0.as_millis() as Millis),
+    let planned = chaos_args.rate() * seconds(duration);
+    let one_in = if chaos_args.traffic().contains(&TrafficKind::Chats) {
+        ACKNOWLEDGED_ONE_IN
+    } else {
+        WITHOUT_CHATS_ONE_IN
     };
-    let report = Report::new(
+    let thresholds = VerdictThresholds {
+        acknowledged_min: ACKNOWLEDGED_MIN.max((planned / one_in) as u64),
+        recovery_max: chaos_args.recover_within.map(|time| time.0.as_millis() as Millis),
+    };
+    let report = ChaosReport::new(
         &history,
-        verdict::judge(&history, &demands),
+        verdict::evaluate(&history, &thresholds),
         seed,
-        options.repeat_command(seed),
+        chaos_args.replay_command(seed),
         remarks,
     );
-    report.print(options.json)?;
-    if let Some(folder) = &options.report {
+    report.print(chaos_args.json)?;
+    if let Some(folder) = &chaos_args.report {
         report.save(folder, &run.schedule.to_string())?;
     }
     Ok(report.verdict.passed)
@@ -83,96 +95,96 @@ async fn interrupted() -> String {
     "interrupted, without a verdict".to_owned()
 }
 
-struct Run<'a> {
-    options: &'a Options,
+struct ChaosRun<'a> {
+    options: &'a ChaosArgs,
     seed: u64,
     accounts: usize,
-    upgrade: Option<Upgrade>,
-    schedule: Schedule,
+    upgrade: Option<RollingUpgrade>,
+    schedule: FaultSchedule,
     /// The duration of the traffic.
-    length: Millis,
-    clock: Clock,
+    duration: Millis,
+    clock: RunClock,
 }
 
-impl Run<'_> {
+impl ChaosRun<'_> {
     /// Returns the history, and remarks about the servers.
-    async fn perform(&self) -> Result<(History, Vec<String>), String> {
-        if let Some(servers) = self.options.own_cluster()? {
+    async fn execute(&self) -> Result<(RunHistory, Vec<String>), String> {
+        if let Some(servers) = self.options.external_cluster()? {
             eprintln!(
                 "Seed {}. Cause your faults once the traffic runs, and heal them before it ends.",
                 self.seed
             );
-            return Ok((self.play(servers, None, None).await?, Vec::new()));
+            return Ok((self.run_traffic(servers, None, None).await?, Vec::new()));
         }
         // The program before an upgrade may not know webhooks, and its format level has none.
-        let has_webhook = self.options.traffic().contains(&Kind::Webhooks) && self.upgrade.is_none();
-        let receiver = if has_webhook { Some(Receiver::new().await?) } else { None };
-        let design = self.design(receiver.as_ref())?;
+        let has_webhook = self.options.traffic().contains(&TrafficKind::Webhooks) && self.upgrade.is_none();
+        let receiver = if has_webhook { Some(ChaosWebhookReceiver::new().await?) } else { None };
+        let spec = self.testbed_spec(receiver.as_ref())?;
         eprintln!("Seed {}. Starting the servers.", self.seed);
-        let (testbed, servers) = Testbed::start(&design, self.clock).await?;
+        let (testbed, servers) = ChaosTestbed::start(&spec, self.clock).await?;
         let testbed = Rc::new(testbed);
-        let result = tokio::select! { result = self.play(servers, Some(&testbed), receiver) => result, error = testbed.supervise() => Err(error) };
+        let result = tokio::select! { result = self.run_traffic(servers, Some(&testbed), receiver) => result, error = testbed.supervise() => Err(error) };
         if let Some(folder) = &self.options.report {
             testbed.save_logs(folder)?;
         }
-        let history = History {
+        let history = RunHistory {
             reconnections: Some(testbed.network.reconnections()),
-            has_script: design.has_script,
+            has_script: spec.has_script,
             ..result?
         };
         Ok((history, testbed.remarks()))
     }
 
-    fn design(&self, receiver: Option<&Receiver>) -> Result<Design, String> {
+    fn testbed_spec(&self, receiver: Option<&ChaosWebhookReceiver>) -> Result<TestbedSpec, String> {
         let kinds = self.options.traffic();
-        Ok(Design {
+        Ok(TestbedSpec {
             program: self.upgrade.as_ref().map_or_else(|| self.options.program(), |it| Ok(it.old.clone()))?,
             store: self.options.store,
             script: self.options.script()?,
             members: self.options.members(),
             accounts: self.accounts,
-            has_other_server: kinds.contains(&Kind::Federation),
-            has_component: kinds.contains(&Kind::Component),
+            has_other_server: kinds.contains(&TrafficKind::Federation),
+            has_component: kinds.contains(&TrafficKind::Component),
             webhook: receiver.map(|receiver| (receiver.address, receiver.secret())),
-            has_script: receiver.is_some() && kinds.contains(&Kind::Scripts),
-            has_push_app: receiver.is_some() && kinds.contains(&Kind::Push),
-            has_standby: self.schedule.find(faults::Kind::needs_standby).is_some(),
-            shifts_clocks: self.schedule.find(faults::Kind::needs_faketime).is_some(),
-            cuts_power: self.schedule.find(|kind| kind == faults::Kind::PowerCut).is_some(),
+            has_script: receiver.is_some() && kinds.contains(&TrafficKind::Scripts),
+            has_push_app: receiver.is_some() && kinds.contains(&TrafficKind::Push),
+            has_standby: self.schedule.find(faults::FaultKind::needs_standby).is_some(),
+            shifts_clocks: self.schedule.find(faults::FaultKind::needs_faketime).is_some(),
+            cuts_power: self.schedule.find(|kind| kind == faults::FaultKind::PowerCut).is_some(),
         })
     }
 
     /// Runs the traffic through all its phases. With a testbed, the faults happen meanwhile.
-    async fn play(
+    async fn run_traffic(
         &self,
-        servers: Servers,
-        testbed: Option<&Rc<Testbed>>,
-        receiver: Option<Receiver>,
-    ) -> Result<History, String> {
-        let plan = Plan {
+        servers: TargetServers,
+        testbed: Option<&Rc<ChaosTestbed>>,
+        receiver: Option<ChaosWebhookReceiver>,
+    ) -> Result<RunHistory, String> {
+        let plan = TrafficPlan {
             servers,
-            tag: format!("chaos{:06x}", random::fresh()? >> 40),
+            tag: format!("chaos{:06x}", random::system_random()? >> 40),
             seed: self.seed,
             accounts: self.accounts,
             push_service: receiver
                 .as_ref()
                 .map(|it| it.address)
-                .filter(|_| self.options.traffic().contains(&Kind::Push)),
+                .filter(|_| self.options.traffic().contains(&TrafficKind::Push)),
             // The format level before an upgrade has no subscribers.
             kinds: self
                 .options
                 .traffic()
                 .into_iter()
-                .filter(|it| *it != Kind::Subscribers || self.upgrade.is_none())
+                .filter(|it| *it != TrafficKind::Subscribers || self.upgrade.is_none())
                 .collect(),
             interval: ((1000.0 * f64::from(self.options.clients) / self.options.rate()) as Millis)
                 .clamp(1, 1 << 32),
         };
-        let traffic = Traffic::new(plan, self.clock);
+        let traffic = TrafficState::new(plan, self.clock);
         let mut clients = traffic.start(receiver)?;
-        let faults = async |times| faults::carry_out(&self.schedule, testbed, &traffic, times).await;
+        let faults = async |times| faults::execute(&self.schedule, testbed, &traffic, times).await;
         let upgrade = async |times| match self.upgrade.as_ref().zip(testbed) {
-            Some((upgrade, testbed)) => upgrade.carry_out(testbed, &traffic, times).await,
+            Some((upgrade, testbed)) => upgrade.execute(testbed, &traffic, times).await,
             None => Ok(()),
         };
         let panicked = async {
@@ -181,11 +193,11 @@ impl Run<'_> {
             }
             std::future::pending().await
         };
-        let patience = self.options.patience.0.as_millis().min(1 << 32) as Millis;
+        let idle_timeout = self.options.patience.0.as_millis().min(1 << 32) as Millis;
         tokio::select! {
-            result = phases::conduct(&traffic, self.length, patience, faults, upgrade) => result,
+            result = phases::run_phases(&traffic, self.duration, idle_timeout, faults, upgrade) => result,
             result = panicked => result,
-            never = report::show_live(&traffic, self.length) => match never {},
+            never = report::show_live(&traffic, self.duration) => match never {},
         }
     }
 }

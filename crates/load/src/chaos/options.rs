@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, ValueEnum, value_parser};
 
-use super::faults::{self, Schedule};
+use super::faults::{self, FaultSchedule};
 use super::history::Millis;
-use super::testbed::{Disk, Store};
-use super::traffic::{self, Component, Server, Servers};
-use super::upgrade::Upgrade;
-use crate::common::{Seconds, certificates, resolve};
+use super::testbed::{DiskImage, StoreKind};
+use super::traffic::{self, ComponentEndpoint, ServerEndpoints, TargetServers};
+use super::upgrade::RollingUpgrade;
+use crate::common::{SecondsArg, certificates, resolve};
 
 /// The most messages of a run. The history keeps each, with about a kilobyte.
 const MESSAGES_MAX: f64 = 5_000_000.0;
@@ -19,13 +19,13 @@ const MESSAGES_MAX: f64 = 5_000_000.0;
 const RATE: f64 = 6.0;
 
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct ChaosArgs {
     /// Members of the cluster [default: 3, or 1 with fjall and sled]
     #[arg(long, value_parser = value_parser!(u8).range(1..=15), conflicts_with = "domain")]
     members: Option<u8>,
     /// The database. With several nodes, the default faults are those of its nodes
     #[arg(long, default_value = "postgres", conflicts_with = "domain")]
-    pub(super) store: Store,
+    pub(super) store: StoreKind,
     /// Duration of the traffic [default: 2, 4 with several nodes of the database, or until 5 seconds after the last fault of --schedule]
     #[arg(long, value_parser = positive)]
     minutes: Option<f64>,
@@ -46,13 +46,13 @@ pub(crate) struct Options {
     rate: Option<f64>,
     /// The kinds of traffic [default: all]
     #[arg(long, value_name = "A,B", value_delimiter = ',')]
-    traffic: Vec<traffic::Kind>,
+    traffic: Vec<traffic::TrafficKind>,
     /// Fail if a client waits longer, from the start of a fault until it is served again [default: no limit]
     #[arg(long, value_name = "SECONDS")]
-    pub(super) recover_within: Option<Seconds>,
+    pub(super) recover_within: Option<SecondsArg>,
     /// After the traffic: the time without progress after which missing messages count as lost
     #[arg(long, default_value = "90", value_name = "SECONDS")]
-    pub(super) patience: Seconds,
+    pub(super) patience: SecondsArg,
     /// Write report.html, the schedule and the servers' logs into this folder
     #[arg(long, value_name = "DIR")]
     pub(super) report: Option<PathBuf>,
@@ -72,12 +72,12 @@ pub(crate) struct Options {
     #[arg(long, hide = true, env = "STENTOR_SCRIPTS")]
     scripts: Option<PathBuf>,
     #[command(flatten)]
-    own: OwnCluster,
+    own: ExternalClusterArgs,
 }
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "A cluster of your own", group(clap::ArgGroup::new("trust").args(["insecure", "ca"])))]
-struct OwnCluster {
+struct ExternalClusterArgs {
     /// Its XMPP domain. The accounts must exist, one for every two clients
     #[arg(long, requires_all = ["connect", "trust"])]
     domain: Option<String>,
@@ -133,11 +133,11 @@ fn fault_names() -> PossibleValuesParser {
     let sets =
         [PossibleValue::new("all").help("All of these"), PossibleValue::new("none").help("Only traffic")];
     PossibleValuesParser::new(
-        faults::Kind::value_variants().iter().filter_map(ValueEnum::to_possible_value).chain(sets),
+        faults::FaultKind::value_variants().iter().filter_map(ValueEnum::to_possible_value).chain(sets),
     )
 }
 
-impl Options {
+impl ChaosArgs {
     pub(super) fn accounts(&self) -> Result<usize, String> {
         let is_even = self.clients.is_multiple_of(2);
         is_even
@@ -153,12 +153,16 @@ impl Options {
         self.rate.unwrap_or(RATE * f64::from(self.clients))
     }
 
-    pub(super) fn traffic(&self) -> Vec<traffic::Kind> {
-        if self.traffic.is_empty() { traffic::Kind::value_variants().to_vec() } else { self.traffic.clone() }
+    pub(super) fn traffic(&self) -> Vec<traffic::TrafficKind> {
+        if self.traffic.is_empty() {
+            traffic::TrafficKind::value_variants().to_vec()
+        } else {
+            self.traffic.clone()
+        }
     }
 
     /// The faults, and the duration of the traffic.
-    pub(super) fn schedule(&self, seed: u64) -> Result<(Schedule, Millis), String> {
+    pub(super) fn schedule(&self, seed: u64) -> Result<(FaultSchedule, Millis), String> {
         let members = self.members();
         if self.store.is_embedded() && (members > 1 || self.upgrade_from.is_some()) {
             return Err(format!(
@@ -168,7 +172,7 @@ impl Options {
         }
         let read = |file: &PathBuf| {
             let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
-            text.and_then(|text| Schedule::parse(&text, members))
+            text.and_then(|text| FaultSchedule::parse(&text, members))
                 .map_err(|error| format!("{}: {error}", file.display()))
         };
         let given = self.schedule.as_ref().map(read).transpose()?;
@@ -180,7 +184,7 @@ impl Options {
         }
         let schedule = match given {
             Some(schedule) => schedule,
-            None => Schedule::generate(seed, &self.fault_kinds()?, members, self.store, length),
+            None => FaultSchedule::generate(seed, &self.fault_kinds()?, members, self.store, length),
         };
         if let Some(late) = schedule.entries().iter().find(|entry| entry.at >= length) {
             return Err(format!("{} would begin after the traffic has ended; raise --minutes", late.name()));
@@ -189,38 +193,40 @@ impl Options {
         Ok((schedule, length))
     }
 
-    fn fault_kinds(&self) -> Result<Vec<faults::Kind>, String> {
-        let possible =
-            faults::Kind::value_variants().iter().copied().filter(|kind| self.check_possible(*kind).is_ok());
+    fn fault_kinds(&self) -> Result<Vec<faults::FaultKind>, String> {
+        let possible = faults::FaultKind::value_variants()
+            .iter()
+            .copied()
+            .filter(|kind| self.check_possible(*kind).is_ok());
         let names: Vec<&str> = self.fault.iter().map(String::as_str).collect();
-        if self.store.is_embedded() && matches!(names[..], [] | ["all"]) && !Disk::is_possible() {
+        if self.store.is_embedded() && matches!(names[..], [] | ["all"]) && !DiskImage::is_supported() {
             eprintln!("This run has no power cuts, because they need root and loop devices.");
         }
         match names.as_slice() {
             _ if self.own.domain.is_some() => Ok(Vec::new()),
             [] if self.upgrade_from.is_some() => Ok(Vec::new()),
-            [] if self.store.has_nodes() => Ok(faults::Kind::of_database(self.store).to_vec()),
+            [] if self.store.has_nodes() => Ok(faults::FaultKind::database_faults(self.store).to_vec()),
             [] => Ok(possible.filter(|kind| !kind.needs_faketime() && !kind.needs_standby()).collect()),
             ["all"] => Ok(possible.collect()),
             ["none"] => Ok(Vec::new()),
             names => (names.iter())
                 .map(|name| {
-                    faults::Kind::from_str(name, false)
+                    faults::FaultKind::from_str(name, false)
                         .map_err(|_| format!("--fault {name} must stand alone"))
                 })
                 .collect(),
         }
     }
 
-    fn check_possible(&self, kind: faults::Kind) -> Result<(), String> {
+    fn check_possible(&self, kind: faults::FaultKind) -> Result<(), String> {
         let stores = kind.stores();
-        if self.own.domain.is_some() && !kind.is_of_clients() {
+        if self.own.domain.is_some() && !kind.is_client_fault() {
             Err(format!(
                 "with --domain, you cause the fault {} yourself; the tool only cuts its clients",
                 kind.name()
             ))
         } else if !stores.is_empty() && !stores.contains(&self.store) {
-            let stores: Vec<String> = stores.into_iter().map(Store::name).collect();
+            let stores: Vec<String> = stores.into_iter().map(StoreKind::name).collect();
             Err(format!("the fault {} needs --store {}", kind.name(), stores.join(" or ")))
         } else if kind.needs_cluster() && self.store.is_embedded() {
             Err(format!(
@@ -228,11 +234,11 @@ impl Options {
                 kind.name(),
                 self.store.name()
             ))
-        } else if kind == faults::Kind::PowerCut && !Disk::is_possible() {
+        } else if kind == faults::FaultKind::PowerCut && !DiskImage::is_supported() {
             Err("the fault power-cut needs root and loop devices".to_owned())
         } else if kind.needs_peers() && self.members() < 2 {
             Err(format!("the fault {} needs at least two members", kind.name()))
-        } else if kind.needs_other_server() && !self.traffic().contains(&traffic::Kind::Federation) {
+        } else if kind.needs_other_server() && !self.traffic().contains(&traffic::TrafficKind::Federation) {
             Err(format!("the fault {} needs the traffic federation", kind.name()))
         } else {
             Ok(())
@@ -247,10 +253,10 @@ impl Options {
             .map_err(|error| format!("{}: {error}; name the server with --program", program.display()))
     }
 
-    pub(super) fn upgrade(&self, seed: u64) -> Result<Option<Upgrade>, String> {
+    pub(super) fn upgrade(&self, seed: u64) -> Result<Option<RollingUpgrade>, String> {
         let Some(old) = &self.upgrade_from else { return Ok(None) };
         let old = old.canonicalize().map_err(|error| format!("--upgrade-from {}: {error}", old.display()))?;
-        Ok(Some(Upgrade { old, new: self.program()?, seed }))
+        Ok(Some(RollingUpgrade { old, new: self.program()?, seed }))
     }
 
     /// The script that runs the database, if that has several nodes.
@@ -262,21 +268,24 @@ impl Options {
     }
 
     /// The user's own cluster, if the options name one.
-    pub(super) fn own_cluster(&self) -> Result<Option<Servers>, String> {
+    pub(super) fn external_cluster(&self) -> Result<Option<TargetServers>, String> {
         let (own, kinds) = (&self.own, self.traffic());
-        let needs_receiver =
-            self.traffic.iter().find(|it| matches!(it, traffic::Kind::Scripts | traffic::Kind::Push));
-        if let Some(kind) = needs_receiver.filter(|_| !self.traffic.contains(&traffic::Kind::Webhooks)) {
+        let needs_receiver = self
+            .traffic
+            .iter()
+            .find(|it| matches!(it, traffic::TrafficKind::Scripts | traffic::TrafficKind::Push));
+        if let Some(kind) = needs_receiver.filter(|_| !self.traffic.contains(&traffic::TrafficKind::Webhooks))
+        {
             return Err(format!("the traffic {} needs the traffic webhooks", name(kind)));
         }
-        if own.domain.is_some() && self.traffic.contains(&traffic::Kind::Webhooks) {
+        if own.domain.is_some() && self.traffic.contains(&traffic::TrafficKind::Webhooks) {
             return Err("the traffic webhooks needs a cluster that this tool starts".to_owned());
         }
         let Some(domain) = &own.domain else { return Ok(None) };
         for (kind, flag, is_given) in [
-            (traffic::Kind::Web, "--web", !own.web.is_empty()),
-            (traffic::Kind::Component, "--component", own.component.is_some()),
-            (traffic::Kind::Federation, "--other-domain", own.other_domain.is_some()),
+            (traffic::TrafficKind::Web, "--web", !own.web.is_empty()),
+            (traffic::TrafficKind::Component, "--component", own.component.is_some()),
+            (traffic::TrafficKind::Federation, "--other-domain", own.other_domain.is_some()),
         ] {
             if self.traffic.contains(&kind) && !is_given {
                 return Err(format!("the traffic {} needs {flag}", name(&kind)));
@@ -289,7 +298,7 @@ impl Options {
             |names: &[String]| names.iter().map(|name| resolve(name)).collect::<Result<Vec<SocketAddr>, _>>();
         let server = |domain: &String, rooms: Option<String>, clients, web| {
             let rooms_domain = rooms.unwrap_or_else(|| format!("rooms.{domain}"));
-            Ok::<_, String>(Server {
+            Ok::<_, String>(ServerEndpoints {
                 domain: domain.clone(),
                 rooms_domain,
                 clients: addresses(clients)?,
@@ -300,20 +309,20 @@ impl Options {
             let text =
                 std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
             let secret = text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned();
-            Ok::<_, String>(Component {
+            Ok::<_, String>(ComponentEndpoint {
                 domain: domain.clone(),
                 addresses: addresses(&own.component_connect)?,
                 secret,
             })
         };
-        let other = own.other_domain.as_ref().filter(|_| kinds.contains(&traffic::Kind::Federation));
+        let other = own.other_domain.as_ref().filter(|_| kinds.contains(&traffic::TrafficKind::Federation));
         let bot = own.component.as_ref().zip(own.component_secret.as_ref());
-        Ok(Some(Servers {
+        Ok(Some(TargetServers {
             cluster: server(domain, own.rooms_domain.clone(), &own.connect, &own.web)?,
             pubsub_domain: own.pubsub_domain.clone().unwrap_or_else(|| format!("pubsub.{domain}")),
             other: other.map(|domain| server(domain, None, &own.other_connect, &[])).transpose()?,
             component: bot
-                .filter(|_| kinds.contains(&traffic::Kind::Component))
+                .filter(|_| kinds.contains(&traffic::TrafficKind::Component))
                 .map(component)
                 .transpose()?,
             trusted: own.ca.as_deref().map(certificates).transpose()?,
@@ -324,12 +333,12 @@ impl Options {
     }
 
     /// The command that repeats the schedule. `None` for a cluster of the user's own.
-    pub(super) fn repeat_command(&self, seed: u64) -> Option<String> {
+    pub(super) fn replay_command(&self, seed: u64) -> Option<String> {
         let list = |names: Vec<String>| Some(names.join(",")).filter(|names| !names.is_empty());
         let flags = [
             ("seed", Some(seed.to_string())),
             ("members", Some(self.members().to_string())),
-            ("store", (self.store != Store::Postgres).then(|| self.store.name())),
+            ("store", (self.store != StoreKind::Postgres).then(|| self.store.name())),
             ("clients", Some(self.clients.to_string())),
             ("minutes", self.minutes.map(|minutes| minutes.to_string())),
             ("rate", self.rate.map(|rate| rate.to_string())),
@@ -345,12 +354,12 @@ impl Options {
     }
 }
 
-fn name(kind: &traffic::Kind) -> String {
+fn name(kind: &traffic::TrafficKind) -> String {
     kind.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 /// A word for a shell.
 fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "./_-".contains(letter));
+    let is_plain = word.chars().all(|character| character.is_alphanumeric() || "./_-".contains(character));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

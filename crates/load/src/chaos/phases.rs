@@ -1,66 +1,67 @@
 //! Leads the traffic through its phases. It waits for conditions, so that a slow machine changes no verdict.
 
-use super::history::{History, Millis, pause};
-use super::traffic::{Phase, Traffic};
+use super::history::{Millis, RunHistory, pause};
+use super::traffic::{TrafficPhase, TrafficState};
 use super::verdict;
 
 /// The least patience with the logins at the start, and the most with the cleanup at the end.
-const CHORES_PATIENCE: Millis = 30_000;
+const SETUP_TIMEOUT: Millis = 30_000;
 
 /// Runs all phases, and returns the history. `faults` gets the start and the end of the traffic, and returns when all
 /// is healed. `under_load` gets the same, and the traffic goes on until it returns.
-pub(super) async fn conduct(
-    traffic: &Traffic,
+pub(super) async fn run_phases(
+    traffic: &TrafficState,
     length: Millis,
-    patience: Millis,
+    idle_timeout: Millis,
     faults: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
     under_load: impl AsyncFnOnce((Millis, Millis)) -> Result<(), String>,
-) -> Result<History, String> {
+) -> Result<RunHistory, String> {
     let (clock, history) = (traffic.clock, &traffic.history);
-    for phase in [Phase::Create, Phase::Join] {
-        if let Some((device, need)) =
-            settle(traffic, phase, patience.max(CHORES_PATIENCE), |_| 0).await.first()
+    for phase in [TrafficPhase::Create, TrafficPhase::Join] {
+        if let Some((device, waiting_for)) =
+            run_phase(traffic, phase, idle_timeout.max(SETUP_TIMEOUT), |_| 0).await.first()
         {
             return Err(format!(
-                "the traffic cannot begin: {} waits for {need}",
-                history.borrow().cast.device_jid(*device)
+                "the traffic cannot begin: {} waits for {waiting_for}",
+                history.borrow().topology.device_jid(*device)
             ));
         }
     }
     let (start, end) = (clock.now(), clock.now() + length);
     history.borrow_mut().traffic = start..end;
-    traffic.enter(Phase::Talk);
+    traffic.enter_phase(TrafficPhase::Talk);
     let talk = async {
         under_load((start, end)).await?;
         history.borrow_mut().traffic.end = end.max(clock.now());
         clock.wait_until(end).await;
-        traffic.enter(Phase::Drain);
+        traffic.enter_phase(TrafficPhase::Drain);
         Ok(())
     };
     tokio::try_join!(talk, faults((start, end)))?;
 
-    let mut unserved = settle(traffic, Phase::Drain, patience, verdict::missing_deliveries).await;
+    let mut unserved =
+        run_phase(traffic, TrafficPhase::Drain, idle_timeout, verdict::missing_deliveries).await;
     history.borrow_mut().drained = Some(clock.now());
     if unserved.is_empty() {
-        unserved = settle(traffic, Phase::Read, patience, |_| 0).await;
+        unserved = run_phase(traffic, TrafficPhase::Read, idle_timeout, |_| 0).await;
     }
     if unserved.is_empty() {
-        unserved = settle(traffic, Phase::Part, patience, verdict::wrong_occupants).await;
+        unserved = run_phase(traffic, TrafficPhase::Part, idle_timeout, verdict::wrong_occupants).await;
     }
-    let result = History { unserved, ..history.borrow().clone() };
-    settle(traffic, Phase::Leave, patience.min(CHORES_PATIENCE), |_| 0).await;
+    let result = RunHistory { unserved, ..history.borrow().clone() };
+    run_phase(traffic, TrafficPhase::Leave, idle_timeout.min(SETUP_TIMEOUT), |_| 0).await;
     Ok(result)
 }
 
 /// Enters the phase, and waits until all clients have finished it and nothing is `open`, or until there has been no
-/// progress for the time of `patience`. Returns the clients that have not finished.
-async fn settle(
-    traffic: &Traffic,
-    phase: Phase,
-    patience: Millis,
-    open: fn(&History) -> usize,
+/// progress for the time of `idle_timeout`. Returns the clients that have not finished.
+async fn run_phase(
+    traffic: &TrafficState,
+    phase: TrafficPhase,
+    idle_timeout: Millis,
+    open: fn(&RunHistory) -> usize,
 ) -> Vec<(usize, String)> {
-    traffic.enter(phase);
+    traffic.enter_phase(phase);
     let (clock, mut least) = (traffic.clock, usize::MAX);
     let (mut progress, mut last_progress, mut spent) = (0, clock.now(), 0);
     loop {
@@ -72,7 +73,7 @@ async fn settle(
         if left < least || history.arrivals + history.pages > progress {
             (least, progress, last_progress) = (least.min(left), history.arrivals + history.pages, now);
         }
-        if left == 0 || now > last_progress + patience {
+        if left == 0 || now > last_progress + idle_timeout {
             return unfinished;
         }
     }

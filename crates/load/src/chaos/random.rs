@@ -4,9 +4,9 @@ use std::ops::Range;
 
 /// A generator. The same seed gives the same numbers in every version, so that a printed seed stays valid.
 #[derive(Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct SplitMix64(u64);
 
-impl Random {
+impl SplitMix64 {
     /// The generator of one `part` of a run. The parts do not influence each other's numbers.
     pub(crate) fn new(seed: u64, part: usize) -> Self {
         Self(Self(seed).next() ^ Self(!(part as u64)).next())
@@ -41,6 +41,6 @@ impl Random {
 }
 
 /// A number from the system's generator, for what must differ between runs with the same seed.
-pub(crate) fn fresh() -> Result<u64, String> {
+pub(crate) fn system_random() -> Result<u64, String> {
     getrandom::u64().map_err(|error| format!("no random numbers: {error}"))
 }

@@ -5,33 +5,33 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::history::{Episode, Millis, pause};
-use super::random::Random;
-use super::testbed::{Server, Stop, Testbed};
-use super::traffic::Traffic;
+use super::history::{FaultRecord, Millis, pause};
+use super::random::SplitMix64;
+use super::testbed::{ChaosTestbed, StopMethod, TestbedServer};
+use super::traffic::TrafficState;
 
 /// The least time of traffic between two steps.
-const CALM: Millis = 1_000;
+const STEP_DELAY: Millis = 1_000;
 /// The time after which an old program that still runs has not refused to start.
-const REFUSAL_TIME: Millis = 60_000;
+const REJECTION_TIMEOUT: Millis = 60_000;
 /// The part of the run that orders the steps. Clients and the schedule have the low numbers.
 const RANDOM_PART: usize = usize::MAX;
 
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 
 /// The two programs, and the seed that orders the members.
-pub(super) struct Upgrade {
+pub(super) struct RollingUpgrade {
     pub(super) old: PathBuf,
     pub(super) new: PathBuf,
     pub(super) seed: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum UpgradeStep {
     /// A member stops, and starts with the new program.
-    Forth(usize, Stop),
+    Upgrade(usize, StopMethod),
     /// A member stops, and starts with the old program.
-    Back(usize, Stop),
+    Downgrade(usize, StopMethod),
     /// This member, which is new, must refuse to finish beside old ones.
     EarlyFinish(usize),
     /// This member finishes. Then all must have the new level, and the old program must refuse to start.
@@ -40,12 +40,12 @@ enum Step {
     Kill(usize),
 }
 
-impl Step {
+impl UpgradeStep {
     fn name(self) -> String {
-        let by = |stop| if stop == Stop::Kill { "kill" } else { "drain" };
+        let by = |stop| if stop == StopMethod::Kill { "kill" } else { "drain" };
         match self {
-            Self::Forth(member, stop) => format!("{} and upgrade of member {member}", by(stop)),
-            Self::Back(member, stop) => format!("{} and downgrade of member {member}", by(stop)),
+            Self::Upgrade(member, stop) => format!("{} and upgrade of member {member}", by(stop)),
+            Self::Downgrade(member, stop) => format!("{} and downgrade of member {member}", by(stop)),
             Self::EarlyFinish(member) => format!("refused finish at member {member}"),
             Self::Finish(member) => format!("finish at member {member}"),
             Self::Kill(member) => format!("kill of member {member}"),
@@ -54,79 +54,88 @@ impl Step {
 }
 
 /// The steps of a run. Members drain and are killed by turns, so each program takes over from each in both ways.
-fn steps(seed: u64, members: usize) -> Vec<Step> {
-    let mut random = Random::new(seed, RANDOM_PART);
+fn steps(seed: u64, members: usize) -> Vec<UpgradeStep> {
+    let mut split_mix = SplitMix64::new(seed, RANDOM_PART);
     let mut order: Vec<usize> = (1..=members).collect();
-    let mut stops = [Stop::Drain, Stop::Kill].into_iter().cycle();
+    let mut stops = [StopMethod::Drain, StopMethod::Kill].into_iter().cycle();
     let mut steps = Vec::new();
-    for step in [Step::Forth, Step::Back, Step::Forth] {
-        random.shuffle(&mut order);
+    for step in [UpgradeStep::Upgrade, UpgradeStep::Downgrade, UpgradeStep::Upgrade] {
+        split_mix.shuffle(&mut order);
         steps.extend(order.iter().zip(&mut stops).map(|(member, stop)| step(*member, stop)));
     }
-    if let Some(Step::Forth(first, _)) = steps.first().copied().filter(|_| members > 1) {
-        steps.insert(1, Step::EarlyFinish(first));
+    if let Some(UpgradeStep::Upgrade(first, _)) = steps.first().copied().filter(|_| members > 1) {
+        steps.insert(1, UpgradeStep::EarlyFinish(first));
     }
-    steps.extend([Step::Finish(1 + random.below(members)), Step::Kill(1 + random.below(members))]);
+    steps.extend([
+        UpgradeStep::Finish(1 + split_mix.below(members)),
+        UpgradeStep::Kill(1 + split_mix.below(members)),
+    ]);
     steps
 }
 
-impl Upgrade {
+impl RollingUpgrade {
     /// Carries out all steps. They are spread over the time from `start` to `end`, and take longer if they must.
-    pub(super) async fn carry_out(
+    pub(super) async fn execute(
         &self,
-        testbed: &Testbed,
-        traffic: &Traffic,
+        testbed: &ChaosTestbed,
+        traffic: &TrafficState,
         (start, end): (Millis, Millis),
     ) -> Result<(), String> {
         testbed.spare.use_program(&self.new);
         let (clock, steps) = (traffic.clock, steps(self.seed, testbed.members().len()));
         let (share, mut is_rising) = ((end - start) / steps.len() as Millis, true);
         for (number, step) in (0..).zip(steps) {
-            clock.wait_until((start + number * share).max(clock.now() + CALM)).await;
+            clock.wait_until((start + number * share).max(clock.now() + STEP_DELAY)).await;
             let (name, from) = (step.name(), clock.now());
             let at = traffic.history.borrow().faults.len();
-            traffic.history.borrow_mut().faults.push(Episode {
-                is_of_clients: false,
+            traffic.history.borrow_mut().faults.push(FaultRecord {
+                is_client_fault: false,
                 name: name.clone(),
                 from,
                 until: None,
             });
-            self.take(step, testbed, &mut is_rising).await.map_err(|error| format!("{name}: {error}"))?;
-            if let Some(episode) = traffic.history.borrow_mut().faults.get_mut(at) {
-                episode.until = Some(clock.now());
+            self.run_step(step, testbed, &mut is_rising).await.map_err(|error| format!("{name}: {error}"))?;
+            if let Some(fault_record) = traffic.history.borrow_mut().faults.get_mut(at) {
+                fault_record.until = Some(clock.now());
             }
         }
         if !is_rising {
-            testbed
-                .remark("both programs have the same format level, so nothing had to be refused".to_owned());
+            testbed.add_remark(
+                "both programs have the same format level, so nothing had to be refused".to_owned(),
+            );
         }
-        pause(CALM).await;
+        pause(STEP_DELAY).await;
         Ok(())
     }
 
-    async fn take(&self, step: Step, testbed: &Testbed, is_rising: &mut bool) -> Result<(), String> {
+    async fn run_step(
+        &self,
+        step: UpgradeStep,
+        testbed: &ChaosTestbed,
+        is_rising: &mut bool,
+    ) -> Result<(), String> {
         match step {
-            Step::Forth(member, stop) => replace(testbed.member(member)?, stop, &self.new).await,
-            Step::Back(member, stop) => replace(testbed.member(member)?, stop, &self.old).await,
-            Step::Kill(member) => {
-                replace(testbed.member(member)?, Stop::Kill, &self.new).await?;
+            UpgradeStep::Upgrade(member, stop) => replace(testbed.member(member)?, stop, &self.new).await,
+            UpgradeStep::Downgrade(member, stop) => replace(testbed.member(member)?, stop, &self.old).await,
+            UpgradeStep::Kill(member) => {
+                replace(testbed.member(member)?, StopMethod::Kill, &self.new).await?;
                 check_finished(testbed.member(member)?).await
             }
-            Step::EarlyFinish(member) => {
+            UpgradeStep::EarlyFinish(member) => {
                 let member = testbed.member(member)?;
-                let _turn = member.turn().await;
+                let _turn = member.fault_lock().await;
                 if is_finished(member).await? {
                     return Ok(());
                 }
-                refused(member.ask(&FINISH).await, "cannot read format level")
+                check_rejected(member.run_command(&FINISH).await, "cannot read format level")
             }
-            Step::Finish(number) => {
+            UpgradeStep::Finish(number) => {
                 let mut turns = Vec::new();
                 for member in testbed.members().iter().chain([&testbed.spare]) {
-                    turns.push(member.turn().await);
+                    turns.push(member.fault_lock().await);
                 }
                 *is_rising = !is_finished(testbed.member(number)?).await?;
-                testbed.member(number)?.ask(&FINISH).await?;
+                testbed.member(number)?.run_command(&FINISH).await?;
                 for member in testbed.members() {
                     check_finished(member).await?;
                 }
@@ -135,32 +144,34 @@ impl Upgrade {
         }
     }
 
-    async fn check_old_refuses(&self, spare: &Server) -> Result<(), String> {
+    async fn check_old_refuses(&self, spare: &TestbedServer) -> Result<(), String> {
         spare.use_program(&self.old);
         let ended = tokio::select! {
-            ended = spare.ask(&["serve"]) => ended,
-            () = pause(REFUSAL_TIME) => Ok("the old program runs".to_owned()),
+            ended = spare.run_command(&["serve"]) => ended,
+            () = pause(REJECTION_TIMEOUT) => Ok("the old program runs".to_owned()),
         };
         spare.use_program(&self.new);
-        refused(ended, "use a later version of this program")
+        check_rejected(ended, "use a later version of this program")
     }
 }
 
-async fn replace(member: &Server, stop: Stop, program: &Path) -> Result<(), String> {
-    let _turn = member.turn().await;
+async fn replace(member: &TestbedServer, stop: StopMethod, program: &Path) -> Result<(), String> {
+    let _turn = member.fault_lock().await;
     member.stop(stop).await;
     member.use_program(program);
     member.start()?;
-    member.ready().await
+    member.wait_ready().await
 }
 
-async fn is_finished(member: &Server) -> Result<bool, String> {
-    let told = member.ask(&["--json", "cluster", "upgrade", "status"]).await?;
-    let status: Option<Value> = serde_json::from_str(&told).ok();
-    status.and_then(|status| status.get("is_finished")?.as_bool()).ok_or_else(|| format!("no status: {told}"))
+async fn is_finished(member: &TestbedServer) -> Result<bool, String> {
+    let output = member.run_command(&["--json", "cluster", "upgrade", "status"]).await?;
+    let status: Option<Value> = serde_json::from_str(&output).ok();
+    status
+        .and_then(|status| status.get("is_finished")?.as_bool())
+        .ok_or_else(|| format!("no status: {output}"))
 }
 
-async fn check_finished(member: &Server) -> Result<(), String> {
+async fn check_finished(member: &TestbedServer) -> Result<(), String> {
     is_finished(member)
         .await?
         .then_some(())
@@ -168,10 +179,10 @@ async fn check_finished(member: &Server) -> Result<(), String> {
 }
 
 /// Checks that a command has failed for this reason.
-fn refused(result: Result<String, String>, reason: &str) -> Result<(), String> {
+fn check_rejected(result: Result<String, String>, reason: &str) -> Result<(), String> {
     match result {
-        Err(told) if told.contains(reason) => Ok(()),
-        Ok(told) | Err(told) => Err(format!("expected a refusal with {reason:?}, but got: {told}")),
+        Err(output) if output.contains(reason) => Ok(()),
+        Ok(output) | Err(output) => Err(format!("expected a refusal with {reason:?}, but got: {output}")),
     }
 }
 
@@ -185,10 +196,10 @@ mod tests {
             let steps = steps(seed, members);
             for number in 1..=members {
                 let ways = steps.iter().filter_map(|step| match *step {
-                    Step::Forth(member, _) => (member == number).then_some("forth"),
-                    Step::Back(member, _) => (member == number).then_some("back"),
-                    Step::Finish(_) => Some("finish"),
-                    Step::EarlyFinish(_) | Step::Kill(_) => None,
+                    UpgradeStep::Upgrade(member, _) => (member == number).then_some("forth"),
+                    UpgradeStep::Downgrade(member, _) => (member == number).then_some("back"),
+                    UpgradeStep::Finish(_) => Some("finish"),
+                    UpgradeStep::EarlyFinish(_) | UpgradeStep::Kill(_) => None,
                 });
                 assert_eq!(ways.collect::<Vec<_>>(), ["forth", "back", "forth", "finish"], "{steps:?}");
             }

@@ -4,96 +4,97 @@ use parking_lot::Mutex;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use super::{Field, Flow, RESOURCE, Style};
-use crate::check::{Arrival, Identity};
+use super::{FailoverChatParams, FailoverFlow, FailoverTracker, RESOURCE};
+use crate::check::{ArrivalOrder, StanzaTag};
 use crate::element;
-use crate::link::{Link, LinkError};
-use crate::resume::Return;
-use crate::run::Run;
-use crate::tally::Tally;
+use crate::link::{ClientError, ClientLink};
+use crate::resume::ResumeOutcome;
+use crate::run::LoadRun;
+use crate::stats::RunStats;
 
 /// The pause between two attempts to come back.
 const BACKOFF: Duration = Duration::from_millis(100);
 /// How often a client looks whether the run is over, which no event signals. The clients of a large run look less
-/// often: together, one of them in each `LOOK_OF_ANY`.
-const LOOK: Duration = Duration::from_millis(200);
-const LOOK_OF_ANY: Duration = Duration::from_micros(250);
+/// often: together, one of them in each `SHARED_POLL_INTERVAL`.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SHARED_POLL_INTERVAL: Duration = Duration::from_micros(250);
 
 /// One client of a pair.
-pub(super) struct Client<'a> {
-    pub(super) run: &'a Run,
-    pub(super) field: &'a Field,
+pub(super) struct FailoverClient<'a> {
+    pub(super) run: &'a LoadRun,
+    pub(super) tracker: &'a FailoverTracker,
     pub(super) account: u32,
     /// The partner's bare JID. `partner` is the number of its account.
     pub(super) to: String,
     pub(super) partner: u32,
-    pub(super) sends: &'a Mutex<Flow>,
-    pub(super) receives: &'a Mutex<Flow>,
-    pub(super) style: Style,
+    pub(super) outgoing: &'a Mutex<FailoverFlow>,
+    pub(super) incoming: &'a Mutex<FailoverFlow>,
+    pub(super) params: FailoverChatParams,
     pub(super) next_due: Instant,
     pub(super) quota: u64,
     pub(super) deadline: Option<Instant>,
-    pub(super) link: Link,
+    pub(super) link: ClientLink,
     /// When the client asked for the acknowledgement that it still waits for.
-    pub(super) asked: Option<Instant>,
+    pub(super) ack_requested_at: Option<Instant>,
     /// The client's first stream ended and could not be resumed. Messages may arrive again if the client received
     /// them on the first stream and could not acknowledge them.
-    pub(super) is_afresh: bool,
+    pub(super) is_new_stream: bool,
     /// When the client lost its connection. `None` once all stanzas sent before the loss are acknowledged.
-    pub(super) returning: Option<Instant>,
+    pub(super) disconnected_at: Option<Instant>,
 }
 
 /// Sends the initial presence and asks for an acknowledgement of it.
-pub(super) fn send_presence(link: &mut Link) {
-    link.stanza().extend_from_slice(b"<presence/>");
-    link.stanza_done();
-    link.ask_for_the_rest();
+pub(super) fn send_presence(link: &mut ClientLink) {
+    link.begin_stanza().extend_from_slice(b"<presence/>");
+    link.end_stanza();
+    link.request_final_ack();
 }
 
 /// How long a client has waited for an acknowledgement without reading anything. The time before it asked does not
 /// count: a client that seldom gets a message reads nothing for minutes.
-fn silence(asked: Option<Instant>, last_read: Instant, now: Instant) -> Duration {
-    asked.map_or(Duration::ZERO, |asked| now.saturating_duration_since(asked.max(last_read)))
+fn silence(requested_at: Option<Instant>, last_read: Instant, now: Instant) -> Duration {
+    requested_at
+        .map_or(Duration::ZERO, |requested_at| now.saturating_duration_since(requested_at.max(last_read)))
 }
 
-impl Client<'_> {
+impl FailoverClient<'_> {
     /// Chats until the quota is reached and all messages have arrived. After each loss of its connection the client
     /// comes back.
-    pub(super) async fn work(&mut self) -> Result<(), LinkError> {
+    pub(super) async fn work(&mut self) -> Result<(), ClientError> {
         let result = loop {
             match self.chat().await {
                 Ok(()) => break Ok(()),
                 Err(error) => {
-                    if let Err(error) = self.come_back(&error).await {
+                    if let Err(error) = self.reconnect(&error).await {
                         break Err(error);
                     }
                 }
             }
         };
-        self.sends.lock().is_over = true;
+        self.outgoing.lock().is_finished = true;
         result
     }
 
     /// Chats until all is done. Fails if the connection is lost.
-    async fn chat(&mut self) -> Result<(), LinkError> {
+    async fn chat(&mut self) -> Result<(), ClientError> {
         let mut text = String::new();
         let mut last_read = Instant::now();
         let mut last_progress = last_read;
         loop {
             let now = Instant::now();
-            if self.field.is_over() || self.deadline.is_some_and(|deadline| now >= deadline) {
+            if self.tracker.is_over() || self.deadline.is_some_and(|deadline| now >= deadline) {
                 self.quota = 0;
             }
             self.send_due(now);
             let is_done = self.check_done();
-            self.note_acknowledgement(now);
-            if is_done || now > last_progress + self.run.patience {
+            self.record_ack_latency(now);
+            if is_done || now > last_progress + self.run.idle_timeout {
                 return Ok(());
             }
-            if silence(self.asked, last_read, now) > self.field.plan.silence {
-                return Err(LinkError::Silent(self.field.plan.silence.as_secs()));
+            if silence(self.ack_requested_at, last_read, now) > self.tracker.policy.silence_timeout {
+                return Err(ClientError::Silent(self.tracker.policy.silence_timeout.as_secs()));
             }
-            match tokio::time::timeout_at(self.wake(now).into(), self.link.progress()).await {
+            match tokio::time::timeout_at(self.next_wakeup(now).into(), self.link.progress()).await {
                 Ok(result) => {
                     result?;
                     last_read = Instant::now();
@@ -108,148 +109,155 @@ impl Client<'_> {
     }
 
     /// When the client must go on if it reads nothing. A message that is overdue waits for an acknowledgement.
-    fn wake(&self, now: Instant) -> Instant {
-        let look = now + LOOK.max(LOOK_OF_ANY * self.style.clients);
+    fn next_wakeup(&self, now: Instant) -> Instant {
+        let look = now + POLL_INTERVAL.max(SHARED_POLL_INTERVAL * self.params.clients);
         if self.next_due > now { look.min(self.next_due) } else { look }
     }
 
     /// Measures the time between a request for an acknowledgement and the answer on the same connection.
-    fn note_acknowledgement(&mut self, now: Instant) {
+    fn record_ack_latency(&mut self, now: Instant) {
         if self.link.is_ack_awaited() {
-            self.asked.get_or_insert(now);
-        } else if let Some(asked) = self.asked.take() {
-            self.field.acknowledged(asked);
+            self.ack_requested_at.get_or_insert(now);
+        } else if let Some(requested_at) = self.ack_requested_at.take() {
+            self.tracker.record_ack(requested_at);
         }
     }
 
     /// Returns whether neither client of the pair sends any more messages.
     fn is_over(&self) -> bool {
-        self.sends.lock().sent >= self.quota && self.receives.lock().is_over
+        self.outgoing.lock().sent >= self.quota && self.incoming.lock().is_finished
     }
 
     /// Returns whether this client has nothing to send and waits for nothing, and all other clients as well.
     fn check_done(&mut self) -> bool {
-        let is_all_sent = self.sends.lock().sent >= self.quota;
+        let is_all_sent = self.outgoing.lock().sent >= self.quota;
         if is_all_sent {
-            self.link.ask_for_the_rest();
+            self.link.request_final_ack();
         }
         let is_all_acknowledged = self.link.unacknowledged() == 0;
-        let mut sends = self.sends.lock();
-        sends.is_over |= is_all_sent && is_all_acknowledged;
-        let is_over = sends.is_over;
-        drop(sends);
-        let receives = self.receives.lock();
-        let is_done = is_over && receives.is_over && receives.under_way() == 0;
-        drop(receives);
-        self.field.are_all_done(&self.link.jid, is_done)
+        let mut outgoing = self.outgoing.lock();
+        outgoing.is_finished |= is_all_sent && is_all_acknowledged;
+        let is_finished = outgoing.is_finished;
+        drop(outgoing);
+        let incoming = self.incoming.lock();
+        let is_done = is_finished && incoming.is_finished && incoming.in_flight() == 0;
+        drop(incoming);
+        self.tracker.are_all_done(&self.link.jid, is_done)
     }
 
     /// Puts the next messages into the output, as many as the window and the rate allow.
     fn send_due(&mut self, now: Instant) {
-        let mut flow = self.sends.lock();
-        while flow.sent < self.quota && self.next_due <= now && self.link.unacknowledged() < self.style.window
+        let mut flow = self.outgoing.lock();
+        while flow.sent < self.quota
+            && self.next_due <= now
+            && self.link.unacknowledged() < self.params.window
         {
             let n = flow.sent;
             flow.sent += 1;
             flow.due.push(self.next_due);
-            self.next_due += self.style.interval;
-            Tally::add(&self.run.tally.sent, 1);
-            let identity = Identity { run: self.run.number, sender: self.account, stream: 0, n };
-            let origin = if self.style.has_origin_ids {
-                format!("<origin-id xmlns='urn:xmpp:sid:0' id='{identity}'/>")
+            self.next_due += self.params.interval;
+            RunStats::add(&self.run.stats.sent, 1);
+            let stanza_tag = StanzaTag { run: self.run.number, sender: self.account, stream: 0, n };
+            let origin = if self.params.has_origin_ids {
+                format!("<origin-id xmlns='urn:xmpp:sid:0' id='{stanza_tag}'/>")
             } else {
                 String::new()
             };
             // Writing to a Vec cannot fail.
             let _ = write!(
-                self.link.stanza(),
-                "<message type='chat' to='{}' id='{identity}'><body>on it goes</body>{origin}</message>",
+                self.link.begin_stanza(),
+                "<message type='chat' to='{}' id='{stanza_tag}'><body>on it goes</body>{origin}</message>",
                 self.to
             );
-            self.link.stanza_done();
+            self.link.end_stanza();
         }
     }
 
     /// Handles all that was read. Returns whether it was progress: a message of this run or an acknowledgement.
-    fn receive(&mut self, text: &mut String) -> Result<bool, LinkError> {
+    fn receive(&mut self, text: &mut String) -> Result<bool, ClientError> {
         let unacknowledged = self.link.unacknowledged();
         let mut is_progress = false;
         while self.link.next_element(text)? {
-            is_progress |= self.take(text);
+            is_progress |= self.on_stanza(text);
         }
         if self.link.unacknowledged() == 0
-            && let Some(lost) = self.returning.take()
+            && let Some(lost) = self.disconnected_at.take()
         {
-            self.field.settled(lost);
+            self.tracker.record_settled(lost);
         }
         Ok(is_progress || self.link.unacknowledged() != unacknowledged)
     }
 
     /// Checks one stanza. Returns whether it was a message of this run.
-    fn take(&mut self, text: &str) -> bool {
-        let tally = &self.run.tally;
-        Tally::add(&tally.stanzas_read, 1);
+    fn on_stanza(&mut self, text: &str) -> bool {
+        let stats = &self.run.stats;
+        RunStats::add(&stats.stanzas_read, 1);
         let kind = element::attribute(text, "type");
-        self.field.reads(&self.link.jid, text);
-        let identity = element::attribute(text, "id").and_then(Identity::parse);
-        let Some(identity) = identity.filter(|identity| identity.run == self.run.number) else {
+        self.tracker.record_presence(&self.link.jid, text);
+        let stanza_tag = element::attribute(text, "id").and_then(StanzaTag::parse);
+        let Some(stanza_tag) = stanza_tag.filter(|stanza_tag| stanza_tag.run == self.run.number) else {
             return false;
         };
-        if kind == Some("error") && identity.sender == self.account {
-            self.sends.lock().refused += 1;
-            Tally::add(&tally.refused, 1);
-        } else if identity.sender != self.partner {
-            Tally::add(&tally.corrupted, 1);
+        if kind == Some("error") && stanza_tag.sender == self.account {
+            self.outgoing.lock().rejected += 1;
+            RunStats::add(&stats.rejected, 1);
+        } else if stanza_tag.sender != self.partner {
+            RunStats::add(&stats.corrupted, 1);
         } else {
-            let mut flow = self.receives.lock();
+            let mut flow = self.incoming.lock();
             let sent = flow.sent;
-            match flow.arrivals.note(identity.n, sent) {
+            match flow.arrivals.record(stanza_tag.n, sent) {
                 // The client received the message on its first stream, but that stream ended before the client could
                 // acknowledge it (XEP-0198 5: a failed resumption).
-                Arrival::Doubled if self.is_afresh && element::descendant(text, "delay").is_some() => {
-                    self.field.repeated();
+                ArrivalOrder::Duplicate
+                    if self.is_new_stream && element::descendant(text, "delay").is_some() =>
+                {
+                    self.tracker.record_duplicate();
                 }
-                arrival => tally.arrival(arrival),
+                arrival => stats.record_arrival(arrival),
             }
-            if let Some(due) = flow.due.take(identity.n) {
-                tally.latency(due.elapsed());
+            if let Some(due) = flow.due.take(stanza_tag.n) {
+                stats.latency(due.elapsed());
             }
         }
         true
     }
 
     /// Connects again after the connection was lost. The client tries the other servers in turn.
-    async fn come_back(&mut self, error: &LinkError) -> Result<(), LinkError> {
+    async fn reconnect(&mut self, error: &ClientError) -> Result<(), ClientError> {
         let lost = Instant::now();
-        self.asked = None;
-        Tally::add(&self.run.tally.lost_connections, 1);
-        let stays_away = self.field.lost(&self.link.jid, self.account, error, lost);
-        while stays_away && lost.elapsed() < self.field.plan.away && !self.field.is_told(&self.link.jid) {
+        self.ack_requested_at = None;
+        RunStats::add(&self.run.stats.lost_connections, 1);
+        let stays_away = self.tracker.record_loss(&self.link.jid, self.account, error, lost);
+        while stays_away
+            && lost.elapsed() < self.tracker.policy.away_max
+            && !self.tracker.are_contacts_notified(&self.link.jid)
+        {
             tokio::time::sleep(BACKOFF).await;
         }
         let (began, target) = (Instant::now(), &self.run.target);
         let jid = self.link.jid.clone();
         let mut suspended = self.link.suspend();
-        let mut server = target.home(self.account);
+        let mut server = target.home_server(self.account);
         loop {
             server = (server + 1) % target.servers.len();
-            let coming = target.come_back(server, self.account, RESOURCE, &mut suspended);
-            let limit = self.field.plan.attempt;
+            let coming = target.reconnect(server, self.account, RESOURCE, &mut suspended);
+            let limit = self.tracker.policy.attempt_timeout;
             let result = match tokio::time::timeout(limit, coming).await {
                 Ok(result) => result,
-                Err(_) => Err(LinkError::Timeout(limit.as_secs())),
+                Err(_) => Err(ClientError::Timeout(limit.as_secs())),
             };
             match result {
                 Ok((link, how)) => {
                     self.link = link;
-                    self.returned(lost, how, stays_away);
+                    self.on_reconnected(lost, how, stays_away);
                     return Ok(());
                 }
-                Err(error) if began.elapsed() > self.field.plan.give_up => {
+                Err(error) if began.elapsed() > self.tracker.policy.give_up_timeout => {
                     self.link.jid = jid;
                     return Err(error);
                 }
-                Err(error) => self.field.attempt_failed(&error),
+                Err(error) => self.tracker.record_failed_attempt(&error),
             }
             tokio::time::sleep(BACKOFF).await;
         }
@@ -257,18 +265,18 @@ impl Client<'_> {
 
     /// Goes on with the next connection. If the stream was not resumed, the client sends its presence and the
     /// unacknowledged messages again.
-    fn returned(&mut self, lost: Instant, how: Return, stayed_away: bool) {
-        Tally::add(&self.run.tally.came_back, 1);
-        self.field.returned(&self.link.jid, lost, &how, stayed_away);
-        self.returning = (!stayed_away).then_some(lost);
-        let Return::Refused { unsent, .. } = how else { return };
-        self.is_afresh = true;
+    fn on_reconnected(&mut self, lost: Instant, how: ResumeOutcome, stayed_away: bool) {
+        RunStats::add(&self.run.stats.reconnects, 1);
+        self.tracker.record_reconnect(&self.link.jid, lost, &how, stayed_away);
+        self.disconnected_at = (!stayed_away).then_some(lost);
+        let ResumeOutcome::Rejected { unsent, .. } = how else { return };
+        self.is_new_stream = true;
         send_presence(&mut self.link);
         for stanza in unsent {
-            self.link.stanza().extend_from_slice(&stanza);
-            self.link.stanza_done();
+            self.link.begin_stanza().extend_from_slice(&stanza);
+            self.link.end_stanza();
         }
-        self.link.ask_for_the_rest();
+        self.link.request_final_ack();
     }
 }
 
@@ -280,13 +288,13 @@ mod tests {
     fn silence_begins_with_the_request() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        for (asked, last_read, expected) in
+        for (requested_at, last_read, expected) in
             [(None, 0, 0), (Some(59), 0, 1), (Some(10), 0, 50), (Some(10), 40, 20)]
         {
             assert_eq!(
-                silence(asked.map(at), at(last_read), at(60)).as_secs(),
+                silence(requested_at.map(at), at(last_read), at(60)).as_secs(),
                 expected,
-                "{asked:?} {last_read}"
+                "{requested_at:?} {last_read}"
             );
         }
     }

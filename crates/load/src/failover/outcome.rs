@@ -6,13 +6,13 @@ use std::fmt;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::Field;
-use super::field::{EXAMPLES_MAX, State};
-use crate::report::Latency;
+use super::FailoverTracker;
+use super::tracker::{EXAMPLES_MAX, FailoverState};
+use crate::report::LatencyPercentiles;
 
 /// How clients lost their connections and came back.
 #[derive(Debug, Serialize)]
-pub(crate) struct Outcome {
+pub(crate) struct FailoverReport {
     /// The number of clients that lost their connection, and how often connections were lost.
     affected: usize,
     connections_lost: u64,
@@ -28,17 +28,17 @@ pub(crate) struct Outcome {
     /// had received them on its first stream, but could not acknowledge them.
     repeated: u64,
     /// The time from the loss of a client's connection until it had a stream again.
-    back_milliseconds: Option<Latency>,
+    back_milliseconds: Option<LatencyPercentiles>,
     /// The time from the loss of a client's connection until all stanzas that it had sent were acknowledged.
-    settled_milliseconds: Option<Latency>,
+    settled_milliseconds: Option<LatencyPercentiles>,
     /// The time from a request for an acknowledgement to the answer on the same connection, since the first loss. It
     /// also shows the waiting of clients that kept their connection while another member was lost.
-    acknowledged_milliseconds: Option<Latency>,
+    acknowledged_milliseconds: Option<LatencyPercentiles>,
     /// The time from the first loss of any connection until the first client was settled as in
     /// `settled_milliseconds`, and until the last one was.
     first_success_milliseconds: Option<f64>,
     last_success_milliseconds: Option<f64>,
-    unavailable: Unavailable,
+    unavailable: UnavailablePresenceStats,
     /// For each client that lost its connection: how it came back, each time.
     returns: BTreeMap<String, Vec<&'static str>>,
     losses: BTreeMap<String, u64>,
@@ -49,11 +49,11 @@ pub(crate) struct Outcome {
 
 /// The unavailable presence that contacts received of clients.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-struct Unavailable {
+struct UnavailablePresenceStats {
     /// Of clients that stayed away.
-    away: Told,
+    away: NotificationCounts,
     /// Of other clients whose stream was not resumed.
-    afresh: Told,
+    afresh: NotificationCounts,
     /// The number received of clients that resumed their stream. It should be 0.
     of_resumed: u64,
     /// The number received of clients that never lost their connection. It should be 0.
@@ -67,7 +67,7 @@ struct Unavailable {
 
 /// How often contacts were informed that clients are unavailable.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-struct Told {
+struct NotificationCounts {
     clients: usize,
     /// The number of pairs of such a client and a contact that kept or resumed its stream. Each such contact should
     /// be informed once.
@@ -78,11 +78,11 @@ struct Told {
     repeatedly: usize,
 }
 
-impl Outcome {
-    pub(crate) fn new(field: &Field) -> Self {
-        let state = field.state();
+impl FailoverReport {
+    pub(crate) fn new(tracker: &FailoverTracker) -> Self {
+        let state = tracker.state();
         let milliseconds = |time: std::time::Duration| time.as_secs_f64() * 1e3;
-        let percentiles = |times: &Histogram<u64>| Latency::new(times);
+        let percentiles = |times: &Histogram<u64>| LatencyPercentiles::new(times);
         Self {
             affected: state.affected.len(),
             connections_lost: state.connections_lost,
@@ -90,15 +90,15 @@ impl Outcome {
             failed_with_h: state.failed_with_h,
             failed_without_h: state.failed_without_h,
             impossible_h: state.impossible_h,
-            sent_again: state.sent_again,
-            repeated: state.repeated,
-            back_milliseconds: percentiles(&state.back),
+            sent_again: state.resent,
+            repeated: state.duplicates,
+            back_milliseconds: percentiles(&state.reconnect_times),
             settled_milliseconds: percentiles(&state.settled),
             acknowledged_milliseconds: percentiles(&state.acknowledged),
             first_success_milliseconds: state.first_success.map(milliseconds),
             last_success_milliseconds: state.last_success.map(milliseconds),
-            unavailable: Unavailable::new(&state),
-            returns: state.returns.clone(),
+            unavailable: UnavailablePresenceStats::new(&state),
+            returns: state.reconnects.clone(),
             losses: state.losses.clone(),
             failed_attempts: state.failed_attempts.clone(),
             missed: state.missed.clone(),
@@ -111,61 +111,62 @@ impl Outcome {
     }
 }
 
-impl Unavailable {
-    fn new(state: &State) -> Self {
-        let is_afresh = |who: &&String| !state.away.contains(*who);
+impl UnavailablePresenceStats {
+    fn new(state: &FailoverState) -> Self {
+        let is_new_stream = |who: &&String| !state.away.contains(*who);
         // A client that starts another stream may receive an unavailable presence of a contact before the available
         // one. So its own observations are not counted.
-        let is_kept = |to: &str| !state.away.contains(to) && !state.afresh.contains(to);
-        let told = || state.unavailable.iter().filter(|((_, to), _)| is_kept(to));
+        let is_kept = |to: &str| !state.away.contains(to) && !state.new_streams.contains(to);
+        let output = || state.unavailable.iter().filter(|((_, to), _)| is_kept(to));
         let count = |is_one: &dyn Fn(&str) -> bool| {
-            told().filter(|((from, _), _)| is_one(from)).map(|(_, count)| count).sum()
+            output().filter(|((from, _), _)| is_one(from)).map(|(_, count)| count).sum()
         };
-        let is_wrong =
-            |from: &str, count: u64| count > 1 || !state.away.contains(from) && !state.afresh.contains(from);
-        let wrong = told().filter(|((from, _), count)| is_wrong(from, **count));
+        let is_wrong = |from: &str, count: u64| {
+            count > 1 || !state.away.contains(from) && !state.new_streams.contains(from)
+        };
+        let wrong = output().filter(|((from, _), count)| is_wrong(from, **count));
         let examples = wrong.map(|((from, to), count)| format!("{count} x {from} to {to}"));
         let is_resumed = |who: &str| {
-            state.affected.contains(who) && !state.away.contains(who) && !state.afresh.contains(who)
+            state.affected.contains(who) && !state.away.contains(who) && !state.new_streams.contains(who)
         };
-        let is_there = |who: &str| !state.away.contains(who) || state.returns.contains_key(who);
+        let is_there = |who: &str| !state.away.contains(who) || state.reconnects.contains_key(who);
         Self {
-            away: Told::new(state, state.away.iter()),
-            afresh: Told::new(state, state.afresh.iter().filter(is_afresh)),
+            away: NotificationCounts::new(state, state.away.iter()),
+            afresh: NotificationCounts::new(state, state.new_streams.iter().filter(is_new_stream)),
             of_resumed: count(&is_resumed),
             of_others: count(&|who| !state.affected.contains(who)),
             examples: examples.take(EXAMPLES_MAX).collect(),
-            last: state.gone.iter().filter(|(from, _)| is_there(from)).count(),
+            last: state.last_unavailable.iter().filter(|(from, _)| is_there(from)).count(),
         }
     }
 }
 
-impl Told {
-    fn new<'a>(state: &State, clients: impl Iterator<Item = &'a String>) -> Self {
-        let mut told = Self::default();
+impl NotificationCounts {
+    fn new<'a>(state: &FailoverState, clients: impl Iterator<Item = &'a String>) -> Self {
+        let mut output = Self::default();
         for from in clients {
-            told.clients += 1;
-            for to in state.to_be_told(from) {
-                told.expected += 1;
+            output.clients += 1;
+            for to in state.contacts_to_notify(from) {
+                output.expected += 1;
                 match state.unavailable.get(&(from.clone(), to.to_owned())) {
-                    None => told.never += 1,
-                    Some(1) => told.once += 1,
-                    Some(_) => told.repeatedly += 1,
+                    None => output.never += 1,
+                    Some(1) => output.once += 1,
+                    Some(_) => output.repeatedly += 1,
                 }
             }
         }
-        told
+        output
     }
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for NotificationCounts {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { clients, expected, once, never, repeatedly } = self;
         write!(out, "{clients}: {expected} to be told, {once} once, {repeatedly} repeatedly, {never} never")
     }
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for FailoverReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             affected, connections_lost, resumed, failed_with_h, failed_without_h, impossible_h, ..
@@ -183,7 +184,7 @@ impl fmt::Display for Outcome {
             ("acknowledged, ms", &self.acknowledged_milliseconds),
         ];
         for (title, times) in times {
-            if let Some(Latency { p50, p90, p99, max, .. }) = times {
+            if let Some(LatencyPercentiles { p50, p90, p99, max, .. }) = times {
                 writeln!(out, "  {title:<16} p50 {p50:.0}  p90 {p90:.0}  p99 {p99:.0}  max {max:.0}")?;
             }
         }
@@ -193,7 +194,8 @@ impl fmt::Display for Outcome {
                 "  success, ms      first {first:.0}, last {last:.0}, since the first loss of all"
             )?;
         }
-        let Unavailable { away, afresh, of_resumed, of_others, last, examples } = &self.unavailable;
+        let UnavailablePresenceStats { away, afresh, of_resumed, of_others, last, examples } =
+            &self.unavailable;
         writeln!(out, "  unavailable      stayed away {away}")?;
         writeln!(out, "                   came back afresh {afresh}")?;
         writeln!(
@@ -215,33 +217,40 @@ impl fmt::Display for Outcome {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::super::Plan;
+    use super::super::ReconnectPolicy;
     use super::*;
-    use crate::link::LinkError;
-    use crate::resume::Return;
-    use crate::target::Resumption;
+    use crate::link::ClientError;
+    use crate::resume::ResumeOutcome;
+    use crate::target::ResumptionPolicy;
 
     /// The clients are four contacts of each other. The first two lose their connections, and the first one stays
     /// away.
     #[test]
     fn each_contact_must_be_notified_once() {
         let no = Duration::ZERO;
-        let resumption = Resumption { seconds: 1, stay_away: 10, away_seconds: 1 };
-        let plan = Plan { resumption, away: no, attempt: no, give_up: no, silence: no };
-        let field = Field::new(plan);
+        let resumption = ResumptionPolicy { seconds: 1, stay_away: 10, away_seconds: 1 };
+        let policy = ReconnectPolicy {
+            resumption,
+            away_max: no,
+            attempt_timeout: no,
+            give_up_timeout: no,
+            silence_timeout: no,
+        };
+        let tracker = FailoverTracker::new(policy);
         let all = ["a@x", "b@x", "c@x", "d@x"];
         for own in all {
             let others: Vec<_> = all.iter().filter(|jid| **jid != own).map(|jid| (*jid).to_owned()).collect();
-            field.knows(&format!("{own}/load"), &others);
+            tracker.register_client(&format!("{own}/load"), &others);
         }
         let now = Instant::now();
-        assert!(field.lost("a@x/load", 10, &LinkError::Closed, now));
-        assert!(!field.lost("b@x/load", 11, &LinkError::Closed, now));
-        field.returned("b@x/load", now, &Return::Resumed, false);
-        field.settled(now);
+        assert!(tracker.record_loss("a@x/load", 10, &ClientError::Closed, now));
+        assert!(!tracker.record_loss("b@x/load", 11, &ClientError::Closed, now));
+        tracker.record_reconnect("b@x/load", now, &ResumeOutcome::Resumed, false);
+        tracker.record_settled(now);
         let tell = |from: &str, to: &str, is_available| {
             let kind = if is_available { "" } else { " type='unavailable'" };
-            field.reads(&format!("{to}@x/load"), &format!("<presence from='{from}@x/load'{kind}/>"));
+            tracker
+                .record_presence(&format!("{to}@x/load"), &format!("<presence from='{from}@x/load'{kind}/>"));
         };
         tell("a", "b", false);
         let names = ["a", "b", "c", "d"];
@@ -249,24 +258,36 @@ mod tests {
             tell(from, to, true);
         }
         for (from, to) in [("a", "b"), ("a", "c"), ("a", "c"), ("b", "c"), ("c", "d")] {
-            assert!(!field.is_told("a@x/load"));
+            assert!(!tracker.are_contacts_notified("a@x/load"));
             tell(from, to, false);
         }
         tell("b", "c", true);
-        let away = Told { clients: 1, expected: 3, once: 1, never: 1, repeatedly: 1 };
+        let away_max = NotificationCounts { clients: 1, expected: 3, once: 1, never: 1, repeatedly: 1 };
         let examples =
             vec!["2 x a@x to c@x".to_owned(), "1 x b@x to c@x".to_owned(), "1 x c@x to d@x".to_owned()];
-        let none = Unavailable::default();
-        let expected = Unavailable { away, of_resumed: 1, of_others: 1, last: 1, examples, ..none };
-        let outcome = Outcome::new(&field);
-        assert_eq!(outcome.unavailable, expected);
+        let none = UnavailablePresenceStats::default();
+        let expected = UnavailablePresenceStats {
+            away: away_max,
+            of_resumed: 1,
+            of_others: 1,
+            last: 1,
+            examples,
+            ..none
+        };
+        let report = FailoverReport::new(&tracker);
+        assert_eq!(report.unavailable, expected);
         tell("a", "d", false);
-        assert!(field.is_told("a@x/load"));
-        assert_eq!((outcome.affected, outcome.connections_lost, outcome.resumed), (2, 2, 1));
-        assert!(outcome.first_success_milliseconds.is_some() && outcome.is_clean());
-        field.returned("a@x/load", now, &Return::Refused { h: None, unsent: vec![Vec::new()] }, true);
-        let outcome = Outcome::new(&field);
-        assert_eq!((outcome.failed_without_h, outcome.sent_again), (1, 1));
-        assert_eq!(outcome.unavailable.last, 4);
+        assert!(tracker.are_contacts_notified("a@x/load"));
+        assert_eq!((report.affected, report.connections_lost, report.resumed), (2, 2, 1));
+        assert!(report.first_success_milliseconds.is_some() && report.is_clean());
+        tracker.record_reconnect(
+            "a@x/load",
+            now,
+            &ResumeOutcome::Rejected { h: None, unsent: vec![Vec::new()] },
+            true,
+        );
+        let report = FailoverReport::new(&tracker);
+        assert_eq!((report.failed_without_h, report.sent_again), (1, 1));
+        assert_eq!(report.unavailable.last, 4);
     }
 }

@@ -11,111 +11,155 @@ use sha2::{Digest, Sha256};
 
 const BUFFER_BYTES: usize = 1 << 20;
 /// The time between two progress lines in a log. On a terminal, the line changes every second.
-const PROGRESS_TIME: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The id of a log entry is its time in milliseconds, followed by a counter of so many bits.
 const COUNTER_BITS: u32 = 10;
 
 /// An account (`u`), a room (`r`), a node (`n`) or a service (`s`), with its address.
 #[derive(Clone, Copy)]
-pub(super) struct Owner<'a>(pub(super) char, pub(super) &'a str);
+pub(super) struct SeedOwner<'a>(pub(super) char, pub(super) &'a str);
 
 /// An archived message.
-pub(super) struct Entry {
+pub(super) struct SeedMessage {
     /// Milliseconds since 1970.
     pub(super) at: u64,
     pub(super) contact: String,
     /// The attributes that say how the message came, such as `way='out'`.
-    pub(super) way: String,
+    pub(super) direction: String,
     pub(super) message: String,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Line<'a> {
+enum SeedBackupLine<'a> {
     StentorExport(u32),
-    Secret { owner: &'a str, base64: &'a str },
-    Record { kind: char, owner: &'a str, collection: &'a str, key: &'a str, version: u64, value: &'a str },
-    Entry { kind: char, owner: &'a str, id: u64, contact: &'a str, value: &'a str },
-    Tail { kind: char, owner: &'a str, id: u64 },
-    End { rows: u64, sha256: &'a str },
+    Secret {
+        owner: &'a str,
+        base64: &'a str,
+    },
+    Record {
+        kind: char,
+        owner: &'a str,
+        collection: &'a str,
+        key: &'a str,
+        version: u64,
+        value: &'a str,
+    },
+    #[serde(rename = "entry")]
+    SeedMessage {
+        kind: char,
+        owner: &'a str,
+        id: u64,
+        contact: &'a str,
+        value: &'a str,
+    },
+    Tail {
+        kind: char,
+        owner: &'a str,
+        id: u64,
+    },
+    End {
+        rows: u64,
+        sha256: &'a str,
+    },
 }
 
 /// A backup that is being written.
-pub(super) struct Backup<W: Write> {
+pub(super) struct SeedBackupWriter<W: Write> {
     output: BufWriter<W>,
     hash: Sha256,
     line: Vec<u8>,
     rows: u64,
     /// When progress was last shown. `None` if none is shown.
-    shown: Option<Instant>,
+    last_progress: Option<Instant>,
 }
 
-impl<W: Write> Backup<W> {
+impl<W: Write> SeedBackupWriter<W> {
     pub(super) fn begin(output: W, is_quiet: bool) -> io::Result<Self> {
-        let (output, shown) =
+        let (output, last_progress) =
             (BufWriter::with_capacity(BUFFER_BYTES, output), (!is_quiet).then(Instant::now));
-        let mut backup = Self { output, hash: Sha256::new(), line: Vec::new(), rows: 0, shown };
-        backup.write(&Line::StentorExport(3))?;
-        backup.write(&Line::Secret { owner: "", base64: &BASE64.encode(random::<32>()?) })?;
+        let mut backup = Self { output, hash: Sha256::new(), line: Vec::new(), rows: 0, last_progress };
+        backup.write(&SeedBackupLine::StentorExport(3))?;
+        backup.write(&SeedBackupLine::Secret { owner: "", base64: &BASE64.encode(random::<32>()?) })?;
         Ok(backup)
     }
 
-    pub(super) fn record(&mut self, of: Owner, collection: &str, key: &str, value: &str) -> io::Result<()> {
-        let Owner(kind, owner) = of;
-        self.row(&Line::Record { kind, owner, collection, key, version: 1, value })
+    pub(super) fn write_record(
+        &mut self,
+        of: SeedOwner,
+        collection: &str,
+        key: &str,
+        value: &str,
+    ) -> io::Result<()> {
+        let SeedOwner(kind, owner) = of;
+        self.write_row(&SeedBackupLine::Record { kind, owner, collection, key, version: 1, value })
     }
 
     /// Writes an archive, all of whose messages were delivered.
-    pub(super) fn archive(&mut self, of: Owner, entries: impl Iterator<Item = Entry>) -> io::Result<()> {
-        let (Owner(kind, owner), mut last) = (of, None);
-        for Entry { at, contact, way, message } in entries {
+    pub(super) fn write_archive(
+        &mut self,
+        of: SeedOwner,
+        entries: impl Iterator<Item = SeedMessage>,
+    ) -> io::Result<()> {
+        let (SeedOwner(kind, owner), mut last) = (of, None);
+        for SeedMessage { at, contact, direction, message } in entries {
             let value = format!(
-                "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='{at}' {way} archive='1'>\
+                "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='{at}' {direction} archive='1'>\
                  {message}</log:entry>"
             );
             let id = *last.insert(at << COUNTER_BITS);
-            self.row(&Line::Entry { kind, owner, id, contact: &contact, value: &value })?;
+            self.write_row(&SeedBackupLine::SeedMessage {
+                kind,
+                owner,
+                id,
+                contact: &contact,
+                value: &value,
+            })?;
         }
         let Some(id) = last else { return Ok(()) };
-        self.record(of, "log", "open", &format!(r#"{{"v":1,"runs":[[{},{}]]}}"#, id + 1, i64::MAX))?;
-        self.record(of, "log", "quiet", r#"{"v":1}"#)?;
-        self.row(&Line::Tail { kind, owner, id })
+        self.write_record(of, "log", "open", &format!(r#"{{"v":1,"runs":[[{},{}]]}}"#, id + 1, i64::MAX))?;
+        self.write_record(of, "log", "quiet", r#"{"v":1}"#)?;
+        self.write_row(&SeedBackupLine::Tail { kind, owner, id })
     }
 
     /// Says that a service's directory has so many public rooms or nodes, with all their indexes.
-    pub(super) fn directory(&mut self, of: Owner, count: u32) -> io::Result<()> {
+    pub(super) fn write_directory(&mut self, of: SeedOwner, count: u32) -> io::Result<()> {
         let state = format!(r#"{{"v":1,"all":{count},"public":{count},"is_built":true,"built_to":null}}"#);
-        self.record(of, "directory", "state", &state)
+        self.write_record(of, "directory", "state", &state)
     }
 
     /// Shows that `done` of `all` are written, if the last progress line is old enough.
     pub(super) fn progress(&mut self, what: &str, done: u32, all: u32) {
-        let Some(shown) = self.shown.as_mut().filter(|shown| shown.elapsed().as_secs() > 0) else { return };
+        let Some(last_progress) =
+            self.last_progress.as_mut().filter(|last_progress| last_progress.elapsed().as_secs() > 0)
+        else {
+            return;
+        };
         let is_terminal = io::stderr().is_terminal();
-        if is_terminal || shown.elapsed() > PROGRESS_TIME {
-            *shown = Instant::now();
+        if is_terminal || last_progress.elapsed() > PROGRESS_INTERVAL {
+            *last_progress = Instant::now();
             let (begin, end) = if is_terminal { ("\x1b[K", "\r") } else { ("", "\n") };
             let _ = write!(io::stderr(), "{begin}seed: {done} of {all} {what}, {} rows{end}", self.rows);
         }
     }
 
-    pub(super) fn end(mut self) -> io::Result<()> {
+    pub(super) fn finish(mut self) -> io::Result<()> {
         let sha256 = hex(&self.hash.clone().finalize());
-        self.write(&Line::End { rows: self.rows, sha256: &sha256 })?;
+        self.write(&SeedBackupLine::End { rows: self.rows, sha256: &sha256 })?;
         self.output.flush()?;
-        if self.shown.is_some() {
+        if self.last_progress.is_some() {
             let begin = if io::stderr().is_terminal() { "\x1b[K" } else { "" };
             let _ = writeln!(io::stderr(), "{begin}seed: {} rows", self.rows);
         }
         Ok(())
     }
 
-    fn row(&mut self, line: &Line) -> io::Result<()> {
+    fn write_row(&mut self, line: &SeedBackupLine) -> io::Result<()> {
         self.rows += 1;
         self.write(line)
     }
 
-    fn write(&mut self, line: &Line) -> io::Result<()> {
+    fn write(&mut self, line: &SeedBackupLine) -> io::Result<()> {
         self.line.clear();
         serde_json::to_writer(&mut self.line, line)?;
         self.line.push(b'\n');

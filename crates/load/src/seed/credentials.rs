@@ -7,14 +7,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Map, json};
 
 use super::backup::random;
-use crate::scram::{HashFunction, Keys};
+use crate::scram::{ScramClientKeys, ScramHash};
 
 /// Stentor's default.
 const ITERATIONS: u32 = 10_000;
 
 /// The hash function of a SCRAM mechanism.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub(super) enum Hash {
+pub(super) enum SeedKeyHash {
     #[value(name = "sha-1")]
     Sha1,
     #[value(name = "sha-256")]
@@ -24,16 +24,16 @@ pub(super) enum Hash {
 }
 
 /// The record with the keys of this password.
-pub(super) fn record(password: &str, hashes: &[Hash]) -> io::Result<String> {
+pub(super) fn record(password: &str, hashes: &[SeedKeyHash]) -> io::Result<String> {
     let mut record = Map::from_iter([("v".to_owned(), json!(1))]);
     for hash in hashes {
         let (name, function) = match hash {
-            Hash::Sha1 => ("SHA-1", HashFunction::Sha1),
-            Hash::Sha256 => ("SHA-256", HashFunction::Sha256),
-            Hash::Sha512 => ("SHA-512", HashFunction::Sha512),
+            SeedKeyHash::Sha1 => ("SHA-1", ScramHash::Sha1),
+            SeedKeyHash::Sha256 => ("SHA-256", ScramHash::Sha256),
+            SeedKeyHash::Sha512 => ("SHA-512", ScramHash::Sha512),
         };
         let salt = random::<16>()?;
-        let keys = Keys::derive(function, password, &salt, ITERATIONS);
+        let keys = ScramClientKeys::derive(function, password, &salt, ITERATIONS);
         let value = json!({
             "salt": BASE64.encode(salt),
             "iterations": ITERATIONS,

@@ -14,11 +14,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 
-use backup::Backup;
-use credentials::Hash;
+use backup::SeedBackupWriter;
+use credentials::SeedKeyHash;
 
 /// The time between two messages of an archive, in milliseconds.
-const MESSAGE_GAP: u64 = 1_000;
+const MESSAGE_INTERVAL: u64 = 1_000;
 /// The texts of messages. None needs escaping in XML.
 const TEXTS: [&str; 4] = [
     "Are you there?",
@@ -29,7 +29,7 @@ const TEXTS: [&str; 4] = [
 
 /// The command line options of this command.
 #[derive(Debug, Args)]
-pub(crate) struct Options {
+pub(crate) struct SeedArgs {
     /// The file to write, which must not exist yet. - is the standard output
     file: PathBuf,
     /// The XMPP domain of the accounts. Rooms are at rooms.DOMAIN, and nodes at pubsub.DOMAIN
@@ -61,7 +61,7 @@ pub(crate) struct Options {
     password: String,
     /// The SCRAM mechanisms for which the accounts have keys
     #[arg(long, value_enum, value_delimiter = ',', default_value = "sha-1,sha-256,sha-512")]
-    keys: Vec<Hash>,
+    keys: Vec<SeedKeyHash>,
     /// Print no progress
     #[arg(long)]
     quiet: bool,
@@ -86,7 +86,7 @@ fn password(text: &str) -> Result<String, &'static str> {
     is_plain.then(|| text.to_owned()).ok_or("it must be printable ASCII, and not empty")
 }
 
-impl Options {
+impl SeedArgs {
     pub(crate) fn run(&self) -> Result<bool, String> {
         let written = self.output().and_then(|output| self.write(output));
         written.map(|()| true).map_err(|error| format!("{}: {error}", self.file.display()))
@@ -101,25 +101,25 @@ impl Options {
 
     fn write(&self, output: impl Write) -> io::Result<()> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).map_err(io::Error::other)?;
-        let plan = Plan { options: self, now: since.as_secs() * 1_000 };
-        let mut backup = Backup::begin(output, self.quiet)?;
+        let plan = SeedPlan { options: self, now: since.as_secs() * 1_000 };
+        let mut backup = SeedBackupWriter::begin(output, self.quiet)?;
         nodes::write(&plan, &mut backup)?;
         rooms::write(&plan, &mut backup)?;
         nodes::write_directory(&plan, &mut backup)?;
         rooms::write_directory(&plan, &mut backup)?;
         accounts::write(&plan, &mut backup)?;
-        backup.end()
+        backup.finish()
     }
 }
 
 /// The data set: its sizes, names and times.
-struct Plan<'a> {
-    options: &'a Options,
+struct SeedPlan<'a> {
+    options: &'a SeedArgs,
     /// Milliseconds since 1970. All messages are older.
     now: u64,
 }
 
-impl Plan<'_> {
+impl SeedPlan<'_> {
     /// The address of an account. Numbers beyond the last account begin with the first one again.
     fn account(&self, number: u32) -> String {
         format!("load{}@{}", number % self.options.accounts, self.options.domain)
@@ -137,7 +137,7 @@ impl Plan<'_> {
     /// The number, the time and the text of each message of an archive, the oldest first.
     fn messages(&self, count: u32) -> impl Iterator<Item = (u32, u64, &'static str)> + use<> {
         let now = self.now;
-        let message = move |(n, text)| (n, now.saturating_sub(u64::from(count - n) * MESSAGE_GAP), text);
+        let message = move |(n, text)| (n, now.saturating_sub(u64::from(count - n) * MESSAGE_INTERVAL), text);
         (0..count).zip(TEXTS.into_iter().cycle()).map(message)
     }
 }

@@ -2,48 +2,58 @@
 
 use std::io::{self, Write};
 
-use super::Plan;
-use super::backup::{Backup, Owner};
+use super::SeedPlan;
+use super::backup::{SeedBackupWriter, SeedOwner};
 
 /// The items that a node keeps.
 const ITEMS_MAX: u32 = 10;
 
-pub(super) fn write(plan: &Plan, backup: &mut Backup<impl Write>) -> io::Result<()> {
+pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     for number in 0..plan.options.nodes {
         let (node, by) = (format!("node{number}@pubsub.{}", plan.options.domain), plan.account(number));
-        let owner = Owner('n', &node);
+        let owner = SeedOwner('n', &node);
         for (n, at, text) in plan.messages(plan.messages_of_service(number).min(ITEMS_MAX)) {
             let (count, xml) = (n + 1, format!("<note xmlns='urn:example:load'>{text}</note>"));
             let item = format!(r#"{{"v":1,"n":{count},"at":{at},"xml":"{xml}","by":"{by}"}}"#);
-            backup.record(owner, "items", &format!("node{number}\u{1}seed-{n}"), &item)?;
+            backup.write_record(owner, "items", &format!("node{number}\u{1}seed-{n}"), &item)?;
         }
-        backup.record(owner, "node", "founded", &format!(r#"{{"v":1,"at":{},"by":"{by}"}}"#, plan.now))?;
+        backup.write_record(
+            owner,
+            "node",
+            "founded",
+            &format!(r#"{{"v":1,"at":{},"by":"{by}"}}"#, plan.now),
+        )?;
         let config = format!(r#""config":{{"access_model":["open"],"max_items":["{ITEMS_MAX}"]}}"#);
         let record = format!(
             r#"{{"v":1,{config},"count":0,"bytes":0,"published":0,"affiliations":{{"{by}":"owner"}}}}"#
         );
-        backup.record(owner, "node", "node", &record)?;
+        backup.write_record(owner, "node", "node", &record)?;
         backup.progress("nodes", number, plan.options.nodes);
     }
     Ok(())
 }
 
-pub(super) fn write_directory(plan: &Plan, backup: &mut Backup<impl Write>) -> io::Result<()> {
+pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     let service = format!("pubsub.{}", plan.options.domain);
-    let owner = Owner('s', &service);
+    let owner = SeedOwner('s', &service);
     let (nodes, accounts) = (plan.options.nodes, plan.options.accounts);
-    backup.directory(owner, nodes)?;
+    backup.write_directory(owner, nodes)?;
     for number in 0..nodes.min(accounts) {
         let count = (nodes - number).div_ceil(accounts);
-        backup.record(owner, "created", &plan.account(number), &format!(r#"{{"v":1,"nodes":{count}}}"#))?;
+        backup.write_record(
+            owner,
+            "created",
+            &plan.account(number),
+            &format!(r#"{{"v":1,"nodes":{count}}}"#),
+        )?;
     }
     for number in 0..plan.options.nodes {
         let (name, by) = (format!("node{number}"), plan.account(number));
         let listing = format!(r#"{{"by":"{by}","is_public":true,"title":""}}"#);
-        backup.record(owner, "listed", &name, &listing)?;
-        backup.record(owner, "public", &name, &listing)?;
+        backup.write_record(owner, "listed", &name, &listing)?;
+        backup.write_record(owner, "public", &name, &listing)?;
         let person = r#"{"affiliation":"owner","subscriptions":[]}"#;
-        backup.record(owner, "people", &format!("{by}\u{1}{name}"), person)?;
+        backup.write_record(owner, "people", &format!("{by}\u{1}{name}"), person)?;
         backup.progress("nodes in the directory", number, plan.options.nodes);
     }
     Ok(())

@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
-use super::Plan;
-use super::backup::{Backup, Entry, Owner, hex, random};
+use super::SeedPlan;
+use super::backup::{SeedBackupWriter, SeedMessage, SeedOwner, hex, random};
 
 /// The number of people who have written in an active room.
 const WRITERS: u32 = 5;
@@ -11,42 +11,47 @@ const LISTING: &str = r#"{"is_public":true,"is_open":true}"#;
 /// The directory also lists rooms by their number of occupants, which it counts down from this.
 const EMPTY_RANK: u32 = 99_999;
 
-fn address(plan: &Plan, number: u32) -> String {
+fn address(plan: &SeedPlan, number: u32) -> String {
     format!("room{number}@rooms.{}", plan.options.domain)
 }
 
-pub(super) fn write(plan: &Plan, backup: &mut Backup<impl Write>) -> io::Result<()> {
+pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     for number in 0..plan.options.rooms {
         let room = address(plan, number);
-        let owner = Owner('r', &room);
-        backup.record(owner, "affiliations", &plan.account(number), r#"{"v":1,"affiliation":"owner"}"#)?;
-        backup.record(owner, "room", "config", r#"{"v":1,"is_persistent":true,"is_public":true}"#)?;
+        let owner = SeedOwner('r', &room);
+        backup.write_record(
+            owner,
+            "affiliations",
+            &plan.account(number),
+            r#"{"v":1,"affiliation":"owner"}"#,
+        )?;
+        backup.write_record(owner, "room", "config", r#"{"v":1,"is_persistent":true,"is_public":true}"#)?;
         let (at, secret) = (plan.now, hex(&random::<32>()?));
         let founded = format!(r#"{{"v":1,"at":{at},"is_locked":false,"secret":"{secret}"}}"#);
-        backup.record(owner, "room", "founded", &founded)?;
+        backup.write_record(owner, "room", "founded", &founded)?;
         let history = plan.messages(plan.messages_of_service(number)).map(|(n, at, text)| {
             let writer = n % WRITERS;
             let by = plan.account(number + writer);
             let message =
                 format!("<message from='{room}/n{writer}' type='groupchat' id='seed-{n}'><body>{text}</body></message>");
-            Entry { at, way: format!("way='said' by='{by}'"), contact: by, message }
+            SeedMessage { at, direction: format!("way='said' by='{by}'"), contact: by, message }
         });
-        backup.archive(owner, history)?;
+        backup.write_archive(owner, history)?;
         backup.progress("rooms", number, plan.options.rooms);
     }
     Ok(())
 }
 
-pub(super) fn write_directory(plan: &Plan, backup: &mut Backup<impl Write>) -> io::Result<()> {
+pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {
     let service = format!("rooms.{}", plan.options.domain);
-    let owner = Owner('s', &service);
-    backup.directory(owner, plan.options.rooms)?;
+    let owner = SeedOwner('s', &service);
+    backup.write_directory(owner, plan.options.rooms)?;
     for number in 0..plan.options.rooms {
         let room = address(plan, number);
-        backup.record(owner, "listed", &room, LISTING)?;
-        backup.record(owner, "public", &room, LISTING)?;
-        backup.record(owner, "ranked", &format!("{EMPTY_RANK} {room}"), LISTING)?;
-        backup.record(owner, "words", &format!("room{number} {room}"), "")?;
+        backup.write_record(owner, "listed", &room, LISTING)?;
+        backup.write_record(owner, "public", &room, LISTING)?;
+        backup.write_record(owner, "ranked", &format!("{EMPTY_RANK} {room}"), LISTING)?;
+        backup.write_record(owner, "words", &format!("room{number} {room}"), "")?;
         backup.progress("rooms in the directory", number, plan.options.rooms);
     }
     Ok(())

@@ -9,7 +9,7 @@ use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, Verificat
 
 static RING: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::UnsupportedAlgorithm.into()),
-    verifier_factory: |algorithm, key| Ok(Box::new(Check { algorithm: *algorithm, key: key.clone() })),
+    verifier_factory: |algorithm, key| Ok(Box::new(RingVerifier { algorithm: *algorithm, key: key.clone() })),
     // Only code that writes keys calls these.
     key_utils: KeyUtils::new_unimplemented(),
 };
@@ -20,12 +20,12 @@ pub(super) fn install() {
     let _ = RING.install_default();
 }
 
-struct Check {
+struct RingVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
 
-impl Check {
+impl RingVerifier {
     fn is_signed(&self, message: &[u8], signed: &[u8]) -> bool {
         let bytes = self.key.try_get_as_bytes().unwrap_or_default();
         let by_secret = |hash| hmac::verify(&hmac::Key::new(hash, bytes), message, signed);
@@ -61,13 +61,13 @@ impl Check {
     }
 }
 
-impl Verifier<Vec<u8>> for Check {
+impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signed: &Vec<u8>) -> Result<(), Error> {
         self.is_signed(message, signed).then_some(()).ok_or_else(Error::new)
     }
 }
 
-impl JwtVerifier for Check {
+impl JwtVerifier for RingVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }

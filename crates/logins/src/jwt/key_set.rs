@@ -7,41 +7,41 @@ use std::time::Duration;
 use stentor_outbound::{HttpClient, Request, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
-use super::keys::{self, Key};
-use crate::limits::{FETCH_PAUSE, KEYS_BYTES_MAX};
-use crate::{LoginSettings, Unavailable};
+use super::keys::{self, JwtKey};
+use crate::limits::{FETCH_INTERVAL_MIN, KEYS_BYTES_MAX};
+use crate::{LoginSettings, ProviderUnavailableError};
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct KeySet {
+pub(super) struct JwksCache {
     pub(super) url: String,
     client: HttpClient,
     timeout: Duration,
-    keys: Mutex<Arc<[Key]>>,
+    keys: Mutex<Arc<[JwtKey]>>,
     /// It is locked during a request, so that there is only one.
-    last: tokio::sync::Mutex<Option<Fetch>>,
+    last_fetch: tokio::sync::Mutex<Option<JwksFetch>>,
 }
 
 #[derive(Debug)]
-struct Fetch {
-    begun: Instant,
+struct JwksFetch {
+    started_at: Instant,
     /// `None` while it is under way, and if its caller has given up.
-    result: Option<Result<(), Unavailable>>,
+    result: Option<Result<(), ProviderUnavailableError>>,
 }
 
-impl KeySet {
+impl JwksCache {
     pub(super) fn new(url: &str, settings: &LoginSettings) -> Result<Self, String> {
         Ok(Self {
             url: url.to_owned(),
             client: HttpClient::new(settings.authority.as_deref())?,
             timeout: settings.timeout(),
             keys: Mutex::default(),
-            last: tokio::sync::Mutex::default(),
+            last_fetch: tokio::sync::Mutex::default(),
         })
     }
 
     /// The last good keys.
-    pub(super) fn keys(&self) -> Arc<[Key]> {
+    pub(super) fn keys(&self) -> Arc<[JwtKey]> {
         Arc::clone(&self.keys.lock())
     }
 
@@ -53,27 +53,29 @@ impl KeySet {
 
     /// Gets the keys by a request that begins after this call. So a new key is never taken for a wrong one. All who wait
     /// share that request.
-    pub(super) async fn refresh(&self) -> Result<(), Unavailable> {
+    pub(super) async fn refresh(&self) -> Result<(), ProviderUnavailableError> {
         let asked = Instant::now();
-        let mut last = self.last.lock().await;
-        match &*last {
-            Some(Fetch { begun, result: Some(result) }) if *begun > asked => return result.clone(),
-            Some(Fetch { begun, .. }) => sleep_until(*begun + FETCH_PAUSE).await,
+        let mut last_fetch = self.last_fetch.lock().await;
+        match &*last_fetch {
+            Some(JwksFetch { started_at, result: Some(result) }) if *started_at > asked => {
+                return result.clone();
+            }
+            Some(JwksFetch { started_at, .. }) => sleep_until(*started_at + FETCH_INTERVAL_MIN).await,
             None => {}
         }
-        let fetch = last.insert(Fetch { begun: Instant::now(), result: None });
-        let keys = self.fetch().await.map_err(|why| Unavailable(format!("{}: {why}", self.url)));
+        let fetch = last_fetch.insert(JwksFetch { started_at: Instant::now(), result: None });
+        let keys = self.fetch().await.map_err(|why| ProviderUnavailableError(format!("{}: {why}", self.url)));
         fetch.result.insert(keys.map(|keys| *self.keys.lock() = keys.into())).clone()
     }
 
-    async fn fetch(&self) -> Result<Vec<Key>, String> {
+    async fn fetch(&self) -> Result<Vec<JwtKey>, String> {
         let request = Request::get(&self.url).body(Default::default()).map_err(|error| error.to_string())?;
         let answer = self.client.call(request, self.timeout, KEYS_BYTES_MAX).await;
         let answer = answer.map_err(|error| error.to_string())?;
         if answer.status() != StatusCode::OK {
             return Err(format!("the status is {}", answer.status()));
         }
-        let keys = keys::of_json(answer.body()).map_err(|why| format!("the answer {why}"))?;
+        let keys = keys::parse_json(answer.body()).map_err(|why| format!("the answer {why}"))?;
         // Everybody can read the set, and could sign with such a key.
         let public: Vec<_> = keys.into_iter().filter(|key| !key.is_secret()).collect();
         if public.is_empty() { Err("the answer has no public key".to_owned()) } else { Ok(public) }

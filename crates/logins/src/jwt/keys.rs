@@ -12,7 +12,7 @@ use crate::limits::{KEYS_MAX, SECRET_BYTES_MIN};
 const PEM_BEGIN: &str = "-----BEGIN";
 
 #[derive(Clone, Debug)]
-pub(super) struct Key {
+pub(super) struct JwtKey {
     /// Its `kid`.
     pub(super) id: Option<String>,
     /// Its `alg`. Without one, all algorithms of its kind are allowed.
@@ -20,13 +20,13 @@ pub(super) struct Key {
     pub(super) decoding: DecodingKey,
 }
 
-impl Key {
+impl JwtKey {
     fn unnamed(decoding: DecodingKey) -> Self {
         Self { id: None, algorithm: None, decoding }
     }
 
     /// True if a token with this header may be signed by this key.
-    pub(super) fn fits(&self, header: &Header) -> bool {
+    pub(super) fn matches_header(&self, header: &Header) -> bool {
         self.id.as_ref().zip(header.kid.as_ref()).is_none_or(|(own, named)| own == named)
             && self.decoding.family() == header.alg.family()
             && self.algorithm.is_none_or(|own| own == header.alg)
@@ -41,7 +41,7 @@ impl Key {
     }
 
     /// `None` for a key that encrypts, or is of an unknown kind (RFC 7517 5).
-    fn of_jwk(jwk: &Value) -> Option<Self> {
+    fn from_jwk(jwk: &Value) -> Option<Self> {
         let text = |name| jwk.get(name).and_then(Value::as_str);
         let operations = jwk.get("key_ops").and_then(Value::as_array);
         let verifies = operations.is_none_or(|operations| operations.iter().any(|it| it == "verify"));
@@ -57,18 +57,18 @@ impl Key {
 }
 
 /// The keys for signatures in a JWK, or in a set of them (RFC 7517).
-pub(super) fn of_json(text: &[u8]) -> Result<Vec<Key>, String> {
+pub(super) fn parse_json(text: &[u8]) -> Result<Vec<JwtKey>, String> {
     let json: Value = serde_json::from_slice(text).map_err(|_| "is no JSON")?;
     let all = json.get("keys").and_then(Value::as_array).map_or(std::slice::from_ref(&json), Vec::as_slice);
     let none = match json.get("jwks_uri") {
         Some(_) => "describes a provider; name the address in its jwks_uri",
         None => "has no key for signatures",
     };
-    counted(all.iter().filter_map(Key::of_jwk).collect(), none)
+    check_count(all.iter().filter_map(JwtKey::from_jwk).collect(), none)
 }
 
 /// All public keys and certificates, except the issuers that follow a certificate.
-fn of_pem(text: &[u8]) -> Result<Vec<Key>, String> {
+fn parse_pem(text: &[u8]) -> Result<Vec<JwtKey>, String> {
     let text = String::from_utf8_lossy(text);
     if text.contains("PRIVATE KEY") {
         return Err("has a private key, but the public one is needed".to_owned());
@@ -77,27 +77,27 @@ fn of_pem(text: &[u8]) -> Result<Vec<Key>, String> {
     let (mut keys, mut issuer) = (Vec::new(), None);
     for (number, block) in (1..).zip(text.split(PEM_BEGIN).skip(1)) {
         let block = format!("{PEM_BEGIN}{block}");
-        let (subject, next_issuer) = names_of(block.as_bytes()).unzip();
+        let (subject, next_issuer) = subject_and_issuer(block.as_bytes()).unzip();
         if subject.is_none() || subject != issuer {
             let key = readers.iter().find_map(|read| read(block.as_bytes()).ok());
-            keys.push(Key::unnamed(
+            keys.push(JwtKey::unnamed(
                 key.ok_or_else(|| format!("has no usable public key in its block {number} of PEM"))?,
             ));
         }
         issuer = next_issuer.filter(|issuer| Some(issuer) != subject.as_ref());
     }
-    counted(keys, "has neither a public key in PEM nor a JWK")
+    check_count(keys, "has neither a public key in PEM nor a JWK")
 }
 
 /// The subject and the issuer, if the block is a certificate.
-fn names_of(block: &[u8]) -> Option<(String, String)> {
+fn subject_and_issuer(block: &[u8]) -> Option<(String, String)> {
     let certificates = stentor_files::certificates(block).ok()?;
     let (_, certificate) = x509_parser::parse_x509_certificate(certificates.first()?).ok()?;
     Some((certificate.subject().to_string(), certificate.issuer().to_string()))
 }
 
 /// `none` is the error if there is no key.
-fn counted(keys: Vec<Key>, none: &str) -> Result<Vec<Key>, String> {
+fn check_count(keys: Vec<JwtKey>, none: &str) -> Result<Vec<JwtKey>, String> {
     match keys.len() {
         0 => Err(none.to_owned()),
         1..=KEYS_MAX => Ok(keys),
@@ -106,25 +106,28 @@ fn counted(keys: Vec<Key>, none: &str) -> Result<Vec<Key>, String> {
 }
 
 /// The keys in a file: PEM or JSON.
-pub(super) fn of_key_file(path: &Path) -> Result<Vec<Key>, String> {
+pub(super) fn read_key_file(path: &Path) -> Result<Vec<JwtKey>, String> {
     let text = files::text(path)?;
-    checked(path, if text.trim_ascii_start().starts_with(b"{") { of_json(&text) } else { of_pem(&text) })
+    checked(
+        path,
+        if text.trim_ascii_start().starts_with(b"{") { parse_json(&text) } else { parse_pem(&text) },
+    )
 }
 
 /// The shared secret in a file.
-pub(super) fn of_secret_file(path: &Path) -> Result<Vec<Key>, String> {
+pub(super) fn read_secret_file(path: &Path) -> Result<Vec<JwtKey>, String> {
     let secret = files::secret(path)?;
     // The first line of a key file is the same everywhere, and so no secret.
     if secret.starts_with(PEM_BEGIN) {
         return checked(path, Err("has a key in PEM; name it by key_file".to_owned()));
     }
     let key = DecodingKey::from_secret(secret.as_bytes()).map_err(|_| "is empty".to_owned());
-    checked(path, key.map(|key| vec![Key::unnamed(key)]))
+    checked(path, key.map(|key| vec![JwtKey::unnamed(key)]))
 }
 
-fn checked(path: &Path, keys: Result<Vec<Key>, String>) -> Result<Vec<Key>, String> {
+fn checked(path: &Path, keys: Result<Vec<JwtKey>, String>) -> Result<Vec<JwtKey>, String> {
     let keys = keys.map_err(|why| format!("{} {why}", path.display()))?;
-    if keys.iter().any(Key::is_too_short) {
+    if keys.iter().any(JwtKey::is_too_short) {
         return Err(format!("{} has a secret of less than {SECRET_BYTES_MIN} bytes", path.display()));
     }
     Ok(keys)

@@ -17,9 +17,12 @@ use stentor_xmpp::prepare_domainpart;
 
 use crate::limits::LEEWAY_SECONDS;
 use crate::steps::quoted;
-use crate::{Login, LoginSettings, Person, ProviderKind, Refusal, Steps, Unavailable};
-use key_set::KeySet;
-use keys::Key;
+use crate::{
+    LoginCredentials, LoginProviderKind, LoginSettings, LoginTrace, ProviderIdentity, ProviderLoginError,
+    ProviderUnavailableError,
+};
+use key_set::JwksCache;
+use keys::JwtKey;
 
 /// Stands for the domain in the issuer, the audience and the suffix of names.
 const DOMAIN: &str = "{domain}";
@@ -43,7 +46,7 @@ pub struct JwtSettings {
     pub name_suffix: Option<String>,
     /// The claims that a token must have, each as a name and a value.
     pub required_claims: Vec<(String, String)>,
-    /// The claim with [`Person::id`].
+    /// The claim with [`ProviderIdentity::id`].
     pub id_claim: Option<String>,
     /// How long an account keeps its sessions after it has last shown a token.
     pub session_seconds: u64,
@@ -73,7 +76,7 @@ impl LoginSettings {
     /// The URL of the document that describes the issuer of a domain's tokens (OpenID Connect Discovery 4). Only an
     /// issuer that publishes its keys has one.
     pub fn openid_configuration(&self, domain: &str) -> Option<String> {
-        let is_published = self.provider == ProviderKind::Jwt && self.jwt.jwks_url.is_some();
+        let is_published = self.provider == LoginProviderKind::Jwt && self.jwt.jwks_url.is_some();
         let issuer =
             self.jwt.issuer.as_ref().filter(|issuer| is_published && issuer.starts_with("https://"))?;
         Some(format!(
@@ -85,36 +88,36 @@ impl LoginSettings {
 
 /// Checks tokens.
 #[derive(Debug)]
-pub struct Jwt {
+pub struct JwtProvider {
     settings: JwtSettings,
-    source: Source,
+    source: JwtKeySource,
 }
 
 #[derive(Debug)]
-enum Source {
-    File(Arc<[Key]>),
-    Published(Box<KeySet>),
+enum JwtKeySource {
+    File(Arc<[JwtKey]>),
+    Jwks(Box<JwksCache>),
 }
 
-impl Jwt {
+impl JwtProvider {
     pub(crate) fn new(settings: &LoginSettings) -> Result<Self, String> {
         crypto::install();
         let jwt = &settings.jwt;
         let source = match (&jwt.secret_file, &jwt.key_file, &jwt.jwks_url) {
-            (Some(path), None, None) => Source::File(keys::of_secret_file(path)?.into()),
-            (None, Some(path), None) => Source::File(keys::of_key_file(path)?.into()),
+            (Some(path), None, None) => JwtKeySource::File(keys::read_secret_file(path)?.into()),
+            (None, Some(path), None) => JwtKeySource::File(keys::read_key_file(path)?.into()),
             // RFC 8725 3.8, 3.9: such keys also sign the tokens of other applications.
             (None, None, Some(_)) if jwt.issuer.is_none() || jwt.audience.is_none() => {
                 return Err("login.jwt.jwks_url needs issuer and audience".to_owned());
             }
-            (None, None, Some(url)) => Source::Published(Box::new(KeySet::new(url, settings)?)),
+            (None, None, Some(url)) => JwtKeySource::Jwks(Box::new(JwksCache::new(url, settings)?)),
             _ => return Err("login.jwt needs exactly one of secret_file, key_file and jwks_url".to_owned()),
         };
         Ok(Self { settings: jwt.clone(), source })
     }
 
     /// [`JwtSettings::session_seconds`] as a time.
-    pub fn session_time(&self) -> Duration {
+    pub fn session_ttl(&self) -> Duration {
         Duration::from_secs(self.settings.session_seconds)
     }
 
@@ -122,52 +125,56 @@ impl Jwt {
     ///
     /// # Errors
     /// The issuer does not answer. The last keys stay.
-    pub async fn refresh(&self, steps: &mut Steps) -> Result<(), Unavailable> {
-        if let Source::Published(set) = &self.source {
+    pub async fn refresh(&self, login_trace: &mut LoginTrace) -> Result<(), ProviderUnavailableError> {
+        if let JwtKeySource::Jwks(set) = &self.source {
             set.refresh().await?;
-            steps.note(format_args!("{}: {} keys for signatures", set.url, set.keys().len()));
+            login_trace.record(format_args!("{}: {} keys for signatures", set.url, set.keys().len()));
         }
         Ok(())
     }
 
     pub(crate) fn inherit(&self, before: &Self) {
-        if let (Source::Published(set), Source::Published(before)) = (&self.source, &before.source) {
+        if let (JwtKeySource::Jwks(set), JwtKeySource::Jwks(before)) = (&self.source, &before.source) {
             set.inherit(before);
         }
     }
 
-    fn keys(&self) -> Arc<[Key]> {
+    fn keys(&self) -> Arc<[JwtKey]> {
         match &self.source {
-            Source::File(keys) => Arc::clone(keys),
-            Source::Published(set) => set.keys(),
+            JwtKeySource::File(keys) => Arc::clone(keys),
+            JwtKeySource::Jwks(set) => set.keys(),
         }
     }
 
-    pub(crate) async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+    pub(crate) async fn verify(
+        &self,
+        login: LoginCredentials<'_>,
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderIdentity, ProviderLoginError> {
         let header = decode_header(login.secret).map_err(|_| {
-            Refusal::Denied("this is no JWT, or none with a known kind of signature".to_owned())
+            ProviderLoginError::Denied("this is no JWT, or none with a known kind of signature".to_owned())
         })?;
         let key = header.kid.as_deref().map(|id| format!(" and the key {}", quoted(id))).unwrap_or_default();
-        steps.note(format_args!("the token names the algorithm {:?}{key}", header.alg));
+        login_trace.record(format_args!("the token names the algorithm {:?}{key}", header.alg));
         let mut claims = self.decode(login, &header);
         let is_known = header.kid.is_some() && self.keys().iter().any(|key| key.id == header.kid);
         if claims.is_none() && !is_known {
-            self.refresh(steps).await?;
+            self.refresh(login_trace).await?;
             claims = self.decode(login, &header);
         }
-        let unsigned = || match self.keys().iter().any(|key| key.fits(&header)) {
+        let unsigned = || match self.keys().iter().any(|key| key.matches_header(&header)) {
             true => "the token's signature is wrong".to_owned(),
             false => format!("no key fits the token, which names the algorithm {:?}{key}", header.alg),
         };
-        let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(Refusal::Denied)?;
-        steps.note("its signature is right, and so are its times, its issuer and its audience");
+        let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(ProviderLoginError::Denied)?;
+        login_trace.record("its signature is right, and so are its times, its issuer and its audience");
         self.check_claims(&header, &claims)
-            .and_then(|()| self.person(&claims, login.domain))
-            .map_err(Refusal::Denied)
+            .and_then(|()| self.user_from_claims(&claims, login.domain))
+            .map_err(ProviderLoginError::Denied)
     }
 
     /// The claims of a valid token, or why it is not valid. `None` if no key has signed it.
-    fn decode(&self, login: Login<'_>, header: &Header) -> Option<Result<Value, String>> {
+    fn decode(&self, login: LoginCredentials<'_>, header: &Header) -> Option<Result<Value, String>> {
         let mut validation = Validation::new(header.alg);
         (validation.leeway, validation.validate_nbf) = (LEEWAY_SECONDS, true);
         let wanted = |setting: &Option<String>| setting.as_ref().map(|it| it.replace(DOMAIN, login.domain));
@@ -176,7 +183,7 @@ impl Jwt {
         validation.required_spec_claims.extend(required.map(str::to_owned));
         validation.iss = issuer.clone().map(|it| [it].into());
         validation.aud = audience.clone().map(|it| [it].into());
-        self.keys().iter().filter(|key| key.fits(header)).find_map(|key| {
+        self.keys().iter().filter(|key| key.matches_header(header)).find_map(|key| {
             match decode::<Value>(login.secret, &key.decoding, &validation) {
                 Ok(token) => Some(Ok(token.claims)),
                 Err(error) if *error.kind() == ErrorKind::InvalidSignature => None,
@@ -206,7 +213,7 @@ impl Jwt {
         }
     }
 
-    fn person(&self, claims: &Value, domain: &str) -> Result<Person, String> {
+    fn user_from_claims(&self, claims: &Value, domain: &str) -> Result<ProviderIdentity, String> {
         let JwtSettings { user_claim, name_suffix, id_claim, issuer, audience, is_shared, .. } =
             &self.settings;
         let text = |name: &str| match claims.get(name) {
@@ -237,7 +244,7 @@ impl Jwt {
                  {user_claim}, or {DOMAIN} in login.jwt.audience"
             ));
         }
-        Ok(Person {
+        Ok(ProviderIdentity {
             password_changed: None,
             claims: Some(claims.to_string()),
             user: user.to_owned(),
@@ -256,16 +263,16 @@ impl Jwt {
 fn has_claim(claims: &Value, name: &str, value: &str) -> bool {
     let claim = claims.get(name).or_else(|| name.split('.').try_fold(claims, |outer, name| outer.get(name)));
     let values = claim.map_or(&[][..], |it| it.as_array().map_or(std::slice::from_ref(it), Vec::as_slice));
-    values.iter().any(|it| text_of(it) == value)
+    values.iter().any(|it| claim_text(it) == value)
 }
 
-fn text_of(claim: &Value) -> String {
+fn claim_text(claim: &Value) -> String {
     claim.as_str().map_or_else(|| claim.to_string(), str::to_owned)
 }
 
 /// Says why a token is not valid. `issuer` and `audience` are the values that it needs.
 fn explain(error: &ErrorKind, claims: &Value, issuer: Option<&str>, audience: Option<&str>) -> String {
-    let shown = |name| quoted(&text_of(claims.get(name).unwrap_or(&Value::Null)));
+    let shown = |name| quoted(&claim_text(claims.get(name).unwrap_or(&Value::Null)));
     let seconds = |name| {
         let time = claims.get(name).and_then(Value::as_f64).unwrap_or_default();
         get_current_timestamp().abs_diff(time as u64)

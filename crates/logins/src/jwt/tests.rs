@@ -36,22 +36,25 @@ fn strict() -> JwtSettings {
     JwtSettings { issuer: Some("app".into()), audience: Some(DOMAIN.into()), ..JwtSettings::default() }
 }
 
-fn build(jwt: JwtSettings) -> Result<Jwt, String> {
-    Jwt::new(&LoginSettings { jwt, timeout_seconds: 120, ..LoginSettings::default() })
+fn build(jwt: JwtSettings) -> Result<JwtProvider, String> {
+    JwtProvider::new(&LoginSettings { jwt, timeout_seconds: 120, ..LoginSettings::default() })
 }
 
-fn with_file(text: &str, settings: impl FnOnce(Option<PathBuf>) -> JwtSettings) -> Result<Jwt, String> {
+fn with_file(
+    text: &str,
+    settings: impl FnOnce(Option<PathBuf>) -> JwtSettings,
+) -> Result<JwtProvider, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
     build(settings(Some(file.path().into())))
 }
 
-async fn check(jwt: &Jwt, token: &str, expected: &str) {
-    let login = Login { user: None, domain: "a.example", secret: token };
-    let found = match jwt.verify(login, &mut Steps::default()).await {
+async fn check(jwt: &JwtProvider, token: &str, expected: &str) {
+    let login = LoginCredentials { user: None, domain: "a.example", secret: token };
+    let found = match jwt.verify(login, &mut LoginTrace::default()).await {
         Ok(person) => format!("yes: {}.", person.user),
-        Err(Refusal::Denied(why)) => format!("no: {why}"),
-        Err(Refusal::Unavailable(why)) => format!("down: {why}"),
+        Err(ProviderLoginError::Denied(why)) => format!("no: {why}"),
+        Err(ProviderLoginError::ProviderUnavailableError(why)) => format!("down: {why}"),
     };
     assert!(found.starts_with(expected), "{token}: {found}, expected {expected}");
 }
@@ -159,7 +162,7 @@ async fn published_keys_rotate_and_outlast_an_outage() {
     let build = || build(JwtSettings { jwks_url: Some(service.url.clone()), ..strict() }).unwrap();
     let jwt = build();
 
-    service.always(
+    service.respond_always(
         200,
         &json!({ "keys": [{ "kty": "new kind" }, new_key("enc"), old_key, secret_key] }).to_string(),
     );
@@ -170,13 +173,13 @@ async fn published_keys_rotate_and_outlast_an_outage() {
     futures_util::future::join_all((0..50).map(|_| check(&jwt, &by_new, "no: no key fits"))).await;
     assert!(service.requests().len() <= 3, "those who wait share a request");
 
-    service.always(200, r#"{"keys":[]}"#);
+    service.respond_always(200, r#"{"keys":[]}"#);
     let reloaded = build();
     reloaded.inherit(&jwt);
     check(&reloaded, &by_new, "down").await;
     check(&reloaded, &by_old, "yes").await;
 
-    service.always(200, &json!({ "keys": [new_key("sig")] }).to_string());
+    service.respond_always(200, &json!({ "keys": [new_key("sig")] }).to_string());
     check(&reloaded, &by_new, "yes").await;
     check(&reloaded, &by_old, "no: no key fits").await;
 }

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use ldap3::asn1::{StructureTag, parse_tag};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::entry::Entry;
+use super::entry::LdapEntry;
 use super::limits::{DEPTH_MAX, ELEMENTS_MAX, MESSAGE_BYTES_MAX};
 
 const CONSTRUCTED: u8 = 0x20;
@@ -76,7 +76,7 @@ pub fn fuzz(mut bytes: &[u8]) {
         let parsed = parse_tag(&message).ok();
         assert_eq!(parsed.as_ref().map(|(rest, _)| rest.len()), Some(0));
         let parts = parsed.and_then(|(_, message)| message.expect_constructed());
-        parts.into_iter().flatten().for_each(|part| drop(Entry::read(part)));
+        parts.into_iter().flatten().for_each(|part| drop(LdapEntry::parse(part)));
     }
 }
 

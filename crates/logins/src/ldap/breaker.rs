@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use super::limits::PAUSES;
+use super::limits::BREAKER_BACKOFF;
 
 /// The circuit breaker of one server. It is closed while the server works.
 #[derive(Debug, Default)]
-pub(super) struct Breaker(Option<Open>);
+pub(super) struct CircuitBreaker(Option<OpenCircuit>);
 
 #[derive(Debug)]
-struct Open {
+struct OpenCircuit {
     reason: String,
     /// The questions after a pause that have failed.
     probes: u32,
@@ -18,14 +18,14 @@ struct Open {
     is_probed: bool,
 }
 
-impl Breaker {
+impl CircuitBreaker {
     pub(super) fn is_open(&self) -> bool {
         self.0.is_some()
     }
 
     /// Lets a question through, or returns the server's last failure. After the pause, one question passes, and the
     /// others skip the server for as long as that one may take.
-    pub(super) fn pass(&mut self, now: Instant, time_max: Duration) -> Result<(), String> {
+    pub(super) fn try_request(&mut self, now: Instant, time_max: Duration) -> Result<(), String> {
         match &mut self.0 {
             Some(open) if now < open.until => return Err(open.reason.clone()),
             Some(open) => (open.until, open.is_probed) = (now + time_max, true),
@@ -35,13 +35,20 @@ impl Breaker {
     }
 
     /// Returns true if the server worked until now. Questions that fail together make the pause no longer.
-    pub(super) fn failed(&mut self, now: Instant, reason: String) -> bool {
+    pub(super) fn record_failure(&mut self, now: Instant, reason: String) -> bool {
         let probes = self.0.as_ref().map_or(0, |open| open.probes + u32::from(open.is_probed));
-        self.0.replace(Open { reason, probes, until: now + PAUSES.pause(probes), is_probed: false }).is_none()
+        self.0
+            .replace(OpenCircuit {
+                reason,
+                probes,
+                until: now + BREAKER_BACKOFF.delay(probes),
+                is_probed: false,
+            })
+            .is_none()
     }
 
     /// Returns true if the server had failed before.
-    pub(super) fn succeeded(&mut self) -> bool {
+    pub(super) fn record_success(&mut self) -> bool {
         self.0.take().is_some()
     }
 }
@@ -52,17 +59,20 @@ mod tests {
 
     #[test]
     fn failed_server_is_probed_ever_more_rarely() {
-        let (start, mut breaker, mut probes) = (Instant::now(), Breaker::default(), Vec::new());
-        assert!(breaker.failed(start, "down".to_owned()) && !breaker.failed(start, "down".to_owned()));
+        let (start, mut breaker, mut probes) = (Instant::now(), CircuitBreaker::default(), Vec::new());
+        assert!(
+            breaker.record_failure(start, "down".to_owned())
+                && !breaker.record_failure(start, "down".to_owned())
+        );
         for second in 0..100 {
             let now = start + Duration::from_secs(second);
-            if breaker.pass(now, Duration::from_secs(30)).is_ok() {
-                assert_eq!(breaker.pass(now, Duration::from_secs(30)), Err("down".to_owned()));
-                breaker.failed(now, "down".to_owned());
+            if breaker.try_request(now, Duration::from_secs(30)).is_ok() {
+                assert_eq!(breaker.try_request(now, Duration::from_secs(30)), Err("down".to_owned()));
+                breaker.record_failure(now, "down".to_owned());
                 probes.push(second);
             }
         }
         assert_eq!(probes, [1, 3, 7, 15, 31, 61, 91]);
-        assert!(breaker.succeeded() && breaker.pass(start, Duration::from_secs(30)).is_ok());
+        assert!(breaker.record_success() && breaker.try_request(start, Duration::from_secs(30)).is_ok());
     }
 }

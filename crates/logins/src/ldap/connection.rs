@@ -14,10 +14,10 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::entry::Entry;
-use super::limits::{ENTRIES_MAX, MATCHES_MAX, PAGE_ENTRIES, PAGE_TIME, PAGES_MAX};
+use super::entry::LdapEntry;
+use super::limits::{ENTRIES_MAX, MATCHES_MAX, PAGE_ENTRIES, PAGE_TIMEOUT, PAGES_MAX};
 use super::results::{INVALID_DN, LIMIT_EXCEEDED, NO_SUCH_OBJECT, REFERRAL, SUCCESS, describe};
-use super::url::ServerUrl;
+use super::url::LdapUrl;
 use super::{ber, transport};
 
 /// The name that asks for no attributes (RFC 4511 4.5.1.8).
@@ -25,43 +25,45 @@ pub(super) const NO_ATTRIBUTES: &[&str] = &["1.1"];
 
 /// Why a server gave no answer that can be trusted.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum LdapCallError {
     /// The connection could not be made, or has ended.
     #[error("{0}")]
-    Connection(String),
+    LdapConnection(String),
     /// The server would fail every question in this way.
     #[error("{0}")]
     Server(String),
     /// The server has failed this question.
     #[error("{0}")]
-    Question(String),
+    Request(String),
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for LdapCallError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::InvalidData => Self::Server(error.to_string()),
-            ErrorKind::UnexpectedEof => Self::Connection("the server has closed the connection".to_owned()),
-            _ => Self::Connection(error.to_string()),
+            ErrorKind::UnexpectedEof => {
+                Self::LdapConnection("the server has closed the connection".to_owned())
+            }
+            _ => Self::LdapConnection(error.to_string()),
         }
     }
 }
 
-impl From<LdapError> for Failure {
+impl From<LdapError> for LdapCallError {
     fn from(error: LdapError) -> Self {
         match error {
             LdapError::Io { source } => source.into(),
             LdapError::OpSend { .. } | LdapError::ResultRecv { .. } | LdapError::EndOfStream => {
                 io::Error::from(ErrorKind::UnexpectedEof).into()
             }
-            other => Self::Question(other.to_string()),
+            other => Self::Request(other.to_string()),
         }
     }
 }
 
 /// What a search asks for.
 #[derive(Clone, Copy)]
-pub(super) struct Search<'a> {
+pub(super) struct LdapSearch<'a> {
     pub(super) base: &'a str,
     pub(super) filter: &'a str,
     pub(super) attributes: &'a [&'a str],
@@ -69,28 +71,28 @@ pub(super) struct Search<'a> {
 
 /// How many entries a search expects.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Size {
+pub(super) enum SearchSize {
     Few,
     /// They come in pages (RFC 2696).
     Many,
 }
 
 /// See the module.
-pub(super) struct Connection {
+pub(super) struct LdapConnection {
     ldap: ldap3::Ldap,
     /// Reads and writes the socket while it is polled. It resolves only if the server sends something invalid.
-    driver: Pin<Box<dyn Future<Output = Failure> + Send>>,
+    driver: Pin<Box<dyn Future<Output = LdapCallError> + Send>>,
 }
 
-impl Connection {
-    pub(super) async fn open(url: &ServerUrl, tls: Option<&TlsConnector>) -> Result<Self, Failure> {
+impl LdapConnection {
+    pub(super) async fn open(url: &LdapUrl, tls: Option<&TlsConnector>) -> Result<Self, LdapCallError> {
         let (server, (near, far)) = (transport::connect(url, tls).await?, UnixStream::pair()?);
         let settings = LdapConnSettings::new().set_std_stream(StdStream::Unix(far.into_std()?));
         let (connection, ldap) = LdapConnAsync::with_settings(settings, "ldapi://relay").await?;
         let driver = async move {
             // The operation that waits learns of any other end by itself.
             match try_join(transport::relay(server, near), connection.drive().map(Ok)).await {
-                Err(failure) => failure,
+                Err(error) => error,
                 Ok(_) => pending().await,
             }
         };
@@ -98,7 +100,7 @@ impl Connection {
     }
 
     /// A simple bind (RFC 4513 5.1).
-    pub(super) async fn bind(&mut self, dn: &str, password: &str) -> Result<LdapResult, Failure> {
+    pub(super) async fn bind(&mut self, dn: &str, password: &str) -> Result<LdapResult, LdapCallError> {
         let mut ldap = self.ldap.clone();
         Ok(self.drive(ldap.simple_bind(dn, password)).await??)
     }
@@ -109,16 +111,17 @@ impl Connection {
     /// The server has not confirmed that these are all entries.
     pub(super) async fn search(
         &mut self,
-        search: Search<'_>,
-        size: Size,
-        mut take: impl FnMut(Entry),
-    ) -> Result<(), Failure> {
+        search: LdapSearch<'_>,
+        size: SearchSize,
+        mut take: impl FnMut(LdapEntry),
+    ) -> Result<(), LdapCallError> {
         let failed =
-            |why: String| Failure::Question(format!("the search below {} failed: {why}", search.base));
-        let (mut cookie, mut left) = (Vec::new(), if size == Size::Few { MATCHES_MAX } else { ENTRIES_MAX });
+            |why: String| LdapCallError::Request(format!("the search below {} failed: {why}", search.base));
+        let (mut cookie, mut left) =
+            (Vec::new(), if size == SearchSize::Few { MATCHES_MAX } else { ENTRIES_MAX });
         for _ in 0..PAGES_MAX {
             let mut ldap = self.ldap.clone();
-            if size == Size::Many {
+            if size == SearchSize::Many {
                 ldap.with_controls(PagedResults { size: PAGE_ENTRIES, cookie });
             }
             let result = self.page(ldap, search, Scope::Subtree, &mut left, &mut take).await?;
@@ -134,7 +137,7 @@ impl Connection {
     }
 
     /// True if the server shows at least one such entry.
-    pub(super) async fn finds_any(&mut self, search: Search<'_>) -> Result<bool, Failure> {
+    pub(super) async fn finds_any(&mut self, search: LdapSearch<'_>) -> Result<bool, LdapCallError> {
         let (mut ldap, mut left) = (self.ldap.clone(), ENTRIES_MAX);
         ldap.with_search_options(SearchOptions::new().sizelimit(1));
         let result = self.page(ldap, search, Scope::Subtree, &mut left, &mut drop).await?;
@@ -142,14 +145,18 @@ impl Connection {
     }
 
     /// The entry with this DN. `None` if this server does not have it.
-    pub(super) async fn read(&mut self, dn: &str, attributes: &[&str]) -> Result<Option<Entry>, Failure> {
-        let (search, mut found) = (Search { base: dn, filter: "(objectClass=*)", attributes }, None);
+    pub(super) async fn read(
+        &mut self,
+        dn: &str,
+        attributes: &[&str],
+    ) -> Result<Option<LdapEntry>, LdapCallError> {
+        let (search, mut found) = (LdapSearch { base: dn, filter: "(objectClass=*)", attributes }, None);
         let result = self
             .page(self.ldap.clone(), search, Scope::Base, &mut 1, &mut |entry| found = Some(entry))
             .await?;
         match result.rc {
             SUCCESS | NO_SUCH_OBJECT | INVALID_DN | REFERRAL => Ok(found),
-            _ => Err(Failure::Question(format!("{dn} cannot be read: {}", describe(&result)))),
+            _ => Err(LdapCallError::Request(format!("{dn} cannot be read: {}", describe(&result)))),
         }
     }
 
@@ -157,11 +164,11 @@ impl Connection {
     async fn page(
         &mut self,
         mut ldap: ldap3::Ldap,
-        Search { base, filter, attributes }: Search<'_>,
+        LdapSearch { base, filter, attributes }: LdapSearch<'_>,
         scope: Scope,
         left: &mut usize,
-        take: &mut impl FnMut(Entry),
-    ) -> Result<LdapResult, Failure> {
+        take: &mut impl FnMut(LdapEntry),
+    ) -> Result<LdapResult, LdapCallError> {
         let attributes: Vec<String> =
             attributes.iter().filter(|it| !it.is_empty()).map(|it| (*it).to_owned()).collect();
         let page = async {
@@ -171,20 +178,21 @@ impl Connection {
                 if item.is_ref() || item.is_intermediate() {
                     continue;
                 }
-                let too_many = || Failure::Question(format!("too many entries below {base} match {filter}"));
+                let too_many =
+                    || LdapCallError::Request(format!("too many entries below {base} match {filter}"));
                 *left = left.checked_sub(1).ok_or_else(too_many)?;
-                take(Entry::read(item.0).ok_or_else(malformed)?);
+                take(LdapEntry::parse(item.0).ok_or_else(malformed)?);
             }
             Ok(stream.finish().await)
         };
-        let late = |_| Failure::Server(format!("a search got no answer within {PAGE_TIME:?}"));
-        timeout(PAGE_TIME, self.drive(page)).await.map_err(late)??
+        let late = |_| LdapCallError::Server(format!("a search got no answer within {PAGE_TIMEOUT:?}"));
+        timeout(PAGE_TIMEOUT, self.drive(page)).await.map_err(late)??
     }
 
-    async fn drive<T>(&mut self, operation: impl Future<Output = T>) -> Result<T, Failure> {
+    async fn drive<T>(&mut self, operation: impl Future<Output = T>) -> Result<T, LdapCallError> {
         let (mut operation, driver) = (pin!(operation), &mut self.driver);
-        guarded(poll_fn(|context| match driver.as_mut().poll(context) {
-            Poll::Ready(failure) => Poll::Ready(Err(failure)),
+        catch_panic(poll_fn(|context| match driver.as_mut().poll(context) {
+            Poll::Ready(error) => Poll::Ready(Err(error)),
             Poll::Pending => operation.as_mut().poll(context).map(Ok),
         }))
         .await?
@@ -192,7 +200,7 @@ impl Connection {
 }
 
 /// `ldap3` panics on some malformed answers. This makes that a failure of the server.
-async fn guarded<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
+async fn catch_panic<T>(work: impl Future<Output = T>) -> Result<T, LdapCallError> {
     let mut work = pin!(work);
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
         Ok(poll) => poll.map(Ok),
@@ -201,8 +209,8 @@ async fn guarded<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
     .await
 }
 
-pub(super) fn malformed() -> Failure {
-    Failure::Server("the answer is not valid LDAP".to_owned())
+pub(super) fn malformed() -> LdapCallError {
+    LdapCallError::Server("the answer is not valid LDAP".to_owned())
 }
 
 /// The cookie for the next page. It is empty after the last page. `None` if the control is malformed.

@@ -8,52 +8,55 @@ use std::time::{Duration, Instant};
 use stentor_files::SecretLine;
 use tokio::time::timeout;
 
-use super::connection::{Connection, Failure, NO_ATTRIBUTES, Search};
-use super::groups::{self, Group};
-use super::people::{Listed, People};
-use super::results::{SUCCESS, describe, is_refusal};
-use super::schema::Schema;
-use super::server::{Searcher, Server};
+use super::connection::{LdapCallError, LdapConnection, LdapSearch, NO_ATTRIBUTES};
+use super::groups::{self, LdapGroup};
+use super::results::{SUCCESS, describe, is_login_rejection};
+use super::schema::LdapSchema;
+use super::server::{LdapServer, SearchAccount};
 use super::settings::LdapSettings;
-use crate::{Login, LoginSettings, Person, Refusal, Standing, Steps, Unavailable};
+use super::users::{LdapUserStatus, LdapUsers};
+use crate::{
+    LoginCredentials, LoginSettings, LoginTrace, ProviderIdentity, ProviderLoginError,
+    ProviderUnavailableError, ProviderUserStatus,
+};
 
 /// See the module. It has at most one connection to each server for each question that is under way.
-pub struct Ldap {
+pub struct LdapProvider {
     settings: LdapSettings,
-    servers: Vec<Server>,
+    servers: Vec<LdapServer>,
     /// The time for one question, at all servers together.
-    time_max: Duration,
+    timeout: Duration,
 }
 
 /// The whole content of a directory.
 #[derive(Debug)]
-pub struct Listing {
+pub struct LdapListing {
     /// The server that it is from.
     pub server: String,
     /// All people.
-    pub people: People,
+    pub users: LdapUsers,
     /// All groups. `None` if the settings ask for none.
-    pub groups: Option<Result<Vec<Group>, Unavailable>>,
+    pub groups: Option<Result<Vec<LdapGroup>, ProviderUnavailableError>>,
 }
 
-impl Ldap {
+impl LdapProvider {
     /// Reads the files that the settings name, and connects to nothing.
     ///
     /// # Errors
     /// A file cannot be read, or has the wrong content.
     pub fn new(login: &LoginSettings) -> Result<Self, String> {
         let settings = login.ldap.clone();
-        let searcher = match settings.bind_dn.clone().zip(settings.bind_password_file.as_deref()) {
-            Some((dn, path)) => Some(Arc::new(Searcher { dn, password: password(path)? })),
+        let search_account = match settings.bind_dn.clone().zip(settings.bind_password_file.as_deref()) {
+            Some((dn, path)) => Some(Arc::new(SearchAccount { dn, password: password(path)? })),
             None => None,
         };
         let tls = Arc::new(stentor_outbound::tls_client(login.authority.as_deref())?);
         let servers = settings.servers.iter().map(|url| {
             let tls = url.is_encrypted(settings.starttls).then(|| Arc::clone(&tls).into());
-            Server::new(url.clone(), tls, searcher.clone())
+            LdapServer::new(url.clone(), tls, search_account.clone())
         });
         // It ends before the caller's limit, so that the error can name the servers.
-        Ok(Self { servers: servers.collect(), time_max: login.timeout().mul_f32(0.9), settings })
+        Ok(Self { servers: servers.collect(), timeout: login.timeout().mul_f32(0.9), settings })
     }
 
     /// Its settings.
@@ -69,42 +72,46 @@ impl Ldap {
     /// Searches for the person, and binds with the password.
     ///
     /// # Errors
-    /// See [`Refusal`].
-    pub async fn verify(&self, login: Login<'_>, steps: &mut Steps) -> Result<Person, Refusal> {
+    /// See [`ProviderLoginError`].
+    pub async fn verify(
+        &self,
+        login: LoginCredentials<'_>,
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderIdentity, ProviderLoginError> {
         // RFC 4513 5.1.2: a server may take a name without a password as an anonymous bind, and report success.
         let Some(user) = login.user.filter(|_| !login.secret.is_empty()) else {
-            return Err(Refusal::Denied("the name or the password is empty".to_owned()));
+            return Err(ProviderLoginError::Denied("the name or the password is empty".to_owned()));
         };
-        self.ask(user, login.domain, Some(login.secret), steps).await
+        self.check_user(user, login.domain, Some(login.secret), login_trace).await
     }
 
     /// Searches for the person.
     ///
     /// # Errors
-    /// See [`Unavailable`].
-    pub async fn standing(
+    /// See [`ProviderUnavailableError`].
+    pub async fn user_status(
         &self,
         user: &str,
         domain: &str,
-        steps: &mut Steps,
-    ) -> Result<Standing, Unavailable> {
-        match self.ask(user, domain, None, steps).await {
-            Ok(person) => Ok(Standing::Enabled(person)),
-            Err(Refusal::Denied(why)) => Ok(Standing::Disabled(why)),
-            Err(Refusal::Unavailable(why)) => Err(why),
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderUserStatus, ProviderUnavailableError> {
+        match self.check_user(user, domain, None, login_trace).await {
+            Ok(person) => Ok(ProviderUserStatus::Enabled(person)),
+            Err(ProviderLoginError::Denied(why)) => Ok(ProviderUserStatus::Disabled(why)),
+            Err(ProviderLoginError::ProviderUnavailableError(why)) => Err(why),
         }
     }
 
     /// Tries the servers in order. The first that answers decides.
-    async fn ask(
+    async fn check_user(
         &self,
         user: &str,
         domain: &str,
         password: Option<&str>,
-        steps: &mut Steps,
-    ) -> Result<Person, Refusal> {
+        login_trace: &mut LoginTrace,
+    ) -> Result<ProviderIdentity, ProviderLoginError> {
         let (schema, end, mut failures) =
-            (self.settings.schema.at(domain), Instant::now() + self.time_max, Vec::new());
+            (self.settings.schema.for_domain(domain), Instant::now() + self.timeout, Vec::new());
         for (index, server) in self.servers.iter().enumerate() {
             // A server that hangs leaves half of the time to those after it.
             let left = end.saturating_duration_since(Instant::now());
@@ -112,10 +119,12 @@ impl Ldap {
             if share.is_zero() {
                 break;
             }
-            let why = match server.pass(share) {
+            let why = match server.try_request(share) {
                 Err(why) => format!("skipped after its last failure: {why}"),
                 Ok(()) => {
-                    let result = within(share, ask_server(server, &schema, user, password, steps)).await;
+                    let result =
+                        with_timeout(share, check_at_server(server, &schema, user, password, login_trace))
+                            .await;
                     server.record(&result);
                     match result {
                         Ok(answer) => return answer,
@@ -125,21 +134,21 @@ impl Ldap {
             };
             failures.push(format!("{}: {why}", server.url));
             if index + 1 < self.servers.len() {
-                steps.note(format_args!("went on to the next server after {}: {why}", server.url));
+                login_trace.record(format_args!("went on to the next server after {}: {why}", server.url));
             }
         }
-        Err(Unavailable(failures.join("; ")).into())
+        Err(ProviderUnavailableError(failures.join("; ")).into())
     }
 
     /// Lists all people and groups of a domain, from one server and on a connection of its own.
     ///
     /// # Errors
     /// No server has given a whole list of people.
-    pub async fn list(&self, domain: &str) -> Result<Listing, Unavailable> {
-        let (schema, mut failures) = (self.settings.schema.at(domain), Vec::new());
+    pub async fn list(&self, domain: &str) -> Result<LdapListing, ProviderUnavailableError> {
+        let (schema, mut failures) = (self.settings.schema.for_domain(domain), Vec::new());
         let (down, up): (Vec<_>, Vec<_>) = self.servers.iter().partition(|server| server.is_down());
         for server in up.into_iter().chain(down) {
-            let connection = within(self.time_max, server.connect(&mut Steps::default())).await;
+            let connection = with_timeout(self.timeout, server.connect(&mut LoginTrace::default())).await;
             // A listing that is too slow says nothing about logins, so only the connection counts.
             server.record(&connection);
             let listing = match connection {
@@ -151,11 +160,11 @@ impl Ldap {
                 Err(failure) => failures.push(format!("{}: {failure}", server.url)),
             }
         }
-        Err(Unavailable(failures.join("; ")))
+        Err(ProviderUnavailableError(failures.join("; ")))
     }
 }
 
-impl fmt::Debug for Ldap {
+impl fmt::Debug for LdapProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Ldap").field("settings", &self.settings).finish_non_exhaustive()
     }
@@ -163,79 +172,94 @@ impl fmt::Debug for Ldap {
 
 fn password(path: &Path) -> Result<SecretLine, String> {
     let name = path.display();
-    let line =
-        stentor_files::secret_line(&crate::files::text(path)?).map_err(|why| format!("{name} {why}"))?;
+    let line = stentor_files::parse_secret_line(&crate::files::text(path)?)
+        .map_err(|why| format!("{name} {why}"))?;
     if line.plain.is_empty() { Err(format!("{name} has an empty password")) } else { Ok(line) }
 }
 
-async fn within<T>(time: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    timeout(time, work).await.unwrap_or_else(|_| Err(Failure::Server(format!("no answer within {time:.1?}"))))
+async fn with_timeout<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, LdapCallError>>,
+) -> Result<T, LdapCallError> {
+    timeout(time, work)
+        .await
+        .unwrap_or_else(|_| Err(LdapCallError::Server(format!("no answer within {time:.1?}"))))
 }
 
-async fn ask_server(
-    server: &Server,
-    schema: &Schema,
+async fn check_at_server(
+    server: &LdapServer,
+    schema: &LdapSchema,
     user: &str,
     password: Option<&str>,
-    steps: &mut Steps,
-) -> Result<Result<Person, Refusal>, Failure> {
-    let mut connection = server.reuse(steps).await?;
-    let listed = People::find(&mut connection, schema, Some(user)).await?.by_name.remove(user);
-    steps.note(format_args!("searched below {} for {}", schema.base, schema.people(Some(user))));
+    login_trace: &mut LoginTrace,
+) -> Result<Result<ProviderIdentity, ProviderLoginError>, LdapCallError> {
+    let mut connection = server.acquire(login_trace).await?;
+    let status = LdapUsers::find(&mut connection, schema, Some(user)).await?.by_name.remove(user);
+    login_trace.record(format_args!(
+        "searched below {} for {}",
+        schema.base,
+        schema.users_filter(Some(user))
+    ));
     // A replica that is being filled, or lost rights, must not look like people who have left.
-    let anybody = Search { base: &schema.base, filter: &schema.people(None), attributes: NO_ATTRIBUTES };
-    if listed.is_none() && !connection.finds_any(anybody).await? {
-        return Err(Failure::Question(format!("nobody below {} matches {}", anybody.base, anybody.filter)));
+    let anybody =
+        LdapSearch { base: &schema.base, filter: &schema.users_filter(None), attributes: NO_ATTRIBUTES };
+    if status.is_none() && !connection.finds_any(anybody).await? {
+        return Err(LdapCallError::Request(format!(
+            "nobody below {} matches {}",
+            anybody.base, anybody.filter
+        )));
     }
-    let mut answer = match listed {
-        None => Err(Refusal::Denied("the directory has nobody with this name".to_owned())),
-        Some(Listed::Disabled) => Err(Refusal::Denied("the person is disabled in the directory".to_owned())),
-        Some(Listed::Unclear(why)) => Err(Unavailable(why).into()),
-        Some(Listed::Enabled { person, dn, .. }) => {
-            steps.note(format_args!("found {dn}"));
-            Ok((person, dn))
+    let mut answer = match status {
+        None => Err(ProviderLoginError::Denied("the directory has nobody with this name".to_owned())),
+        Some(LdapUserStatus::Disabled) => {
+            Err(ProviderLoginError::Denied("the person is disabled in the directory".to_owned()))
+        }
+        Some(LdapUserStatus::Ambiguous(why)) => Err(ProviderUnavailableError(why).into()),
+        Some(LdapUserStatus::Enabled { identity, dn, .. }) => {
+            login_trace.record(format_args!("found {dn}"));
+            Ok((identity, dn))
         }
     };
     if let (Ok((_, dn)), Some(password)) = (&answer, password) {
         let result = connection.bind(dn, password).await?;
         if result.rc == SUCCESS {
-            steps.note(format_args!("bound as {dn}"));
-        } else if is_refusal(&result) {
-            answer = Err(Refusal::Denied(describe(&result)));
+            login_trace.record(format_args!("bound as {dn}"));
+        } else if is_login_rejection(&result) {
+            answer = Err(ProviderLoginError::Denied(describe(&result)));
         } else {
-            return Err(Failure::Question(format!("the bind as {dn} failed: {}", describe(&result))));
+            return Err(LdapCallError::Request(format!("the bind as {dn} failed: {}", describe(&result))));
         }
     }
-    server.keep(connection);
-    Ok(answer.map(|(person, _)| person))
+    server.release(connection);
+    Ok(answer.map(|(identity, _)| identity))
 }
 
 async fn list_server(
-    server: &Server,
-    mut connection: Connection,
-    schema: &Schema,
-) -> Result<Listing, Failure> {
-    let people = People::find(&mut connection, schema, None).await?;
-    if people.by_name.is_empty() {
+    server: &LdapServer,
+    mut connection: LdapConnection,
+    schema: &LdapSchema,
+) -> Result<LdapListing, LdapCallError> {
+    let users = LdapUsers::find(&mut connection, schema, None).await?;
+    if users.by_name.is_empty() {
         let first =
-            people.invalid.first().map(|line| format!(" with a usable name ({line})")).unwrap_or_default();
-        return Err(Failure::Question(format!(
+            users.invalid.first().map(|line| format!(" with a usable name ({line})")).unwrap_or_default();
+        return Err(LdapCallError::Request(format!(
             "nobody{first} below {} matches {}",
             schema.base,
-            schema.people(None)
+            schema.users_filter(None)
         )));
     }
     // Lost rights to an attribute would empty all groups.
-    if !people.by_name.values().any(|listed| matches!(listed, Listed::Enabled { .. }))
-        && let Some(Listed::Unclear(why)) =
-            people.by_name.values().find(|listed| **listed != Listed::Disabled)
+    if !users.by_name.values().any(|status| matches!(status, LdapUserStatus::Enabled { .. }))
+        && let Some(LdapUserStatus::Ambiguous(why)) =
+            users.by_name.values().find(|status| **status != LdapUserStatus::Disabled)
     {
-        return Err(Failure::Question(format!("no entry can be used: {why}")));
+        return Err(LdapCallError::Request(format!("no entry can be used: {why}")));
     }
     let mut groups = None;
     if !schema.group_base.is_empty() {
-        let listed = groups::list(&mut connection, schema, &people).await;
-        groups = Some(listed.map_err(|failure| Unavailable(format!("{}: {failure}", server.url))));
+        let status = groups::list(&mut connection, schema, &users).await;
+        groups = Some(status.map_err(|error| ProviderUnavailableError(format!("{}: {error}", server.url))));
     }
-    Ok(Listing { server: server.url.to_string(), people, groups })
+    Ok(LdapListing { server: server.url.to_string(), users, groups })
 }

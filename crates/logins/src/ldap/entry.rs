@@ -5,15 +5,15 @@ use ldap3::asn1::StructureTag;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Entry {
+pub(super) struct LdapEntry {
     pub(super) dn: String,
     /// The names have their options, such as `member;range=0-1499`.
     attributes: Vec<(String, Vec<Vec<u8>>)>,
 }
 
-impl Entry {
+impl LdapEntry {
     /// `None` if it is malformed.
-    pub(super) fn read(tag: StructureTag) -> Option<Self> {
+    pub(super) fn parse(tag: StructureTag) -> Option<Self> {
         let text = |tag: StructureTag| String::from_utf8(tag.expect_primitive()?).ok();
         let attribute = |tag: StructureTag| {
             let mut parts = tag.expect_constructed()?.into_iter();
@@ -51,7 +51,7 @@ impl Entry {
 
     /// An entry with these attributes and values.
     #[cfg(test)]
-    pub(super) fn with(dn: &str, values: &[(&str, &[u8])]) -> Self {
+    pub(super) fn with_values(dn: &str, values: &[(&str, &[u8])]) -> Self {
         let attributes = values.iter().map(|(name, value)| ((*name).to_owned(), vec![value.to_vec()]));
         Self { dn: dn.to_owned(), attributes: attributes.collect() }
     }
@@ -69,7 +69,7 @@ mod tests {
             ("member;range=1500-*", 1, None),
             ("memberOf;range=0-9", 0, None),
         ] {
-            let entry = Entry::with("cn=a", &[(name, b"cn=b")]);
+            let entry = LdapEntry::with_values("cn=a", &[(name, b"cn=b")]);
             assert_eq!((entry.texts("member").count(), entry.next_range("member")), (values, next), "{name}");
         }
     }

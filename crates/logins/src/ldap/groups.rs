@@ -4,16 +4,16 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use stentor_xmpp::prepare_localpart;
 
-use super::connection::{Connection, Failure, Search, Size};
+use super::connection::{LdapCallError, LdapConnection, LdapSearch, SearchSize};
 use super::dn::normalised;
-use super::entry::Entry;
+use super::entry::LdapEntry;
 use super::limits::{LOOKUPS_MAX, PAGES_MAX};
-use super::people::{Listed, People, id_of};
-use super::schema::Schema;
+use super::schema::LdapSchema;
+use super::users::{LdapUserStatus, LdapUsers, entry_id};
 
 /// A group of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct LdapGroup {
     /// The DN of its entry.
     pub dn: String,
     /// Its name. It is empty if the entry shows none.
@@ -26,25 +26,25 @@ pub struct Group {
 
 /// The direct members of a group.
 #[derive(Default)]
-struct Members<'a> {
-    people: Vec<&'a str>,
+struct DirectMembers<'a> {
+    users: Vec<&'a str>,
     /// The normalised DNs of all other members.
     others: Vec<String>,
 }
 
 /// The enabled people, by the ways in which a group can name them.
-struct Index<'a> {
-    people: &'a People,
+struct LdapUserIndex<'a> {
+    users: &'a LdapUsers,
     by_dn: HashMap<String, &'a str>,
     by_primary_group: HashMap<u32, Vec<&'a str>>,
 }
 
 /// The groups that the schema selects.
 pub(super) async fn list(
-    connection: &mut Connection,
-    schema: &Schema,
-    people: &People,
-) -> Result<Vec<Group>, Failure> {
+    connection: &mut LdapConnection,
+    schema: &LdapSchema,
+    users: &LdapUsers,
+) -> Result<Vec<LdapGroup>, LdapCallError> {
     let attributes = &[
         &*schema.group_name_attribute,
         &schema.member_attribute,
@@ -52,23 +52,25 @@ pub(super) async fn list(
         &schema.id_attribute,
     ];
     let (search, mut unread) =
-        (Search { base: &schema.group_base, filter: &schema.group_filter, attributes }, Vec::new());
-    connection.search(search, Size::Many, |entry| unread.push(entry)).await?;
-    let name = |entry: &Entry| entry.texts(&schema.group_name_attribute).min().unwrap_or_default().to_owned();
+        (LdapSearch { base: &schema.group_base, filter: &schema.group_filter, attributes }, Vec::new());
+    connection.search(search, SearchSize::Many, |entry| unread.push(entry)).await?;
+    let name =
+        |entry: &LdapEntry| entry.texts(&schema.group_name_attribute).min().unwrap_or_default().to_owned();
     let selected: Vec<_> =
-        unread.iter().map(|entry| (entry.dn.clone(), name(entry), id_of(schema, entry))).collect();
+        unread.iter().map(|entry| (entry.dn.clone(), name(entry), entry_id(schema, entry))).collect();
     let mut unread: Vec<_> =
         unread.into_iter().filter_map(|entry| Some((normalised(&entry.dn)?, entry))).collect();
     let mut seen: HashSet<_> = unread.iter().map(|(dn, _)| dn.clone()).collect();
-    let (index, mut groups) = (Index::new(people).await, HashMap::new());
+    let (index, mut groups) = (LdapUserIndex::new(users).await, HashMap::new());
     while let Some((dn, entry)) = unread.pop() {
-        let mut members = Members { people: index.with_primary_group(schema, &entry), others: Vec::new() };
+        let mut members =
+            DirectMembers { users: index.with_primary_group(schema, &entry), others: Vec::new() };
         for value in member_values(connection, &schema.member_attribute, entry).await? {
             let Some(other) = index.add(&value, &mut members) else { continue };
             // It may be a group that the filter does not select. Its people count too.
             if seen.insert(other.clone()) {
                 if seen.len() > selected.len() + LOOKUPS_MAX {
-                    return Err(Failure::Question(format!(
+                    return Err(LdapCallError::Request(format!(
                         "groups have more than {LOOKUPS_MAX} members that are no people"
                     )));
                 }
@@ -82,16 +84,16 @@ pub(super) async fn list(
     }
     Ok(selected
         .into_iter()
-        .map(|(dn, name, id)| Group { members: flattened(&groups, &dn), dn, name, id })
+        .map(|(dn, name, id)| LdapGroup { members: flattened(&groups, &dn), dn, name, id })
         .collect())
 }
 
 /// All values of the attribute. If the entry has only a range of them, the rest is read from the server.
 async fn member_values(
-    connection: &mut Connection,
+    connection: &mut LdapConnection,
     attribute: &str,
-    mut entry: Entry,
-) -> Result<Vec<String>, Failure> {
+    mut entry: LdapEntry,
+) -> Result<Vec<String>, LdapCallError> {
     let (dn, mut values) = (entry.dn.clone(), Vec::new());
     for _ in 0..PAGES_MAX {
         values.extend(entry.texts(attribute).map(str::to_owned));
@@ -101,7 +103,7 @@ async fn member_values(
             _ => break,
         }
     }
-    Err(Failure::Question(format!("the server did not send all members of {dn}")))
+    Err(LdapCallError::Request(format!("the server did not send all members of {dn}")))
 }
 
 /// A value of `uniqueMember` may have a bit string after its DN (RFC 4517 3.3.21).
@@ -109,11 +111,11 @@ fn without_uid(value: &str) -> &str {
     value.rsplit_once("#'").filter(|(_, bits)| bits.ends_with("'B")).map_or(value, |(dn, _)| dn)
 }
 
-impl<'a> Index<'a> {
-    async fn new(people: &'a People) -> Self {
-        let mut index = Self { people, by_dn: HashMap::new(), by_primary_group: HashMap::new() };
-        for (name, listed) in &people.by_name {
-            let Listed::Enabled { dn, primary_group, .. } = listed else { continue };
+impl<'a> LdapUserIndex<'a> {
+    async fn new(users: &'a LdapUsers) -> Self {
+        let mut index = Self { users, by_dn: HashMap::new(), by_primary_group: HashMap::new() };
+        for (name, status) in &users.by_name {
+            let LdapUserStatus::Enabled { dn, primary_group, .. } = status else { continue };
             // Somebody with several names is in a group by the first.
             let Some(dn) = normalised(dn).filter(|dn| !index.by_dn.contains_key(dn)) else { continue };
             index.by_dn.insert(dn, name);
@@ -125,7 +127,7 @@ impl<'a> Index<'a> {
         index
     }
 
-    fn with_primary_group(&self, schema: &Schema, group: &Entry) -> Vec<&'a str> {
+    fn with_primary_group(&self, schema: &LdapSchema, group: &LdapEntry) -> Vec<&'a str> {
         let attribute = schema.primary_group().1;
         let number = match attribute {
             // A SID ends with the number.
@@ -138,14 +140,14 @@ impl<'a> Index<'a> {
     }
 
     /// Adds a member that is named by a DN or by a localpart. Returns the normalised DN if it is not a person's.
-    fn add(&self, value: &str, members: &mut Members<'a>) -> Option<String> {
+    fn add(&self, value: &str, members: &mut DirectMembers<'a>) -> Option<String> {
         let Some(dn) = normalised(without_uid(value)) else {
-            let (name, listed) = self.people.by_name.get_key_value(&*prepare_localpart(value).ok()?)?;
-            members.people.extend(matches!(listed, Listed::Enabled { .. }).then_some(name.as_str()));
+            let (name, status) = self.users.by_name.get_key_value(&*prepare_localpart(value).ok()?)?;
+            members.users.extend(matches!(status, LdapUserStatus::Enabled { .. }).then_some(name.as_str()));
             return None;
         };
         if let Some(name) = self.by_dn.get(&dn) {
-            members.people.push(name);
+            members.users.push(name);
             return None;
         }
         members.others.push(dn.clone());
@@ -154,13 +156,13 @@ impl<'a> Index<'a> {
 }
 
 /// The people in a group and in all groups within it. Groups may contain each other.
-fn flattened(groups: &HashMap<String, Members<'_>>, dn: &str) -> BTreeSet<String> {
+fn flattened(groups: &HashMap<String, DirectMembers<'_>>, dn: &str) -> BTreeSet<String> {
     let dn = normalised(dn).unwrap_or_default();
-    let (mut people, mut seen, mut rest) = (BTreeSet::new(), HashSet::from([&dn]), vec![&dn]);
+    let (mut users, mut seen, mut rest) = (BTreeSet::new(), HashSet::from([&dn]), vec![&dn]);
     while let Some(dn) = rest.pop() {
         let Some(members) = groups.get(dn) else { continue };
-        people.extend(members.people.iter().map(|name| (*name).to_owned()));
+        users.extend(members.users.iter().map(|name| (*name).to_owned()));
         rest.extend(members.others.iter().filter(|other| seen.insert(other)));
     }
-    people
+    users
 }

@@ -20,7 +20,7 @@ pub(super) const DEPTH_MAX: usize = 16;
 pub(super) const PAGE_ENTRIES: i32 = 500;
 
 /// The time for one page of a listing. A filter without an index makes a large directory read all its entries.
-pub(super) const PAGE_TIME: Duration = Duration::from_secs(120);
+pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The entries of one listing. Each takes some hundred bytes of memory during a round.
 pub(super) const ENTRIES_MAX: usize = 2_000_000;
@@ -35,7 +35,7 @@ pub(super) const MATCHES_MAX: usize = 100;
 pub(super) const LOOKUPS_MAX: usize = 200_000;
 
 /// How long an unused connection may be used again. Firewalls drop quiet connections without telling either side.
-pub(super) const IDLE_TIME: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long logins skip a server after each failure. Then one login tries it, and may have to wait for its time limit.
-pub(super) const PAUSES: Backoff = Backoff::from_millis(1_000, 30_000);
+pub(super) const BREAKER_BACKOFF: Backoff = Backoff::from_millis(1_000, 30_000);

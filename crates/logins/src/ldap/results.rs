@@ -26,7 +26,7 @@ const REASONS: &[(&str, &str)] = &[
 ];
 
 /// True if the result of a person's bind is about that person. Any other failure is one of the directory.
-pub(super) fn is_refusal(result: &LdapResult) -> bool {
+pub(super) fn is_login_rejection(result: &LdapResult) -> bool {
     // Some directories answer 19 for a locked account, 48 for one without a password, and 53 for an inactive one.
     matches!(result.rc, 19 | NO_SUCH_OBJECT | 48 | INVALID_CREDENTIALS | 50 | 53)
 }
@@ -77,7 +77,7 @@ mod tests {
         ] {
             let text = text.to_owned();
             let result = LdapResult { rc, matched: String::new(), text, refs: Vec::new(), ctrls: Vec::new() };
-            assert_eq!((&*describe(&result), is_refusal(&result)), (expected, is_refused));
+            assert_eq!((&*describe(&result), is_login_rejection(&result)), (expected, is_refused));
         }
     }
 }

@@ -11,7 +11,7 @@ const SECONDS_BEFORE_1970: u64 = 11_644_473_600;
 
 /// A usual kind of directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Preset {
+pub enum LdapPreset {
     /// Microsoft's, or Samba's.
     ActiveDirectory,
     /// `inetOrgPerson`, with groups that list DNs.
@@ -23,9 +23,9 @@ pub enum Preset {
 
 /// See the module. Filters have the syntax of RFC 4515. An empty text turns its part off.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Schema {
+pub struct LdapSchema {
     /// It decides how a person's primary group is found.
-    pub preset: Preset,
+    pub preset: LdapPreset,
     /// The DN below which people are searched.
     pub base: String,
     /// Matches the people who get an account.
@@ -50,14 +50,14 @@ pub struct Schema {
     pub member_attribute: String,
 }
 
-impl Schema {
+impl LdapSchema {
     /// The filters and attributes of a preset, without bases.
-    pub fn of(preset: Preset) -> Self {
+    pub fn from_preset(preset: LdapPreset) -> Self {
         // OpenLDAP's password policy has this time for a lock by an administrator. 389 Directory Server has the flag.
         let locked = "(|(pwdAccountLockedTime=000001010000Z)(nsAccountLock=TRUE))";
         let [user_filter, disabled_filter, name_attribute, id_attribute, group_filter, member_attribute] =
             match preset {
-                Preset::ActiveDirectory => [
+                LdapPreset::ActiveDirectory => [
                     "(&(objectCategory=person)(objectClass=user))",
                     "(|(userAccountControl:1.2.840.113556.1.4.803:=2)(&(accountExpires>=1)(accountExpires<={now})))",
                     "sAMAccountName",
@@ -65,10 +65,10 @@ impl Schema {
                     "(&(objectClass=group)(!(isCriticalSystemObject=TRUE)))",
                     "member",
                 ],
-                Preset::GroupOfNames => {
+                LdapPreset::GroupOfNames => {
                     ["(objectClass=inetOrgPerson)", locked, "uid", "entryUUID", "(objectClass=groupOfNames)", "member"]
                 }
-                Preset::PosixGroup => {
+                LdapPreset::PosixGroup => {
                     ["(objectClass=posixAccount)", locked, "uid", "entryUUID", "(objectClass=posixGroup)", "memberUid"]
                 }
             }
@@ -90,44 +90,44 @@ impl Schema {
     }
 
     /// The schema for one domain at this moment, without placeholders.
-    pub(super) fn at(&self, domain: &str) -> Self {
+    pub(super) fn for_domain(&self, domain: &str) -> Self {
         let base = |text: &str| text.replace(DOMAIN, &dn_escape(domain));
         Self {
             base: base(&self.base),
-            user_filter: filled(&self.user_filter, domain),
-            disabled_filter: filled(&self.disabled_filter, domain),
+            user_filter: fill_placeholders(&self.user_filter, domain),
+            disabled_filter: fill_placeholders(&self.disabled_filter, domain),
             name_suffix: self.name_suffix.replace(DOMAIN, domain),
             group_base: base(&self.group_base),
-            group_filter: filled(&self.group_filter, domain),
+            group_filter: fill_placeholders(&self.group_filter, domain),
             ..self.clone()
         }
     }
 
     /// The filter for the person with this localpart, or for all people.
-    pub(super) fn people(&self, localpart: Option<&str>) -> String {
+    pub(super) fn users_filter(&self, localpart: Option<&str>) -> String {
         let name = localpart.map_or("*".into(), ldap_escape);
         format!("(&{}({}={name}{}))", self.user_filter, self.name_attribute, ldap_escape(&self.name_suffix))
     }
 
     /// The same for those who are disabled. They get a search of their own, because the negation of a filter matches
     /// nobody if the directory does not know its attribute (RFC 4511 4.5.1.7).
-    pub(super) fn disabled(&self, localpart: Option<&str>) -> Option<String> {
+    pub(super) fn disabled_users_filter(&self, localpart: Option<&str>) -> Option<String> {
         (!self.disabled_filter.is_empty())
-            .then(|| format!("(&{}{})", self.people(localpart), self.disabled_filter))
+            .then(|| format!("(&{}{})", self.users_filter(localpart), self.disabled_filter))
     }
 
     /// The attribute of a person that names the primary group, and the attribute of a group with that number. Such a
     /// group does not list the person as a member.
     pub(super) fn primary_group(&self) -> (&'static str, &'static str) {
         match self.preset {
-            Preset::ActiveDirectory => ("primaryGroupID", "objectSid"),
-            Preset::GroupOfNames => ("", ""),
-            Preset::PosixGroup => ("gidNumber", "gidNumber"),
+            LdapPreset::ActiveDirectory => ("primaryGroupID", "objectSid"),
+            LdapPreset::GroupOfNames => ("", ""),
+            LdapPreset::PosixGroup => ("gidNumber", "gidNumber"),
         }
     }
 }
 
-fn filled(filter: &str, domain: &str) -> String {
+fn fill_placeholders(filter: &str, domain: &str) -> String {
     let seconds = stentor_files::unix_time().as_secs();
     let now = (seconds + SECONDS_BEFORE_1970).saturating_mul(10_000_000);
     compact(filter).replace(NOW, &now.to_string()).replace(DOMAIN, &ldap_escape(domain))
@@ -160,14 +160,17 @@ mod tests {
 
     #[test]
     fn names_stay_text_in_filters() {
-        let schema = Schema { name_suffix: "@{domain}".to_owned(), ..Schema::of(Preset::GroupOfNames) };
+        let schema = LdapSchema {
+            name_suffix: "@{domain}".to_owned(),
+            ..LdapSchema::from_preset(LdapPreset::GroupOfNames)
+        };
         for (localpart, expected) in [
             (None, "*"),
             (Some("*"), r"\2a"),
             (Some("a)(uid=*"), r"a\29\28uid=\2a"),
             (Some(r"\2a{now}"), r"\5c2a{now}"),
         ] {
-            let filter = schema.at("example.org").people(localpart);
+            let filter = schema.for_domain("example.org").users_filter(localpart);
             assert_eq!(filter, format!("(&(objectClass=inetOrgPerson)(uid={expected}@example.org))"));
             assert!(is_filter(&filter), "{filter}");
         }
@@ -175,9 +178,9 @@ mod tests {
 
     #[test]
     fn presets_have_valid_filters() {
-        for preset in [Preset::ActiveDirectory, Preset::GroupOfNames, Preset::PosixGroup] {
-            let schema = Schema::of(preset).at("example.org");
-            let disabled = schema.disabled(None).unwrap();
+        for preset in [LdapPreset::ActiveDirectory, LdapPreset::GroupOfNames, LdapPreset::PosixGroup] {
+            let schema = LdapSchema::from_preset(preset).for_domain("example.org");
+            let disabled = schema.disabled_users_filter(None).unwrap();
             assert!(is_filter(&disabled) && !disabled.contains('{') && is_filter(&schema.group_filter));
         }
     }
@@ -186,6 +189,6 @@ mod tests {
     fn blanks_between_parts_are_dropped() {
         let filter = " (&\n  (cn= a b ) (! ( ou=c))\r\n)\n";
         assert!(is_filter(filter));
-        assert_eq!(filled(filter, "example.org"), "(&(cn= a b )(!(ou=c)))");
+        assert_eq!(fill_placeholders(filter, "example.org"), "(&(cn= a b )(!(ou=c)))");
     }
 }

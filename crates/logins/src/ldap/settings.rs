@@ -2,22 +2,22 @@
 
 use std::path::PathBuf;
 
-use super::schema::{Preset, Schema};
-use super::url::{ServerUrl, StartTls};
+use super::schema::{LdapPreset, LdapSchema};
+use super::url::{LdapUrl, StartTlsPolicy};
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LdapSettings {
     /// Servers with the same content, the preferred one first.
-    pub servers: Vec<ServerUrl>,
+    pub servers: Vec<LdapUrl>,
     /// When connections to `ldap://` servers switch to TLS.
-    pub starttls: StartTls,
+    pub starttls: StartTlsPolicy,
     /// The account that searches. Without it, searches are anonymous.
     pub bind_dn: Option<String>,
     /// The file with its password.
     pub bind_password_file: Option<PathBuf>,
     /// Where people and groups are.
-    pub schema: Schema,
+    pub schema: LdapSchema,
     /// True if each group gets a room.
     pub group_rooms: bool,
     /// The share of the enabled accounts that one round may disable.
@@ -28,10 +28,10 @@ impl Default for LdapSettings {
     fn default() -> Self {
         Self {
             servers: Vec::new(),
-            starttls: StartTls::default(),
+            starttls: StartTlsPolicy::default(),
             bind_dn: None,
             bind_password_file: None,
-            schema: Schema::of(Preset::default()),
+            schema: LdapSchema::from_preset(LdapPreset::default()),
             group_rooms: false,
             disable_percent_max: 20,
         }

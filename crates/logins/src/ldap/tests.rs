@@ -6,10 +6,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::{Login, LoginSettings, Refusal, Steps};
+use crate::{LoginCredentials, LoginSettings, LoginTrace, ProviderLoginError};
 
 /// The operations that answer one request.
-type Answer = Vec<Vec<u8>>;
+type ScriptedResponse = Vec<Vec<u8>>;
 
 fn tag(id: u8, content: &[u8]) -> Vec<u8> {
     [&[id, 0x82], &(content.len() as u16).to_be_bytes(), content].concat()
@@ -23,7 +23,7 @@ fn result(id: u8, code: u8) -> Vec<u8> {
     tag(id, &[tag(10, &[code]), text(""), text("")].concat())
 }
 
-fn bound(code: u8) -> Answer {
+fn bound(code: u8) -> ScriptedResponse {
     vec![result(0x61, code)]
 }
 
@@ -33,42 +33,42 @@ fn entry(dn: &str, values: &[(&str, &str)]) -> Vec<u8> {
     tag(0x64, &[text(dn), tag(0x30, &values.collect::<Vec<_>>().concat())].concat())
 }
 
-fn person(name: &str) -> Vec<u8> {
+fn user_entry(name: &str) -> Vec<u8> {
     entry(&format!("uid={name}"), &[("uid", name), ("entryUUID", name)])
 }
 
-fn found(entries: &[Vec<u8>]) -> Answer {
+fn found(entries: &[Vec<u8>]) -> ScriptedResponse {
     [entries, &[result(0x65, 0)]].concat()
 }
 
 /// The server closes the connection after its last answer. Its task returns the requests.
-async fn scripted(answers: Vec<Answer>) -> (Ldap, JoinHandle<String>) {
+async fn scripted(answers: Vec<ScriptedResponse>) -> (LdapProvider, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut login = LoginSettings { timeout_seconds: 120, ..LoginSettings::default() };
-    login.ldap.servers.extend(ServerUrl::parse(&format!("ldap://{}", listener.local_addr().unwrap())));
+    login.ldap.servers.extend(LdapUrl::parse(&format!("ldap://{}", listener.local_addr().unwrap())));
     login.ldap.schema.disabled_filter.clear();
     login.ldap.schema.group_base = "ou=groups".to_owned();
     let server = tokio::spawn(async move {
         let ((mut socket, _), mut requests) = (listener.accept().await.unwrap(), String::new());
-        for (id, answer) in (1..).zip(answers) {
+        for (id, response) in (1..).zip(answers) {
             let mut request = Vec::new();
             while parse_tag(&request).is_err() {
                 request.push(socket.read_u8().await.unwrap());
             }
             requests += &String::from_utf8_lossy(&request);
-            let messages = answer.into_iter().flat_map(|it| tag(0x30, &[tag(2, &[id]), it].concat()));
+            let messages = response.into_iter().flat_map(|it| tag(0x30, &[tag(2, &[id]), it].concat()));
             socket.write_all(&messages.collect::<Vec<_>>()).await.unwrap();
         }
         requests
     });
-    (Ldap::new(&login).unwrap(), server)
+    (LdapProvider::new(&login).unwrap(), server)
 }
 
 #[tokio::test]
 async fn ranges_of_members_are_read_to_the_end() {
     let start = || {
         let group = entry("cn=all", &[("cn", "all"), ("member;range=0-0", "UID=a")]);
-        vec![bound(0), found(&[person("a"), person("b"), person("c")]), found(&[group])]
+        vec![bound(0), found(&[user_entry("a"), user_entry("b"), user_entry("c")]), found(&[group])]
     };
     let range = |name, member| found(&[entry("cn=all", &[(name, member)])]);
     let rest = vec![range("member;range=1-1", "uid=b"), range("member;range=2-*", "uid=c")];
@@ -88,13 +88,13 @@ async fn ranges_of_members_are_read_to_the_end() {
 #[tokio::test]
 async fn listing_without_a_proper_end_is_an_error() {
     for (answer, expected) in [
-        (vec![person("a")], "closed the connection"),
-        (vec![person("a"), result(0x65, 3)], "time limit"),
+        (vec![user_entry("a")], "closed the connection"),
+        (vec![user_entry("a"), result(0x65, 3)], "time limit"),
         (vec![result(0x65, 10)], "referrals are not followed"),
         (found(&[]), "nobody below"),
         (found(&[entry("uid=a", &[("uid", "a")])]), "uid=a shows no entryUUID"),
-        (found(&[person("a"), tag(0x64, &[])]), "not valid LDAP"),
-        (vec![person("a"), tag(0x65, &[])], "not valid LDAP"),
+        (found(&[user_entry("a"), tag(0x64, &[])]), "not valid LDAP"),
+        (vec![user_entry("a"), tag(0x65, &[])], "not valid LDAP"),
     ] {
         let (ldap, _) = scripted(vec![bound(0), answer]).await;
         let failure = ldap.list("example.org").await.unwrap_err();
@@ -104,12 +104,12 @@ async fn listing_without_a_proper_end_is_an_error() {
 
 #[tokio::test]
 async fn only_the_directory_makes_a_password_wrong() {
-    let search = || found(&[person("a")]);
+    let search = || found(&[user_entry("a")]);
     for (answers, secret, expected) in [
         (vec![bound(0), search(), bound(0)], "p", "yes"),
         (vec![bound(0), search(), bound(0)], "", "no"),
         (vec![bound(0), search(), bound(49)], "p", "no"),
-        (vec![bound(0), found(&[person("á")]), found(&[person("b")])], "p", "no"),
+        (vec![bound(0), found(&[user_entry("á")]), found(&[user_entry("b")])], "p", "no"),
         (vec![bound(0), found(&[]), found(&[])], "p", "later"),
         (vec![bound(0), search(), bound(52)], "p", "later"),
         (vec![bound(0), search(), vec![]], "p", "later"),
@@ -119,12 +119,15 @@ async fn only_the_directory_makes_a_password_wrong() {
     ] {
         let (ldap, _) = scripted(answers).await;
         let answer = ldap
-            .verify(Login { user: Some("a"), domain: "example.org", secret }, &mut Steps::default())
+            .verify(
+                LoginCredentials { user: Some("a"), domain: "example.org", secret },
+                &mut LoginTrace::default(),
+            )
             .await;
         let word = match &answer {
             Ok(_) => "yes",
-            Err(Refusal::Denied(_)) => "no",
-            Err(Refusal::Unavailable(_)) => "later",
+            Err(ProviderLoginError::Denied(_)) => "no",
+            Err(ProviderLoginError::ProviderUnavailableError(_)) => "later",
         };
         assert_eq!(word, expected, "{answer:?}");
     }
@@ -134,13 +137,17 @@ async fn only_the_directory_makes_a_password_wrong() {
 #[tokio::test]
 async fn deep_answer_is_an_outage() {
     let deep = (0..15_000).fold(Vec::new(), |inner, _| tag(0x30, &inner));
-    let login = Login { user: Some("a"), domain: "a.example", secret: "p" };
-    for (starttls, expected) in [(StartTls::Never, "levels deep"), (StartTls::Always, "bytes")] {
+    let login = LoginCredentials { user: Some("a"), domain: "a.example", secret: "p" };
+    for (starttls, expected) in [(StartTlsPolicy::Never, "levels deep"), (StartTlsPolicy::Always, "bytes")] {
         let (ldap, _server) = scripted(vec![vec![deep.clone()]]).await;
         let ldap = LdapSettings { starttls, ..ldap.settings().clone() };
         let ldap =
-            Ldap::new(&LoginSettings { ldap, timeout_seconds: 120, ..LoginSettings::default() }).unwrap();
-        let found = ldap.verify(login, &mut Steps::default()).await;
-        assert!(matches!(&found, Err(Refusal::Unavailable(why)) if why.0.contains(expected)), "{found:?}");
+            LdapProvider::new(&LoginSettings { ldap, timeout_seconds: 120, ..LoginSettings::default() })
+                .unwrap();
+        let found = ldap.verify(login, &mut LoginTrace::default()).await;
+        assert!(
+            matches!(&found, Err(ProviderLoginError::ProviderUnavailableError(why)) if why.0.contains(expected)),
+            "{found:?}"
+        );
     }
 }

@@ -13,33 +13,33 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::ber;
-use super::connection::{Failure, malformed};
+use super::connection::{LdapCallError, malformed};
 use super::limits::{MESSAGE_BYTES_MAX, START_TLS_BYTES_MAX};
 use super::results::{SUCCESS, describe};
-use super::url::ServerUrl;
+use super::url::LdapUrl;
 
 /// An extended request with the message id 1, and the name of StartTLS.
 const START_TLS: &[u8] = b"\x30\x1d\x02\x01\x01\x77\x18\x80\x161.3.6.1.4.1.1466.20037";
 
 /// A connection with or without TLS.
-pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait LdapIo: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> LdapIo for T {}
 
 /// Connects to a server. With `tls`, an `ldap://` server is asked for StartTLS.
 pub(super) async fn connect(
-    url: &ServerUrl,
+    url: &LdapUrl,
     tls: Option<&TlsConnector>,
-) -> Result<Box<dyn Transport>, Failure> {
+) -> Result<Box<dyn LdapIo>, LdapCallError> {
     let mut socket = TcpStream::connect((url.host.as_str(), url.port)).await?;
     socket.set_nodelay(true)?;
     let Some(tls) = tls else { return Ok(Box::new(socket)) };
     if !url.has_tls {
         socket.write_all(START_TLS).await?;
         let answer = ber::read(&mut socket, START_TLS_BYTES_MAX).await?;
-        let result = result_of(&answer).ok_or_else(malformed)?;
+        let result = parse_result(&answer).ok_or_else(malformed)?;
         if result.rc != SUCCESS {
-            return Err(Failure::Server(format!("the server refuses StartTLS: {}", describe(&result))));
+            return Err(LdapCallError::Server(format!("the server refuses StartTLS: {}", describe(&result))));
         }
     }
     let name = ServerName::try_from(url.host.clone()).map_err(io::Error::other)?;
@@ -47,7 +47,7 @@ pub(super) async fn connect(
 }
 
 /// The result in a message (RFC 4511 4.1.9).
-fn result_of(message: &[u8]) -> Option<LdapResult> {
+fn parse_result(message: &[u8]) -> Option<LdapResult> {
     let operation = ber::parse(message)?.expect_constructed()?.into_iter().nth(1)?;
     let mut parts = operation.expect_constructed()?.into_iter().map(StructureTag::expect_primitive);
     let rc = parse_uint(&parts.next()??).ok()?.1.try_into().ok()?;
@@ -59,7 +59,7 @@ fn result_of(message: &[u8]) -> Option<LdapResult> {
 ///
 /// # Errors
 /// The server has sent something invalid. After any other end, `library` can still read the last messages.
-pub(super) async fn relay(server: Box<dyn Transport>, mut library: UnixStream) -> Result<(), Failure> {
+pub(super) async fn relay(server: Box<dyn LdapIo>, mut library: UnixStream) -> Result<(), LdapCallError> {
     let (mut from_server, mut to_server) = tokio::io::split(BufReader::new(server));
     let (mut from_library, mut to_library) = library.split();
     let answers = async {

@@ -7,7 +7,7 @@ use url::{Host, Position, Url};
 
 /// `ldap://HOST:PORT` or `ldaps://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServerUrl {
+pub struct LdapUrl {
     /// True for `ldaps`: TLS from the first byte.
     pub(super) has_tls: bool,
     /// A name or an IP address, without brackets.
@@ -15,7 +15,7 @@ pub struct ServerUrl {
     pub(super) port: u16,
 }
 
-impl ServerUrl {
+impl LdapUrl {
     /// `None` if the text has anything but a scheme, a host and a port.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_suffix('/').unwrap_or(text);
@@ -50,12 +50,14 @@ impl ServerUrl {
     }
 
     /// True if connections to it use TLS.
-    pub fn is_encrypted(&self, starttls: StartTls) -> bool {
-        self.has_tls || starttls == StartTls::Always || starttls == StartTls::Auto && !self.is_loopback()
+    pub fn is_encrypted(&self, starttls: StartTlsPolicy) -> bool {
+        self.has_tls
+            || starttls == StartTlsPolicy::Always
+            || starttls == StartTlsPolicy::Auto && !self.is_loopback()
     }
 }
 
-impl fmt::Display for ServerUrl {
+impl fmt::Display for LdapUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, Self { host, port, .. }) = (if self.has_tls { "ldaps" } else { "ldap" }, self);
         match host.contains(':') {
@@ -67,7 +69,7 @@ impl fmt::Display for ServerUrl {
 
 /// When a connection to an `ldap://` server switches to TLS (RFC 4511 4.14). If that fails, the connection ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StartTls {
+pub enum StartTlsPolicy {
     /// Unless the server is on this machine.
     #[default]
     Auto,
@@ -93,10 +95,10 @@ mod tests {
             ("ldap://localhost:1", "ldap://localhost:1", false),
             ("ldap://[::1]", "ldap://[::1]:389", false),
         ] {
-            let url = ServerUrl::parse(text).unwrap();
-            assert_eq!((&*url.to_string(), url.is_encrypted(StartTls::Auto)), (shown, is_encrypted));
-            assert!(url.is_encrypted(StartTls::Always));
-            assert_eq!(url.is_encrypted(StartTls::Never), text.starts_with("ldaps"));
+            let url = LdapUrl::parse(text).unwrap();
+            assert_eq!((&*url.to_string(), url.is_encrypted(StartTlsPolicy::Auto)), (shown, is_encrypted));
+            assert!(url.is_encrypted(StartTlsPolicy::Always));
+            assert_eq!(url.is_encrypted(StartTlsPolicy::Never), text.starts_with("ldaps"));
         }
     }
 
@@ -105,7 +107,7 @@ mod tests {
         for text in
             "dc|ldap://|ldapi://x|ldap://a:0|ldap://a:x|ldap://a/dc=b|ldap://u:p@a|ldap://[a]".split('|')
         {
-            assert_eq!(ServerUrl::parse(text), None, "{text}");
+            assert_eq!(LdapUrl::parse(text), None, "{text}");
         }
     }
 }

@@ -1,32 +1,32 @@
 //! Counts failed logins, and decides who may try a password.
 
-use super::{AddressLimits, Unauthenticated};
+use super::{AddressLimits, PreAuthGuard};
+use crate::expiring_counters::ExpiringCounters;
 use crate::limits::{
-    ACCOUNT_DELAY, ACCOUNT_FAILURES_MAX, ADDRESSES_MAX, FAILURES_FORGOTTEN, FAILURES_MAX, KNOWN_FOR,
+    ACCOUNT_DELAY, ACCOUNT_FAILURES_MAX, ADDRESSES_MAX, FAILURES_MAX, FAILURES_WINDOW, KNOWN_ADDRESS_TTL,
     PAIR_FAILURES_COUNTED, PAIR_FAILURES_MAX,
 };
-use crate::tally::Tallies;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use stentor_xmpp::BareJid;
 
 /// The decision about a connection that wants to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Attempt {
+pub(crate) enum LoginDecision {
     /// Yes, after this time.
-    After(Duration),
+    AllowedAfter(Duration),
     /// No, for a while.
-    Barred,
+    Blocked,
 }
 
 #[derive(Debug)]
-pub(super) struct Logins {
-    failures: Tallies<IpAddr>,
+pub(super) struct LoginFailureCounts {
+    failures: ExpiringCounters<IpAddr>,
     /// Failures for an account from one address. `accounts` has those from all addresses.
-    pairs: Tallies<(BareJid, IpAddr)>,
-    accounts: Tallies<BareJid>,
+    pairs: ExpiringCounters<(BareJid, IpAddr)>,
+    accounts: ExpiringCounters<BareJid>,
     /// The addresses from which an account has authenticated.
-    known: Tallies<(BareJid, IpAddr)>,
+    known: ExpiringCounters<(BareJid, IpAddr)>,
 }
 
 impl AddressLimits {
@@ -36,13 +36,13 @@ impl AddressLimits {
     }
 }
 
-impl Logins {
+impl LoginFailureCounts {
     pub(super) fn new(limits: AddressLimits) -> Self {
         Self {
-            failures: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            pairs: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            accounts: Tallies::new(FAILURES_FORGOTTEN, ADDRESSES_MAX),
-            known: Tallies::new(KNOWN_FOR, limits.known_max()),
+            failures: ExpiringCounters::new(FAILURES_WINDOW, ADDRESSES_MAX),
+            pairs: ExpiringCounters::new(FAILURES_WINDOW, ADDRESSES_MAX),
+            accounts: ExpiringCounters::new(FAILURES_WINDOW, ADDRESSES_MAX),
+            known: ExpiringCounters::new(KNOWN_ADDRESS_TTL, limits.known_max()),
         }
     }
 
@@ -51,61 +51,64 @@ impl Logins {
     }
 }
 
-impl Unauthenticated {
+impl PreAuthGuard {
     /// Decides if this connection may try to authenticate as `account`.
     ///
     /// A stranger can never lock an account. Only a pair of account and address can be barred, or an address for
     /// accounts that have not authenticated from it before. If many addresses try one account, attempts from unknown
     /// addresses are delayed, and those from known ones are not.
-    fn attempt(&self, account: &BareJid, now: Instant) -> Attempt {
+    fn check_attempt(&self, account: &BareJid, now: Instant) -> LoginDecision {
         let counts = &self.addresses.counts().logins;
         let pair = (account.clone(), self.address);
         let is_known = counts.known.count(&pair, now) > 0;
-        let is_barred = !is_known && counts.failures.count(&self.address, now) >= FAILURES_MAX;
-        if is_barred || counts.pairs.count(&pair, now) >= PAIR_FAILURES_MAX {
-            return Attempt::Barred;
+        let is_blocked = !is_known && counts.failures.count(&self.address, now) >= FAILURES_MAX;
+        if is_blocked || counts.pairs.count(&pair, now) >= PAIR_FAILURES_MAX {
+            return LoginDecision::Blocked;
         }
         let is_attacked = counts.accounts.count(account, now) >= ACCOUNT_FAILURES_MAX;
-        Attempt::After(if is_attacked && !is_known { ACCOUNT_DELAY } else { Duration::ZERO })
+        LoginDecision::AllowedAfter(if is_attacked && !is_known { ACCOUNT_DELAY } else { Duration::ZERO })
     }
 
-    /// Begins an attempt with the password of `account`, if [`Self::attempt`] allows it.
-    pub(crate) fn begin_attempt(&mut self, account: &BareJid, now: Instant) -> Attempt {
-        let attempt = self.attempt(account, now);
-        self.trying = (attempt != Attempt::Barred).then(|| Box::new(account.clone()));
-        attempt
+    /// Begins an attempt with the password of `account`, if [`Self::check_attempt`] allows it.
+    pub(crate) fn begin_attempt(&mut self, account: &BareJid, now: Instant) -> LoginDecision {
+        let login_decision = self.check_attempt(account, now);
+        self.attempted_account =
+            (login_decision != LoginDecision::Blocked).then(|| Box::new(account.clone()));
+        login_decision
     }
 
     /// True if the attempt under way could not begin any more.
-    pub(crate) fn is_barred(&self, now: Instant) -> bool {
-        self.trying.as_ref().is_some_and(|account| self.attempt(account, now) == Attempt::Barred)
+    pub(crate) fn is_blocked(&self, now: Instant) -> bool {
+        self.attempted_account
+            .as_ref()
+            .is_some_and(|account| self.check_attempt(account, now) == LoginDecision::Blocked)
     }
 
     /// No password is being tried any more.
     pub(crate) fn end_attempt(&mut self) {
-        self.trying = None;
+        self.attempted_account = None;
     }
 
     /// Counts a failed authentication with wrong credentials. Other failures, such as an attempt while barred, reveal
     /// nothing and are not counted.
-    pub(crate) fn failed(&self, account: Option<&BareJid>, now: Instant) {
+    pub(crate) fn record_failure(&self, account: Option<&BareJid>, now: Instant) {
         let counts = &mut self.addresses.counts().logins;
         let mut is_counted = true;
         if let Some(account) = account {
             let pair = (account.clone(), self.address);
             is_counted = counts.pairs.count(&pair, now) < PAIR_FAILURES_COUNTED;
-            counts.pairs.add(pair, now);
-            counts.accounts.add(account.clone(), now);
+            counts.pairs.increment(pair, now);
+            counts.accounts.increment(account.clone(), now);
         }
         if is_counted {
-            counts.failures.add(self.address, now);
+            counts.failures.increment(self.address, now);
         }
     }
 
     /// The authentication succeeded.
-    pub(crate) fn succeeded(mut self, account: &BareJid, now: Instant) {
-        self.is_excused = true;
-        self.addresses.counts().logins.known.add((account.clone(), self.address), now);
+    pub(crate) fn record_success(mut self, account: &BareJid, now: Instant) {
+        self.is_exempt = true;
+        self.addresses.counts().logins.known.increment((account.clone(), self.address), now);
     }
 }
 
@@ -120,34 +123,34 @@ mod tests {
         let now = Instant::now();
         let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
         let juliet = account("juliet");
-        let now_allowed = Attempt::After(Duration::ZERO);
+        let now_allowed = LoginDecision::AllowedAfter(Duration::ZERO);
         let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
-        home.succeeded(&juliet, now);
+        home.record_success(&juliet, now);
         let (_, home) = enter(&addresses, "192.0.2.1").unwrap();
         // One stranger: after some failures, this account is barred from this address. Nothing else is.
         let (_, stranger) = enter(&addresses, "198.51.100.1").unwrap();
         for _ in 0..PAIR_FAILURES_MAX {
-            assert_eq!(stranger.attempt(&juliet, now), now_allowed);
-            stranger.failed(Some(&juliet), now);
+            assert_eq!(stranger.check_attempt(&juliet, now), now_allowed);
+            stranger.record_failure(Some(&juliet), now);
         }
-        assert_eq!(stranger.attempt(&juliet, now), Attempt::Barred);
-        assert_eq!(stranger.attempt(&account("romeo"), now), now_allowed);
-        assert_eq!(home.attempt(&juliet, now), now_allowed);
+        assert_eq!(stranger.check_attempt(&juliet, now), LoginDecision::Blocked);
+        assert_eq!(stranger.check_attempt(&account("romeo"), now), now_allowed);
+        assert_eq!(home.check_attempt(&juliet, now), now_allowed);
         // Many strangers: an unknown address is delayed, a known one is not.
         for n in 0..ACCOUNT_FAILURES_MAX {
             let (_, stranger) = enter(&addresses, &format!("203.0.113.{n}")).unwrap();
-            stranger.failed(Some(&juliet), now);
+            stranger.record_failure(Some(&juliet), now);
         }
         let (_, new) = enter(&addresses, "192.0.2.99").unwrap();
-        assert_eq!(new.attempt(&juliet, now), Attempt::After(ACCOUNT_DELAY));
-        assert_eq!(home.attempt(&juliet, now), now_allowed);
+        assert_eq!(new.check_attempt(&juliet, now), LoginDecision::AllowedAfter(ACCOUNT_DELAY));
+        assert_eq!(home.check_attempt(&juliet, now), now_allowed);
         // One address that tries many accounts.
         for n in 0..FAILURES_MAX {
-            new.failed(Some(&account(&n.to_string())), now);
+            new.record_failure(Some(&account(&n.to_string())), now);
         }
-        assert_eq!(new.attempt(&account("romeo"), now), Attempt::Barred);
-        assert_eq!(new.attempt(&account("romeo"), now + FAILURES_FORGOTTEN), now_allowed);
-        assert_eq!(stranger.attempt(&juliet, now + FAILURES_FORGOTTEN), now_allowed);
+        assert_eq!(new.check_attempt(&account("romeo"), now), LoginDecision::Blocked);
+        assert_eq!(new.check_attempt(&account("romeo"), now + FAILURES_WINDOW), now_allowed);
+        assert_eq!(stranger.check_attempt(&juliet, now + FAILURES_WINDOW), now_allowed);
     }
 
     #[test]
@@ -155,19 +158,19 @@ mod tests {
         let addresses = addresses(100, 100);
         let now = Instant::now();
         let account = |name: &str| BareJid::parse(&format!("{name}@example.org")).unwrap();
-        let now_allowed = Attempt::After(Duration::ZERO);
+        let now_allowed = LoginDecision::AllowedAfter(Duration::ZERO);
         let (_, colleague) = enter(&addresses, "192.0.2.1").unwrap();
-        colleague.succeeded(&account("colleague"), now);
+        colleague.record_success(&account("colleague"), now);
         let (_, office) = enter(&addresses, "192.0.2.1").unwrap();
         for _ in 0..100 {
-            office.failed(Some(&account("old")), now);
+            office.record_failure(Some(&account("old")), now);
         }
-        assert_eq!(office.attempt(&account("new"), now), now_allowed);
+        assert_eq!(office.check_attempt(&account("new"), now), now_allowed);
         // Many old passwords: accounts that are known at this address can still log in.
         for n in 0..FAILURES_MAX {
-            office.failed(Some(&account(&n.to_string())), now);
+            office.record_failure(Some(&account(&n.to_string())), now);
         }
-        assert_eq!(office.attempt(&account("new"), now), Attempt::Barred);
-        assert_eq!(office.attempt(&account("colleague"), now), now_allowed);
+        assert_eq!(office.check_attempt(&account("new"), now), LoginDecision::Blocked);
+        assert_eq!(office.check_attempt(&account("colleague"), now), now_allowed);
     }
 }

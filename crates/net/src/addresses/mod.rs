@@ -3,14 +3,14 @@
 mod logins;
 mod registrations;
 
-pub(crate) use logins::Attempt;
+pub(crate) use logins::LoginDecision;
 
-use crate::limits::{ADDRESSES_MAX, FRUITLESS_WINDOW};
-use crate::places::Places;
-use crate::tally::Tallies;
-use logins::Logins;
+use crate::expiring_counters::ExpiringCounters;
+use crate::limits::{ADDRESSES_MAX, UNAUTHENTICATED_CLOSES_WINDOW};
+use crate::permits::AddressPermits;
+use logins::LoginFailureCounts;
 use parking_lot::{Mutex, MutexGuard};
-use registrations::Registrations;
+use registrations::RegistrationCounts;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -47,68 +47,68 @@ impl Default for AddressLimits {
 
 /// The counts for each address. An IPv6 address counts as its /64, because one customer has all of that.
 #[derive(Debug)]
-pub struct Addresses(Mutex<Counts>);
+pub struct AddressLimiter(Mutex<AddressCounts>);
 
 #[derive(Debug)]
-struct Counts {
+struct AddressCounts {
     limits: AddressLimits,
     streams: usize,
-    unauthenticated: HashMap<IpAddr, Places>,
+    unauthenticated: HashMap<IpAddr, AddressPermits>,
     /// The connections of all addresses that wait for a place.
     waiting: usize,
     /// Connections that have ended without authentication.
-    fruitless: Tallies<IpAddr>,
-    logins: Logins,
-    registrations: Registrations,
+    unauthenticated_closes: ExpiringCounters<IpAddr>,
+    logins: LoginFailureCounts,
+    registrations: RegistrationCounts,
 }
 
 /// A connection. It counts until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Entered(Arc<Addresses>);
+pub(crate) struct ConnectionGuard(Arc<AddressLimiter>);
 
 /// A connection without authentication. It counts until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Unauthenticated {
-    addresses: Arc<Addresses>,
+pub(crate) struct PreAuthGuard {
+    addresses: Arc<AddressLimiter>,
     address: IpAddr,
     /// The account whose password is being tried.
-    trying: Option<Box<BareJid>>,
+    attempted_account: Option<Box<BareJid>>,
     /// True if it has succeeded, or if the server has kept it waiting.
-    is_excused: bool,
-    place: Place,
-    /// If it had to wait for its place: [`Places::served`] when it began to.
+    is_exempt: bool,
+    permit: PermitState,
+    /// If it had to wait for its place: [`AddressPermits::served`] when it began to.
     served_before: Option<u64>,
 }
 
 /// A connection's place among those of its address.
 #[derive(Debug)]
-enum Place {
-    Awaited(oneshot::Receiver<()>),
+enum PermitState {
+    Waiting(oneshot::Receiver<()>),
     Refused,
     /// Given back while the connection waited for a provider.
-    Returned,
+    Released,
     Held,
     /// Held by a connection that is slow to log in.
     Slow,
 }
 
-impl Default for Addresses {
+impl Default for AddressLimiter {
     fn default() -> Self {
         Self::new(AddressLimits::default())
     }
 }
 
-impl Addresses {
+impl AddressLimiter {
     /// No connections yet, and these limits.
     pub fn new(limits: AddressLimits) -> Self {
-        Self(Mutex::new(Counts {
+        Self(Mutex::new(AddressCounts {
             limits,
             streams: 0,
             unauthenticated: HashMap::new(),
             waiting: 0,
-            fruitless: Tallies::new(FRUITLESS_WINDOW, ADDRESSES_MAX),
-            logins: Logins::new(limits),
-            registrations: Registrations::default(),
+            unauthenticated_closes: ExpiringCounters::new(UNAUTHENTICATED_CLOSES_WINDOW, ADDRESSES_MAX),
+            logins: LoginFailureCounts::new(limits),
+            registrations: RegistrationCounts::default(),
         }))
     }
 
@@ -124,25 +124,25 @@ impl Addresses {
         self.counts().streams
     }
 
-    fn counts(&self) -> MutexGuard<'_, Counts> {
+    fn counts(&self) -> MutexGuard<'_, AddressCounts> {
         self.0.lock()
     }
 
     /// Adds a connection. `None` if a limit is reached, of the address or of all together.
-    pub(crate) fn enter(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         address: IpAddr,
         now: Instant,
-    ) -> Option<(Entered, Unauthenticated)> {
+    ) -> Option<(ConnectionGuard, PreAuthGuard)> {
         self.add(address, false, now)
     }
 
-    /// The same for a connection that can [wait for a place](Unauthenticated::poll_place) of its address.
-    pub(crate) fn enter_or_wait(
+    /// The same for a connection that can [wait for a place](PreAuthGuard::poll_permit) of its address.
+    pub(crate) fn admit_or_wait(
         self: &Arc<Self>,
         address: IpAddr,
         now: Instant,
-    ) -> Option<(Entered, Unauthenticated)> {
+    ) -> Option<(ConnectionGuard, PreAuthGuard)> {
         self.add(address, true, now)
     }
 
@@ -151,19 +151,19 @@ impl Addresses {
         address: IpAddr,
         can_wait: bool,
         now: Instant,
-    ) -> Option<(Entered, Unauthenticated)> {
+    ) -> Option<(ConnectionGuard, PreAuthGuard)> {
         let address = network(address);
         let mut counts = self.counts();
         let limits = counts.limits;
-        if counts.streams >= limits.streams_max || counts.is_restless(address, now) {
+        if counts.streams >= limits.streams_max || counts.is_rate_limited(address, now) {
             return None;
         }
         // Half of all streams stay free for those who need not wait.
         let may_wait = can_wait && counts.waiting < limits.streams_max / 2;
         let places = counts.unauthenticated.entry(address).or_default();
-        let (place, served_before) = match places.take(limits.unauthenticated_max) {
-            true => (Place::Held, None),
-            false if may_wait => (Place::Awaited(places.wait()?), Some(places.served)),
+        let (permit, served_before) = match places.try_acquire(limits.unauthenticated_max) {
+            true => (PermitState::Held, None),
+            false if may_wait => (PermitState::Waiting(places.wait()?), Some(places.served)),
             false => return None,
         };
         counts.streams += 1;
@@ -171,96 +171,106 @@ impl Addresses {
         drop(counts);
         let addresses = Arc::clone(self);
         Some((
-            Entered(Arc::clone(self)),
-            Unauthenticated { addresses, address, trying: None, is_excused: false, place, served_before },
+            ConnectionGuard(Arc::clone(self)),
+            PreAuthGuard {
+                addresses,
+                address,
+                attempted_account: None,
+                is_exempt: false,
+                permit,
+                served_before,
+            },
         ))
     }
 }
 
-impl Counts {
-    fn give_back(&mut self, address: IpAddr, was_slow: bool) {
+impl AddressCounts {
+    fn release_permit(&mut self, address: IpAddr, was_slow: bool) {
         let Some(places) = self.unauthenticated.get_mut(&address) else { return };
-        places.give_back(was_slow, self.limits.unauthenticated_max);
+        places.release(was_slow, self.limits.unauthenticated_max);
         if places.is_unused() {
             self.unauthenticated.remove(&address);
         }
     }
 
     /// True if too many connections of this address have ended without authentication.
-    fn is_restless(&self, address: IpAddr, now: Instant) -> bool {
-        self.fruitless.count(&address, now) >= self.limits.fruitless_per_minute_max
+    fn is_rate_limited(&self, address: IpAddr, now: Instant) -> bool {
+        self.unauthenticated_closes.count(&address, now) >= self.limits.fruitless_per_minute_max
     }
 }
 
-impl Unauthenticated {
+impl PreAuthGuard {
     /// Resolves to true when the connection has a place, and to false if it is refused.
-    pub(crate) fn poll_place(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        if let Place::Awaited(given) = &mut self.place {
-            self.place = ready!(Pin::new(given).poll(context)).map_or(Place::Refused, |()| Place::Held);
+    pub(crate) fn poll_permit(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+        if let PermitState::Waiting(given) = &mut self.permit {
+            self.permit =
+                ready!(Pin::new(given).poll(context)).map_or(PermitState::Refused, |()| PermitState::Held);
             self.addresses.counts().waiting -= 1;
         }
-        Poll::Ready(!matches!(self.place, Place::Refused))
+        Poll::Ready(!matches!(self.permit, PermitState::Refused))
     }
 
     /// The connection holds its place for long, by its own fault.
-    pub(crate) fn note_slow(&mut self) {
-        if let Place::Held = self.place {
-            self.place = Place::Slow;
+    pub(crate) fn record_slow(&mut self) {
+        if let PermitState::Held = self.permit {
+            self.permit = PermitState::Slow;
             let mut counts = self.addresses.counts();
-            counts.unauthenticated.get_mut(&self.address).into_iter().for_each(Places::note_slow);
+            counts.unauthenticated.get_mut(&self.address).into_iter().for_each(AddressPermits::record_slow);
         }
     }
 
     /// Passes the connection's place to the next one of its address. The connection continues without one.
-    pub(crate) fn give_place_back(&mut self) {
-        if matches!(self.place, Place::Held | Place::Slow) {
-            let was_slow = matches!(std::mem::replace(&mut self.place, Place::Returned), Place::Slow);
-            self.addresses.counts().give_back(self.address, was_slow);
+    pub(crate) fn release_permit(&mut self) {
+        if matches!(self.permit, PermitState::Held | PermitState::Slow) {
+            let was_slow =
+                matches!(std::mem::replace(&mut self.permit, PermitState::Released), PermitState::Slow);
+            self.addresses.counts().release_permit(self.address, was_slow);
         }
     }
 
     /// The server has kept the connection waiting, so its end does not count against its address.
-    pub(crate) fn excuse(&mut self) {
-        self.is_excused = true;
+    pub(crate) fn exempt(&mut self) {
+        self.is_exempt = true;
     }
 }
 
-impl Drop for Entered {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         let mut counts = self.0.counts();
         counts.streams = counts.streams.saturating_sub(1);
     }
 }
 
-impl Drop for Unauthenticated {
+impl Drop for PreAuthGuard {
     fn drop(&mut self) {
         let mut counts = self.addresses.counts();
         let now = Instant::now();
         // Under the lock, so that no place is passed to this connection after it has looked.
-        let place = match std::mem::replace(&mut self.place, Place::Refused) {
-            Place::Awaited(mut given) => {
+        let permit = match std::mem::replace(&mut self.permit, PermitState::Refused) {
+            PermitState::Waiting(mut given) => {
                 counts.waiting -= 1;
-                given.try_recv().map_or(Place::Refused, |()| Place::Held)
+                given.try_recv().map_or(PermitState::Refused, |()| PermitState::Held)
             }
-            place => place,
+            permit => permit,
         };
         // A client that logs in may connect as often as it likes. Many clients can share an address. One that has
         // waited behind such clients may give up.
         let served = counts.unauthenticated.get(&self.address).map(|places| places.served);
         let has_waited = self.served_before.zip(served).is_some_and(|(before, served)| served > before);
-        if !self.is_excused && !has_waited {
-            counts.fruitless.add(self.address, now);
+        if !self.is_exempt && !has_waited {
+            counts.unauthenticated_closes.increment(self.address, now);
         }
-        let is_restless = counts.is_restless(self.address, now);
+        let is_rate_limited = counts.is_rate_limited(self.address, now);
         let places = counts.unauthenticated.get_mut(&self.address);
-        let Some(places) = places.filter(|_| !matches!(place, Place::Refused | Place::Returned)) else {
+        let Some(places) = places.filter(|_| !matches!(permit, PermitState::Refused | PermitState::Released))
+        else {
             return;
         };
-        places.served += u64::from(self.is_excused);
-        if is_restless {
+        places.served += u64::from(self.is_exempt);
+        if is_rate_limited {
             places.refuse_waiting();
         }
-        counts.give_back(self.address, matches!(place, Place::Slow));
+        counts.release_permit(self.address, matches!(permit, PermitState::Slow));
     }
 }
 
@@ -275,16 +285,19 @@ pub(crate) fn network(address: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
 
-    pub(super) fn addresses(unauthenticated_max: usize, streams_max: usize) -> Arc<Addresses> {
-        Arc::new(Addresses::new(AddressLimits {
+    pub(super) fn addresses(unauthenticated_max: usize, streams_max: usize) -> Arc<AddressLimiter> {
+        Arc::new(AddressLimiter::new(AddressLimits {
             unauthenticated_max,
             streams_max,
             ..AddressLimits::default()
         }))
     }
 
-    pub(super) fn enter(addresses: &Arc<Addresses>, address: &str) -> Option<(Entered, Unauthenticated)> {
-        addresses.enter(address.parse().unwrap(), Instant::now())
+    pub(super) fn enter(
+        limiter: &Arc<AddressLimiter>,
+        address: &str,
+    ) -> Option<(ConnectionGuard, PreAuthGuard)> {
+        limiter.admit(address.parse().unwrap(), Instant::now())
     }
 
     #[test]
@@ -305,16 +318,16 @@ mod tests {
             AddressLimits { unauthenticated_max: 1, fruitless_per_minute_max: 3, ..AddressLimits::default() };
         let juliet = BareJid::parse("juliet@example.org").unwrap();
         for has_logged_in in [true, false] {
-            let addresses = Arc::new(Addresses::new(limits));
-            let come = || addresses.enter_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+            let limiter = Arc::new(AddressLimiter::new(limits));
+            let come = || limiter.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
             let (first, crowd) = (come().unwrap(), [(); 10].map(|()| come().unwrap()));
             match has_logged_in {
-                true => first.1.succeeded(&juliet, Instant::now()),
+                true => first.1.record_success(&juliet, Instant::now()),
                 false => drop(first.1),
             }
             drop(crowd);
             assert_eq!(come().is_some(), has_logged_in);
-            let counts = addresses.counts();
+            let counts = limiter.counts();
             assert_eq!((counts.waiting, counts.unauthenticated.len()), (0, 0));
         }
     }
@@ -322,7 +335,7 @@ mod tests {
     #[test]
     fn waiting_connections_leave_room_for_others() {
         let addresses = addresses(1, 10);
-        let come = || addresses.enter_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
+        let come = || addresses.admit_or_wait("192.0.2.1".parse().unwrap(), Instant::now());
         let crowd: Vec<_> = std::iter::from_fn(come).collect();
         assert_eq!(crowd.len(), 1 + 5);
         assert!(enter(&addresses, "192.0.2.2").is_some());
@@ -331,20 +344,20 @@ mod tests {
     #[test]
     fn repeated_connections_without_login_are_refused() {
         let limits = AddressLimits { fruitless_per_minute_max: 3, ..AddressLimits::default() };
-        let addresses = Arc::new(Addresses::new(limits));
+        let limiter = Arc::new(AddressLimiter::new(limits));
         let juliet = BareJid::parse("juliet@example.org").unwrap();
         for _ in 0..20 {
-            let (_, unauthenticated) = enter(&addresses, "192.0.2.1").unwrap();
-            unauthenticated.succeeded(&juliet, Instant::now());
+            let (_, unauthenticated) = enter(&limiter, "192.0.2.1").unwrap();
+            unauthenticated.record_success(&juliet, Instant::now());
         }
-        let held = enter(&addresses, "192.0.2.1").unwrap();
+        let held = enter(&limiter, "192.0.2.1").unwrap();
         for _ in 0..3 {
-            assert!(enter(&addresses, "192.0.2.1").is_some());
+            assert!(enter(&limiter, "192.0.2.1").is_some());
         }
-        assert!(enter(&addresses, "192.0.2.1").is_none());
-        assert!(enter(&addresses, "192.0.2.2").is_some());
-        let later = Instant::now() + FRUITLESS_WINDOW;
-        assert!(addresses.enter("192.0.2.1".parse().unwrap(), later).is_some());
+        assert!(enter(&limiter, "192.0.2.1").is_none());
+        assert!(enter(&limiter, "192.0.2.2").is_some());
+        let later = Instant::now() + UNAUTHENTICATED_CLOSES_WINDOW;
+        assert!(limiter.admit("192.0.2.1".parse().unwrap(), later).is_some());
         drop(held);
     }
 

@@ -1,46 +1,46 @@
 //! Counts the accounts that an address registers.
 
-use super::Unauthenticated;
+use super::PreAuthGuard;
+use crate::expiring_counters::ExpiringCounters;
 use crate::limits::{ADDRESSES_MAX, REGISTRATIONS_WINDOW, TAKEN_NAMES_MAX};
-use crate::tally::Tallies;
 use std::net::IpAddr;
 use std::time::Instant;
 
 #[derive(Debug)]
-pub(super) struct Registrations {
-    made: Tallies<IpAddr>,
+pub(super) struct RegistrationCounts {
+    created: ExpiringCounters<IpAddr>,
     /// Attempts to register a name that exists.
-    taken: Tallies<IpAddr>,
+    name_conflicts: ExpiringCounters<IpAddr>,
 }
 
-impl Default for Registrations {
+impl Default for RegistrationCounts {
     fn default() -> Self {
         Self {
-            made: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
-            taken: Tallies::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
+            created: ExpiringCounters::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
+            name_conflicts: ExpiringCounters::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
         }
     }
 }
 
-impl Unauthenticated {
+impl PreAuthGuard {
     /// Counts a registration. Returns false if the address has reached its limit.
-    pub(crate) fn register(&self, now: Instant) -> bool {
+    pub(crate) fn try_register(&self, now: Instant) -> bool {
         let mut counts = self.addresses.counts();
-        if counts.registrations.made.count(&self.address, now) >= counts.limits.registrations_per_hour_max
-            || counts.registrations.taken.count(&self.address, now) >= TAKEN_NAMES_MAX
+        if counts.registrations.created.count(&self.address, now) >= counts.limits.registrations_per_hour_max
+            || counts.registrations.name_conflicts.count(&self.address, now) >= TAKEN_NAMES_MAX
         {
             return false;
         }
-        counts.registrations.made.add(self.address, now);
+        counts.registrations.created.increment(self.address, now);
         true
     }
 
     /// The name existed already. So the registration does not count against that limit, but against the one for such
     /// names.
-    pub(crate) fn name_was_taken(&self, now: Instant) {
+    pub(crate) fn record_name_conflict(&self, now: Instant) {
         let mut counts = self.addresses.counts();
-        counts.registrations.made.take_back(&self.address);
-        counts.registrations.taken.add(self.address, now);
+        counts.registrations.created.decrement(&self.address);
+        counts.registrations.name_conflicts.increment(self.address, now);
     }
 }
 
@@ -54,14 +54,14 @@ mod tests {
         let addresses = addresses(10, 10);
         let (_, entered) = enter(&addresses, "192.0.2.1").unwrap();
         let now = Instant::now();
-        assert_eq!([0; 4].map(|_| entered.register(now)), [true, true, true, false]);
+        assert_eq!([0; 4].map(|_| entered.try_register(now)), [true, true, true, false]);
         let later = now + REGISTRATIONS_WINDOW;
-        assert!(entered.register(later));
+        assert!(entered.try_register(later));
         // Names that exist do not use up the limit for registrations, until there are many.
         for _ in 0..TAKEN_NAMES_MAX {
-            assert!(entered.register(later));
-            entered.name_was_taken(later);
+            assert!(entered.try_register(later));
+            entered.record_name_conflict(later);
         }
-        assert!(!entered.register(later));
+        assert!(!entered.try_register(later));
     }
 }

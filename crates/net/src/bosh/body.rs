@@ -9,7 +9,7 @@ const RID_MAX: u64 = (1 << 53) - 1;
 
 /// A client's request.
 #[derive(Debug, Default)]
-pub(super) struct Body {
+pub(super) struct BoshBody {
     pub(super) rid: u64,
     /// None in the first request.
     pub(super) sid: Option<String>,
@@ -31,7 +31,7 @@ pub(super) struct Body {
 
 /// Why a session ends (XEP-0124 17.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Condition {
+pub(super) enum BoshCondition {
     BadRequest,
     InternalServerError,
     ItemNotFound,
@@ -39,7 +39,7 @@ pub(super) enum Condition {
     RemoteStreamError,
 }
 
-impl Condition {
+impl BoshCondition {
     fn name(self) -> &'static str {
         match self {
             Self::BadRequest => "bad-request",
@@ -51,9 +51,9 @@ impl Condition {
     }
 }
 
-impl Body {
+impl BoshBody {
     /// Reads a request. `None` if it is malformed.
-    pub(super) fn read(text: &[u8]) -> Option<Self> {
+    pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let body = Element::parse(without_declaration(std::str::from_utf8(text).ok()?)?, "").ok()?;
         if !body.is("body", ns::HTTP_BIND) {
             return None;
@@ -61,7 +61,7 @@ impl Body {
         let root = body.root();
         let text = |name: &str| root.attribute(name).map(str::to_owned);
         let number = |name: &str| root.attribute(name).and_then(|value| value.parse::<u64>().ok());
-        let payload = |child: stentor_xml::Node<'_>| {
+        let payload = |child: stentor_xml::ElementRef<'_>| {
             let mut payload = String::new();
             match child.namespace() {
                 // XEP-0206 2: many clients leave out the namespace of stanzas.
@@ -88,7 +88,7 @@ impl Body {
 
     /// The `<open/>` for the stream that this request asks for (RFC 7395 3.4). A restart need not repeat the attributes
     /// of the session's first request (XEP-0206 5).
-    pub(super) fn open(&self, first: &Self) -> String {
+    pub(super) fn open_element(&self, first: &Self) -> String {
         let mut open = format!("<open xmlns='{}' version='1.0'", ns::FRAMING);
         for (name, value) in [("to", [&self.to, &first.to]), ("xml:lang", [&self.lang, &first.lang])] {
             if let Some(value) = value.into_iter().flatten().next() {
@@ -117,12 +117,12 @@ pub(super) fn write(attributes: &str, payloads: &str) -> String {
 }
 
 /// The answer that ends a session, or reports an unknown one.
-pub(super) fn terminate(condition: Condition) -> String {
+pub(super) fn terminate(condition: BoshCondition) -> String {
     write(&format!(" type='terminate' condition='{}'", condition.name()), "")
 }
 
 /// The last answer of a session, with the remaining payloads.
-pub(super) fn ended(condition: Option<Condition>, payloads: &str) -> String {
+pub(super) fn final_response(condition: Option<BoshCondition>, payloads: &str) -> String {
     let condition =
         condition.map(|condition| format!(" condition='{}'", condition.name())).unwrap_or_default();
     write(&format!(" type='terminate'{condition}"), payloads)
@@ -132,8 +132,8 @@ pub(super) fn ended(condition: Option<Condition>, payloads: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read(before: &str, attributes: &str, content: &str) -> Option<Body> {
-        Body::read(
+    fn read(before: &str, attributes: &str, content: &str) -> Option<BoshBody> {
+        BoshBody::parse(
             format!("{before}<body xmlns='{}' {attributes}>{content}</body>", ns::HTTP_BIND).as_bytes(),
         )
     }
@@ -160,6 +160,6 @@ mod tests {
     fn restart_without_domain_keeps_the_first() {
         let first = read("", "rid='1' to='example.org' xml:lang='en'", "").expect("a request");
         let restart = read("", "rid='2' xml:lang='de'", "").expect("a request");
-        assert!(restart.open(&first).ends_with(" to='example.org' xml:lang='de'/>"));
+        assert!(restart.open_element(&first).ends_with(" to='example.org' xml:lang='de'/>"));
     }
 }

@@ -13,128 +13,132 @@ mod pipe;
 mod window;
 
 use crate::limits::PIPE_BYTES;
-use crate::session::{Services, Session};
-use crate::transport::Transport;
+use crate::session::{Session, SessionServices};
+use crate::transport::SessionTransport;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use body::{Body, Condition};
+use body::{BoshBody, BoshCondition};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::MemberId;
-use stentor_runtime::{NotRelayed, Runtime};
+use stentor_runtime::{RelayError, Runtime};
 use tokio::sync::{mpsc, oneshot};
-use window::Window;
+use window::BoshRequestWindow;
 
 /// Requests that wait for the task of their session, which are more than a client may have at a time.
-const REQUESTS_WAITING: usize = 8;
+const QUEUED_REQUESTS_MAX: usize = 8;
 
 /// A request, and the channel for its answer.
-type Asked = (Body, oneshot::Sender<String>);
+type PendingBoshRequest = (BoshBody, oneshot::Sender<String>);
 
 /// The sessions of clients that use BOSH.
-pub struct Bosh {
-    services: Arc<Services>,
+pub struct BoshManager {
+    services: Arc<SessionServices>,
     runtime: Arc<Runtime>,
-    sessions: Mutex<HashMap<String, mpsc::Sender<Asked>>>,
+    sessions: Mutex<HashMap<String, mpsc::Sender<PendingBoshRequest>>>,
     sessions_max: usize,
 }
 
-impl Bosh {
+impl BoshManager {
     /// No sessions yet. Beyond `sessions_max`, new ones are refused.
-    pub fn new(services: Arc<Services>, runtime: Arc<Runtime>, sessions_max: usize) -> Self {
+    pub fn new(services: Arc<SessionServices>, runtime: Arc<Runtime>, sessions_max: usize) -> Self {
         Self { services, runtime, sessions: Mutex::default(), sessions_max }
     }
 
     /// Answers a request of the client at this address. Must run in tokio. It can take as long as the client is
     /// willing to wait.
-    pub async fn request(self: &Arc<Self>, address: IpAddr, text: &[u8]) -> String {
-        let Some(body) = Body::read(text) else { return body::terminate(Condition::BadRequest) };
+    pub async fn handle_request(self: &Arc<Self>, address: IpAddr, text: &[u8]) -> String {
+        let Some(body) = BoshBody::parse(text) else { return body::terminate(BoshCondition::BadRequest) };
         let session = match &body.sid {
             Some(sid) => {
                 let session = self.session(sid);
                 if session.is_none() {
-                    return self.elsewhere(sid, text).await;
+                    return self.relay(sid, text).await;
                 }
                 session
             }
-            None => match self.begin(address, &body) {
+            None => match self.create_session(address, &body) {
                 Ok(session) => Some(session),
                 Err(condition) => return body::terminate(condition),
             },
         };
-        Self::ask(session, body).await
+        Self::send_to_session(session, body).await
     }
 
     /// Answers a request that another member has sent on.
-    pub async fn relayed(&self, text: &[u8]) -> String {
-        let body = Body::read(text);
+    pub async fn handle_relayed(&self, text: &[u8]) -> String {
+        let body = BoshBody::parse(text);
         let sid = body.as_ref().and_then(|body| body.sid.as_deref());
         let session = sid.and_then(|sid| self.session(sid));
         match body {
-            Some(body) => Self::ask(session, body).await,
-            None => body::terminate(Condition::BadRequest),
+            Some(body) => Self::send_to_session(session, body).await,
+            None => body::terminate(BoshCondition::BadRequest),
         }
     }
 
     /// Sends a request on to the member where its session began.
-    async fn elsewhere(&self, sid: &str, text: &[u8]) -> String {
+    async fn relay(&self, sid: &str, text: &[u8]) -> String {
         let administration = &self.services.administration;
         let member = sid.split_once('.').and_then(|(member, _)| u64::from_str_radix(member, 16).ok());
         let member = member.map(MemberId).filter(|member| *member != administration.member());
-        let answer = match member {
+        let response = match member {
             Some(member) => administration.relay(member, text).await,
-            None => Err(NotRelayed::Gone),
+            None => Err(RelayError::MemberRemoved),
         };
-        match answer {
-            Ok(answer) => String::from_utf8_lossy(&answer).into_owned(),
-            Err(NotRelayed::Gone) => body::terminate(Condition::ItemNotFound),
+        match response {
+            Ok(response) => String::from_utf8_lossy(&response).into_owned(),
+            Err(RelayError::MemberRemoved) => body::terminate(BoshCondition::ItemNotFound),
             // XEP-0124 17.3: the client sends it again.
-            Err(NotRelayed::Busy) => body::write(" type='error'", ""),
+            Err(RelayError::Busy) => body::write(" type='error'", ""),
         }
     }
 
-    async fn ask(session: Option<mpsc::Sender<Asked>>, body: Body) -> String {
-        let Some(session) = session else { return body::terminate(Condition::ItemNotFound) };
-        let (answer, answered) = oneshot::channel();
-        if let Err(mpsc::error::TrySendError::Full(_)) = session.try_send((body, answer)) {
+    async fn send_to_session(session: Option<mpsc::Sender<PendingBoshRequest>>, body: BoshBody) -> String {
+        let Some(session) = session else { return body::terminate(BoshCondition::ItemNotFound) };
+        let (response, answered) = oneshot::channel();
+        if let Err(mpsc::error::TrySendError::Full(_)) = session.try_send((body, response)) {
             // XEP-0124 17.3: the session is busy, and the client sends it again.
             return body::write(" type='error'", "");
         }
-        answered.await.unwrap_or_else(|_| body::terminate(Condition::ItemNotFound))
+        answered.await.unwrap_or_else(|_| body::terminate(BoshCondition::ItemNotFound))
     }
 
-    fn session(&self, sid: &str) -> Option<mpsc::Sender<Asked>> {
+    fn session(&self, sid: &str) -> Option<mpsc::Sender<PendingBoshRequest>> {
         self.sessions.lock().get(sid).cloned()
     }
 
     /// XEP-0124 7: begins a session, with a stream behind it.
-    fn begin(self: &Arc<Self>, address: IpAddr, body: &Body) -> Result<mpsc::Sender<Asked>, Condition> {
+    fn create_session(
+        self: &Arc<Self>,
+        address: IpAddr,
+        body: &BoshBody,
+    ) -> Result<mpsc::Sender<PendingBoshRequest>, BoshCondition> {
         let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(|_| Condition::InternalServerError)?;
+        getrandom::fill(&mut random).map_err(|_| BoshCondition::InternalServerError)?;
         let member = self.services.administration.member().0;
         let sid = format!("{member:x}.{}", URL_SAFE_NO_PAD.encode(random));
         let entered =
-            self.services.addresses.enter(address, Instant::now()).ok_or(Condition::PolicyViolation)?;
-        let (session, asked) = mpsc::channel(REQUESTS_WAITING);
+            self.services.addresses.admit(address, Instant::now()).ok_or(BoshCondition::PolicyViolation)?;
+        let (session, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let mut sessions = self.sessions.lock();
         if sessions.len() >= self.sessions_max {
-            return Err(Condition::PolicyViolation);
+            return Err(BoshCondition::PolicyViolation);
         }
         sessions.insert(sid.clone(), session.clone());
         drop(sessions);
         let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
         let services = Arc::clone(&self.services);
-        self.runtime.place(move |load| {
-            let transport = Transport::Pipe(theirs);
+        self.runtime.spawn_least_loaded(move |load| {
+            let transport = SessionTransport::Pipe(theirs);
             Session::start_websocket(transport, (Vec::new(), Vec::new()), address, entered, services, load);
         });
-        let window = Window::new(sid.clone(), body);
+        let window = BoshRequestWindow::new(sid.clone(), body);
         let bosh = Arc::clone(self);
         tokio::spawn(async move {
-            pipe::run(window, ours, asked).await;
+            pipe::run(window, ours, requests).await;
             bosh.sessions.lock().remove(&sid);
         });
         Ok(session)

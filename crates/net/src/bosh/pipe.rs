@@ -1,11 +1,11 @@
 //! Moves a client's requests to its session, and the session's output into answers.
 
-use super::Asked;
-use super::body::{Body, Condition};
-use super::window::Window;
-use crate::limits::{OUTPUT_BYTES_HOLD, READ_BYTES};
+use super::PendingBoshRequest;
+use super::body::{BoshBody, BoshCondition};
+use super::window::BoshRequestWindow;
+use crate::limits::{OUTPUT_HIGH_WATER_BYTES, READ_BYTES};
 use std::time::Instant;
-use stentor_stream::rfc_6455::{self, FromServer};
+use stentor_stream::rfc_6455::{self, WebSocketServerFrame};
 use stentor_xmpp::ns;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
@@ -14,9 +14,9 @@ use tokio::time::sleep_until;
 /// Runs until the session is over. If the session does not accept what the client sent, this function still reads its
 /// output: a session with much output reads no input until the output is taken.
 pub(super) async fn run(
-    mut window: Window<oneshot::Sender<String>>,
+    mut window: BoshRequestWindow<oneshot::Sender<String>>,
     pipe: DuplexStream,
-    mut asked: mpsc::Receiver<Asked>,
+    mut requests: mpsc::Receiver<PendingBoshRequest>,
 ) {
     let start = Instant::now();
     let (mut from_session, mut to_session) = tokio::io::split(pipe);
@@ -26,18 +26,18 @@ pub(super) async fn run(
         let deadline = (start + window.deadline()).into();
         // If the client does not fetch its output, the session's output is not read either. So the session notices a
         // slow client.
-        let has_room = window.waiting() < OUTPUT_BYTES_HOLD && !window.has_ended();
+        let has_room = window.waiting() < OUTPUT_HIGH_WATER_BYTES && !window.has_ended();
         // If too much of the client's data waits for the session, further requests wait too. The exception is a full
         // output buffer: only a new request can empty it, and then the session reads again.
-        let is_heard = said.len() < OUTPUT_BYTES_HOLD || !has_room;
+        let accepts_requests = said.len() < OUTPUT_HIGH_WATER_BYTES || !has_room;
         tokio::select! {
-            request = asked.recv(), if is_heard => {
-                let Some((body, answer)) = request else { return };
-                let step = window.request(body, answer, start.elapsed());
-                give(step.answers);
+            request = requests.recv(), if accepts_requests => {
+                let Some((body, response)) = request else { return };
+                let step = window.on_request(body, response, start.elapsed());
+                send_responses(step.responses);
                 for body in step.bodies {
-                    carry_out(&body, first.as_ref(), &mut said);
-                    first.get_or_insert(Body { payloads: Vec::new(), ..body });
+                    write_to_session(&body, first.as_ref(), &mut said);
+                    first.get_or_insert(BoshBody { payloads: Vec::new(), ..body });
                 }
             }
             bytes = to_session.write(&said), if !said.is_empty() => match bytes {
@@ -50,53 +50,57 @@ pub(super) async fn run(
             bytes = from_session.read(&mut buffer), if has_room => match bytes {
                 Ok(bytes) if bytes > 0 => {
                     read.extend_from_slice(buffer.get(..bytes).unwrap_or_default());
-                    hear(&mut read, &mut window, &mut said);
+                    read_from_session(&mut read, &mut window, &mut said);
                 }
-                _ => window.end(Some(Condition::RemoteStreamError)),
+                _ => window.end(Some(BoshCondition::RemoteStreamError)),
             },
             () = sleep_until(deadline) => {}
         }
-        give(window.due(start.elapsed()));
+        send_responses(window.take_due_responses(start.elapsed()));
     }
 }
 
-fn give(answers: Vec<(oneshot::Sender<String>, String)>) {
-    for (answer, text) in answers {
+fn send_responses(responses: Vec<(oneshot::Sender<String>, String)>) {
+    for (response, text) in responses {
         // A client that has disconnected asks again.
-        let _ = answer.send(text);
+        let _ = response.send(text);
     }
 }
 
 /// Writes a request's payloads to the session. `first` is the session's first request, unless this is it.
-fn carry_out(body: &Body, first: Option<&Body>, said: &mut Vec<u8>) {
+fn write_to_session(body: &BoshBody, first: Option<&BoshBody>, to_session: &mut Vec<u8>) {
     if first.is_none() || body.is_restart {
         // XEP-0206 5: "if the client includes an XML stanza in the body, the connection manager SHOULD ignore it".
-        rfc_6455::write_masked(body.open(first.unwrap_or(body)).as_bytes(), said);
+        rfc_6455::write_masked(body.open_element(first.unwrap_or(body)).as_bytes(), to_session);
     } else {
-        body.payloads.iter().for_each(|payload| rfc_6455::write_masked(payload.as_bytes(), said));
+        body.payloads.iter().for_each(|payload| rfc_6455::write_masked(payload.as_bytes(), to_session));
     }
     if body.is_terminate {
-        rfc_6455::write_masked(format!("<close xmlns='{}'/>", ns::FRAMING).as_bytes(), said);
+        rfc_6455::write_masked(format!("<close xmlns='{}'/>", ns::FRAMING).as_bytes(), to_session);
     }
 }
 
 /// Reads the session's output.
-fn hear(read: &mut Vec<u8>, window: &mut Window<oneshot::Sender<String>>, said: &mut Vec<u8>) {
+fn read_from_session(
+    read: &mut Vec<u8>,
+    window: &mut BoshRequestWindow<oneshot::Sender<String>>,
+    to_session: &mut Vec<u8>,
+) {
     while let Some((message, length)) = rfc_6455::read_from_server(read) {
         match message {
-            FromServer::Text(text) => {
+            WebSocketServerFrame::Text(text) => {
                 let text = std::str::from_utf8(text).unwrap_or_default();
                 if text.starts_with("<stream:error") {
-                    window.say(text);
-                    window.end(Some(Condition::RemoteStreamError));
+                    window.push_element(text);
+                    window.end(Some(BoshCondition::RemoteStreamError));
                 } else if text.starts_with("<close ") {
                     window.end(None);
                 } else if !text.starts_with("<open ") {
-                    window.say(text);
+                    window.push_element(text);
                 }
             }
-            FromServer::Ping => rfc_6455::write_pong(said),
-            FromServer::Other => {}
+            WebSocketServerFrame::Ping => rfc_6455::write_pong(to_session),
+            WebSocketServerFrame::Other => {}
         }
         read.drain(..length);
     }

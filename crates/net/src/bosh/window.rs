@@ -1,12 +1,12 @@
 //! The requests of a session: their order, those without an answer, and the last answers, which the client may
 //! request again.
 
-use super::body::{self, Body, Condition};
+use super::body::{self, BoshBody, BoshCondition};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// Seconds that a client may be silent (XEP-0124 10). Reloading a web page takes some seconds.
-const INACTIVITY: u64 = 60;
+const INACTIVITY_SECONDS: u64 = 60;
 /// The longest pause that a client may request.
 const PAUSE_MAX: u64 = 120;
 /// Seconds after which each request is answered, unless the client wants it sooner. Proxies close a request after a
@@ -15,108 +15,108 @@ const WAIT_MAX: u64 = 50;
 
 /// The requests of a session. `A` identifies the receiver of an answer.
 #[derive(Debug)]
-pub(super) struct Window<A> {
+pub(super) struct BoshRequestWindow<A> {
     sid: String,
     to: Option<String>,
     wait: Duration,
     hold: usize,
     /// The number of the next request.
-    next: u64,
+    next_rid: u64,
     /// Requests that arrived before their turn.
-    early: BTreeMap<u64, (Body, A)>,
+    early: BTreeMap<u64, (BoshBody, A)>,
     /// Requests without an answer, the oldest first, with the time of their arrival.
     held: VecDeque<(u64, A, Duration)>,
     /// XEP-0124 14.3: the last answers.
-    answered: VecDeque<(u64, String)>,
+    sent_responses: VecDeque<(u64, String)>,
     /// Payloads for the client.
     waiting: String,
     /// True if no answer was given yet. The first answer has additional attributes.
     is_new: bool,
     inactivity: Duration,
     /// The time of the last answer.
-    spoke: Duration,
-    ended: Option<Option<Condition>>,
+    last_response_at: Duration,
+    ended: Option<Option<BoshCondition>>,
 }
 
 /// The results of a request.
 #[derive(Debug)]
-pub(super) struct Step<A> {
+pub(super) struct BoshActions<A> {
     /// Requests to carry out, in order.
-    pub(super) bodies: Vec<Body>,
+    pub(super) bodies: Vec<BoshBody>,
     /// Answers to give.
-    pub(super) answers: Vec<(A, String)>,
+    pub(super) responses: Vec<(A, String)>,
 }
 
-impl<A> Window<A> {
+impl<A> BoshRequestWindow<A> {
     /// A session that begins with this request.
-    pub(super) fn new(sid: String, first: &Body) -> Self {
+    pub(super) fn new(sid: String, first: &BoshBody) -> Self {
         let hold = first.hold.unwrap_or(1).min(1);
         Self {
             sid,
             to: first.to.clone(),
             wait: Duration::from_secs(first.wait.unwrap_or(WAIT_MAX).min(WAIT_MAX)),
             hold,
-            next: first.rid,
+            next_rid: first.rid,
             early: BTreeMap::new(),
             held: VecDeque::new(),
-            answered: VecDeque::new(),
+            sent_responses: VecDeque::new(),
             waiting: String::new(),
             is_new: true,
-            inactivity: Duration::from_secs(INACTIVITY),
-            spoke: Duration::ZERO,
+            inactivity: Duration::from_secs(INACTIVITY_SECONDS),
+            last_response_at: Duration::ZERO,
             ended: None,
         }
     }
 
     /// How many requests a client may have at a time (XEP-0124 11). One more is allowed, to pause or end the session.
-    fn requests(&self) -> u64 {
+    fn requests_max(&self) -> u64 {
         self.hold as u64 + 1
     }
 
     /// Handles a request.
-    pub(super) fn request(&mut self, body: Body, answer: A, now: Duration) -> Step<A> {
-        let mut step = Step { bodies: Vec::new(), answers: Vec::new() };
+    pub(super) fn on_request(&mut self, body: BoshBody, response: A, now: Duration) -> BoshActions<A> {
+        let mut bosh_actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
         let rid = body.rid;
-        if rid < self.next {
-            self.again(rid, answer, &mut step);
-        } else if rid > self.next + self.requests() {
+        if rid < self.next_rid {
+            self.on_duplicate(rid, response, &mut bosh_actions);
+        } else if rid > self.next_rid + self.requests_max() {
             // XEP-0124 14.2
-            self.ended = Some(Some(Condition::ItemNotFound));
-            self.held.push_back((rid, answer, now));
+            self.ended = Some(Some(BoshCondition::ItemNotFound));
+            self.held.push_back((rid, response, now));
         } else {
             // XEP-0124 14.3: a repeated request replaces the open one.
-            let older = self.early.insert(rid, (body, answer));
-            step.answers.extend(older.map(|(_, older)| (older, body::write(" type='error'", ""))));
-            while let Some((body, answer)) = self.early.remove(&self.next) {
-                self.held.push_back((self.next, answer, now));
-                self.next += 1;
+            let older = self.early.insert(rid, (body, response));
+            bosh_actions.responses.extend(older.map(|(_, older)| (older, body::write(" type='error'", ""))));
+            while let Some((body, response)) = self.early.remove(&self.next_rid) {
+                self.held.push_back((self.next_rid, response, now));
+                self.next_rid += 1;
                 let pause = body.pause.map(|pause| pause.min(PAUSE_MAX));
-                self.inactivity = Duration::from_secs(pause.unwrap_or(INACTIVITY));
+                self.inactivity = Duration::from_secs(pause.unwrap_or(INACTIVITY_SECONDS));
                 if pause.is_some() {
                     // XEP-0124 10: all requests are answered at once, without payloads.
-                    while self.answer(String::new(), now, &mut step) {}
+                    while self.respond(String::new(), now, &mut bosh_actions) {}
                 }
-                step.bodies.push(body);
+                bosh_actions.bodies.push(body);
             }
         }
-        self.answer_due(now, &mut step);
-        step
+        self.respond_due(now, &mut bosh_actions);
+        bosh_actions
     }
 
     /// XEP-0124 14.3: handles a repeated request.
-    fn again(&mut self, rid: u64, answer: A, step: &mut Step<A>) {
-        if let Some((_, given)) = self.answered.iter().find(|(other, _)| *other == rid) {
-            step.answers.push((answer, given.clone()));
+    fn on_duplicate(&mut self, rid: u64, response: A, bosh_actions: &mut BoshActions<A>) {
+        if let Some((_, given)) = self.sent_responses.iter().find(|(other, _)| *other == rid) {
+            bosh_actions.responses.push((response, given.clone()));
         } else if let Some((_, held, _)) = self.held.iter_mut().find(|(other, ..)| *other == rid) {
-            let older = std::mem::replace(held, answer);
-            step.answers.push((older, body::write(" type='error'", "")));
+            let older = std::mem::replace(held, response);
+            bosh_actions.responses.push((older, body::write(" type='error'", "")));
         } else {
-            step.answers.push((answer, body::terminate(Condition::ItemNotFound)));
+            bosh_actions.responses.push((response, body::terminate(BoshCondition::ItemNotFound)));
         }
     }
 
     /// Adds an element for the client.
-    pub(super) fn say(&mut self, element: &str) {
+    pub(super) fn push_element(&mut self, element: &str) {
         self.waiting.push_str(element);
     }
 
@@ -126,7 +126,7 @@ impl<A> Window<A> {
     }
 
     /// The session has no more output.
-    pub(super) fn end(&mut self, condition: Option<Condition>) {
+    pub(super) fn end(&mut self, condition: Option<BoshCondition>) {
         self.ended.get_or_insert(condition);
     }
 
@@ -137,7 +137,7 @@ impl<A> Window<A> {
 
     /// True if the session has ended, and its client knows that or will not ask again.
     pub(super) fn is_over(&self, now: Duration) -> bool {
-        let is_silent = self.held.is_empty() && now.saturating_sub(self.spoke) >= self.inactivity;
+        let is_silent = self.held.is_empty() && now.saturating_sub(self.last_response_at) >= self.inactivity;
         is_silent || (self.ended.is_some() && self.held.is_empty() && self.waiting.is_empty())
     }
 
@@ -145,30 +145,32 @@ impl<A> Window<A> {
     pub(super) fn deadline(&self) -> Duration {
         match self.held.front() {
             Some((_, _, since)) => *since + self.wait,
-            None => self.spoke + self.inactivity,
+            None => self.last_response_at + self.inactivity,
         }
     }
 
     /// The answers that are due.
-    pub(super) fn due(&mut self, now: Duration) -> Vec<(A, String)> {
-        let mut step = Step { bodies: Vec::new(), answers: Vec::new() };
-        self.answer_due(now, &mut step);
-        step.answers
+    pub(super) fn take_due_responses(&mut self, now: Duration) -> Vec<(A, String)> {
+        let mut bosh_actions = BoshActions { bodies: Vec::new(), responses: Vec::new() };
+        self.respond_due(now, &mut bosh_actions);
+        bosh_actions.responses
     }
 
-    fn answer_due(&mut self, now: Duration, step: &mut Step<A>) {
+    fn respond_due(&mut self, now: Duration, bosh_actions: &mut BoshActions<A>) {
         if let Some(condition) = self.ended {
             // Without an open request, the rest waits for the next one.
-            let Some((_, answer, _)) = self.held.pop_front() else { return };
+            let Some((_, response, _)) = self.held.pop_front() else { return };
             let payloads = std::mem::take(&mut self.waiting);
-            step.answers.push((answer, body::ended(condition, &payloads)));
+            bosh_actions.responses.push((response, body::final_response(condition, &payloads)));
             // XEP-0124 13: all other requests get an empty answer.
-            step.answers.extend(self.held.drain(..).map(|(_, answer, _)| (answer, body::write("", ""))));
+            bosh_actions
+                .responses
+                .extend(self.held.drain(..).map(|(_, response, _)| (response, body::write("", ""))));
             return;
         }
         if !self.waiting.is_empty() && !self.held.is_empty() {
             let payloads = std::mem::take(&mut self.waiting);
-            self.answer(payloads, now, step);
+            self.respond(payloads, now, bosh_actions);
         }
         let wait = self.wait;
         let is_late = move |(_, _, since): &(u64, A, Duration)| now >= *since + wait;
@@ -177,28 +179,29 @@ impl<A> Window<A> {
             if self.is_new && !self.held.front().is_some_and(is_late) {
                 break;
             }
-            if !self.answer(String::new(), now, step) {
+            if !self.respond(String::new(), now, bosh_actions) {
                 break;
             }
         }
     }
 
     /// Answers the oldest request. Returns false if there is none.
-    fn answer(&mut self, payloads: String, now: Duration, step: &mut Step<A>) -> bool {
-        let Some((rid, answer, _)) = self.held.pop_front() else { return false };
-        let attributes = if std::mem::take(&mut self.is_new) { self.creation() } else { String::new() };
+    fn respond(&mut self, payloads: String, now: Duration, bosh_actions: &mut BoshActions<A>) -> bool {
+        let Some((rid, response, _)) = self.held.pop_front() else { return false };
+        let attributes =
+            if std::mem::take(&mut self.is_new) { self.creation_attributes() } else { String::new() };
         let text = body::write(&attributes, &payloads);
-        self.answered.push_back((rid, text.clone()));
-        if self.answered.len() as u64 > self.requests() {
-            self.answered.pop_front();
+        self.sent_responses.push_back((rid, text.clone()));
+        if self.sent_responses.len() as u64 > self.requests_max() {
+            self.sent_responses.pop_front();
         }
-        self.spoke = now;
-        step.answers.push((answer, text));
+        self.last_response_at = now;
+        bosh_actions.responses.push((response, text));
         true
     }
 
     /// The attributes of the first answer (XEP-0124 7.2, XEP-0206 4).
-    fn creation(&self) -> String {
+    fn creation_attributes(&self) -> String {
         let mut from = String::new();
         if let Some(to) = &self.to {
             from.push_str(" from='");
@@ -206,11 +209,11 @@ impl<A> Window<A> {
             from.push('\'');
         }
         format!(
-            " sid='{}' wait='{}' requests='{}' hold='{}' inactivity='{INACTIVITY}' maxpause='{PAUSE_MAX}' ver='1.11'{from} \
+            " sid='{}' wait='{}' requests='{}' hold='{}' inactivity='{INACTIVITY_SECONDS}' maxpause='{PAUSE_MAX}' ver='1.11'{from} \
              xmlns:xmpp='{}' xmpp:version='1.0' xmpp:restartlogic='true'",
             self.sid,
             self.wait.as_secs(),
-            self.requests(),
+            self.requests_max(),
             self.hold,
             stentor_xmpp::ns::XBOSH,
         )
@@ -221,21 +224,21 @@ impl<A> Window<A> {
 mod tests {
     use super::*;
 
-    fn window() -> Window<u32> {
-        let first = Body {
+    fn window() -> BoshRequestWindow<u32> {
+        let first = BoshBody {
             rid: 10,
             to: Some("example.org".into()),
             wait: Some(30),
             hold: Some(1),
-            ..Body::default()
+            ..BoshBody::default()
         };
-        let mut window = Window::new("secret".into(), &first);
-        assert!(window.request(first, 0, at(0)).answers.is_empty(), "the features are awaited");
-        window.say("<features/>");
-        let answers = window.due(at(0));
+        let mut window = BoshRequestWindow::new("secret".into(), &first);
+        assert!(window.on_request(first, 0, at(0)).responses.is_empty(), "the features are awaited");
+        window.push_element("<features/>");
+        let responses = window.take_due_responses(at(0));
         assert!(
-            matches!(&*answers, [(0, text)] if text.contains("sid='secret'") && text.contains("<features/>")),
-            "{answers:?}"
+            matches!(&*responses, [(0, text)] if text.contains("sid='secret'") && text.contains("<features/>")),
+            "{responses:?}"
         );
         window
     }
@@ -245,24 +248,24 @@ mod tests {
     }
 
     /// Sends a request with this number. Returns the numbers of the requests that were answered.
-    fn ask(window: &mut Window<u32>, rid: u32, now: u64) -> Vec<u32> {
-        let step = window.request(Body { rid: rid.into(), ..Body::default() }, rid, at(now));
-        step.answers.into_iter().map(|(to, _)| to).collect()
+    fn send_request(window: &mut BoshRequestWindow<u32>, rid: u32, now: u64) -> Vec<u32> {
+        let step = window.on_request(BoshBody { rid: rid.into(), ..BoshBody::default() }, rid, at(now));
+        step.responses.into_iter().map(|(to, _)| to).collect()
     }
 
     #[test]
     fn request_waits_for_output() {
         let mut window = window();
-        assert!(ask(&mut window, 11, 1).is_empty());
+        assert!(send_request(&mut window, 11, 1).is_empty());
         assert_eq!(window.deadline(), at(31));
-        assert_eq!(ask(&mut window, 12, 2), [11], "one is held at a time");
-        window.say("<a/>");
+        assert_eq!(send_request(&mut window, 12, 2), [11], "one is held at a time");
+        window.push_element("<a/>");
         assert_eq!(
-            window.due(at(3)),
+            window.take_due_responses(at(3)),
             [(12, "<body xmlns='http://jabber.org/protocol/httpbind'><a/></body>".into())]
         );
-        assert!(ask(&mut window, 13, 4).is_empty());
-        assert_eq!(window.due(at(34)).len(), 1, "it has waited long enough");
+        assert!(send_request(&mut window, 13, 4).is_empty());
+        assert_eq!(window.take_due_responses(at(34)).len(), 1, "it has waited long enough");
         assert!(!window.is_over(at(93)));
         assert!(window.is_over(at(94)));
     }
@@ -270,45 +273,45 @@ mod tests {
     #[test]
     fn requests_are_handled_in_order() {
         let mut window = window();
-        let body = |rid: u64| Body { rid, ..Body::default() };
-        assert!(window.request(body(12), 12, at(1)).bodies.is_empty());
-        let again = window.request(body(12), 99, at(1));
-        assert!(matches!(&*again.answers, [(12, text)] if text.contains("type='error'")), "{again:?}");
-        let step = window.request(body(11), 11, at(1));
+        let body = |rid: u64| BoshBody { rid, ..BoshBody::default() };
+        assert!(window.on_request(body(12), 12, at(1)).bodies.is_empty());
+        let again = window.on_request(body(12), 99, at(1));
+        assert!(matches!(&*again.responses, [(12, text)] if text.contains("type='error'")), "{again:?}");
+        let step = window.on_request(body(11), 11, at(1));
         assert_eq!(step.bodies.iter().map(|body| body.rid).collect::<Vec<_>>(), [11, 12]);
     }
 
     #[test]
     fn lost_answer_is_sent_again() {
         let mut window = window();
-        ask(&mut window, 11, 1);
-        window.say("<a/>");
-        let given = window.due(at(1));
-        let again = window.request(Body { rid: 11, ..Body::default() }, 99, at(2));
+        send_request(&mut window, 11, 1);
+        window.push_element("<a/>");
+        let given = window.take_due_responses(at(1));
+        let again = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 99, at(2));
         assert!(again.bodies.is_empty(), "it is not carried out again");
-        assert_eq!(again.answers, [(99, given[0].1.clone())]);
+        assert_eq!(again.responses, [(99, given[0].1.clone())]);
         // The repeated request replaces the open one, which gets an answer.
-        assert!(ask(&mut window, 12, 3).is_empty());
-        assert_eq!(ask(&mut window, 12, 4), [12]);
+        assert!(send_request(&mut window, 12, 3).is_empty());
+        assert_eq!(send_request(&mut window, 12, 4), [12]);
     }
 
     #[test]
     fn request_beyond_the_window_ends_the_session() {
         let mut window = window();
-        let step = window.request(Body { rid: 14, ..Body::default() }, 14, at(1));
-        assert!(step.answers[0].1.contains("condition='item-not-found'"));
+        let step = window.on_request(BoshBody { rid: 14, ..BoshBody::default() }, 14, at(1));
+        assert!(step.responses[0].1.contains("condition='item-not-found'"));
         assert!(window.is_over(at(1)));
     }
 
     #[test]
     fn last_words_wait_for_a_request() {
         let mut window = window();
-        window.say("<stream:error/>");
-        window.end(Some(Condition::RemoteStreamError));
-        assert!(window.due(at(1)).is_empty() && !window.is_over(at(1)));
-        let step = window.request(Body { rid: 11, ..Body::default() }, 11, at(2));
+        window.push_element("<stream:error/>");
+        window.end(Some(BoshCondition::RemoteStreamError));
+        assert!(window.take_due_responses(at(1)).is_empty() && !window.is_over(at(1)));
+        let step = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 11, at(2));
         assert!(
-            matches!(&*step.answers, [(11, text)] if text.contains("<stream:error/></body>")),
+            matches!(&*step.responses, [(11, text)] if text.contains("<stream:error/></body>")),
             "{step:?}"
         );
         assert!(window.is_over(at(2)));
@@ -317,9 +320,10 @@ mod tests {
     #[test]
     fn pause_answers_all_open_requests() {
         let mut window = window();
-        assert!(ask(&mut window, 11, 1).is_empty());
-        let step = window.request(Body { rid: 12, pause: Some(500), ..Body::default() }, 12, at(2));
-        assert_eq!(step.answers.len(), 2);
+        assert!(send_request(&mut window, 11, 1).is_empty());
+        let step =
+            window.on_request(BoshBody { rid: 12, pause: Some(500), ..BoshBody::default() }, 12, at(2));
+        assert_eq!(step.responses.len(), 2);
         assert!(!window.is_over(at(121)));
         assert!(window.is_over(at(122)));
     }

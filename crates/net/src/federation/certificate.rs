@@ -6,7 +6,7 @@
 use rustls::RootCertStore;
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use std::sync::Arc;
-use stentor_stream::server::Judge;
+use stentor_stream::server::DomainVerifier;
 use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 use x509_parser::der_parser::asn1_rs::{Any, Class, Oid, Tag, oid};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
@@ -14,10 +14,10 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Returns a function that checks domains against the peer's certificates. The peer's own certificate is the first.
 /// The chain is verified once.
-pub(super) fn judge(chain: Option<&[CertificateDer<'_>]>, authorities: &RootCertStore) -> Judge {
+pub(super) fn domain_verifier(chain: Option<&[CertificateDer<'_>]>, roots: &RootCertStore) -> DomainVerifier {
     let proof = match chain.and_then(<[_]>::split_first) {
         None => Err("the server showed no certificate".to_owned()),
-        Some((leaf, others)) => follow(leaf, others, authorities, UnixTime::now())
+        Some((leaf, others)) => verify_chain(leaf, others, roots, UnixTime::now())
             .map(|is_constrained| (leaf.clone().into_owned(), is_constrained)),
     };
     Arc::new(move |domain| {
@@ -30,16 +30,16 @@ pub(super) fn judge(chain: Option<&[CertificateDer<'_>]>, authorities: &RootCert
 }
 
 /// Verifies the chain up to a trusted authority. Returns whether an issuer in it is restricted to some names.
-pub(super) fn follow(
+pub(super) fn verify_chain(
     leaf: &CertificateDer<'_>,
     others: &[CertificateDer<'_>],
-    authorities: &RootCertStore,
+    roots: &RootCertStore,
     now: UnixTime,
 ) -> Result<bool, String> {
-    let certificate = EndEntityCert::try_from(leaf).map_err(words)?;
+    let certificate = EndEntityCert::try_from(leaf).map_err(describe_error)?;
     let (algorithms, usage) = (webpki::ALL_VERIFICATION_ALGS, KeyUsage::server_auth());
-    let path = certificate.verify_for_usage(algorithms, &authorities.roots, others, now, usage, None, None);
-    path.map(|path| is_constrained(&path)).map_err(words)
+    let path = certificate.verify_for_usage(algorithms, &roots.roots, others, now, usage, None, None);
+    path.map(|path| is_constrained(&path)).map_err(describe_error)
 }
 
 /// True if an issuer has name constraints. webpki checks them only for DNS names, so other kinds of names must not be
@@ -56,7 +56,7 @@ fn is_constrained(path: &VerifiedPath<'_>) -> bool {
 }
 
 /// The reason in plain English.
-fn words(error: Error) -> String {
+fn describe_error(error: Error) -> String {
     match error {
         Error::CertExpired { .. } => "the certificate has expired".to_owned(),
         Error::CertNotValidYet { .. } => "the certificate is not valid yet".to_owned(),
@@ -75,10 +75,10 @@ fn covers(leaf: &CertificateDer<'_>, is_constrained: bool, domain: &str) -> bool
     if by_name.is_some_and(|(leaf, name)| leaf.verify_is_valid_for_subject_name(&name).is_ok()) {
         return true;
     }
-    !is_constrained && covers_otherwise(leaf, domain, &ascii).unwrap_or(false)
+    !is_constrained && covers_by_other_name(leaf, domain, &ascii).unwrap_or(false)
 }
 
-fn covers_otherwise(leaf: &CertificateDer<'_>, domain: &str, ascii: &str) -> Option<bool> {
+fn covers_by_other_name(leaf: &CertificateDer<'_>, domain: &str, ascii: &str) -> Option<bool> {
     const SRV_NAME: Oid<'static> = oid!(1.3.6.1.5.5.7.8.7);
     const XMPP_ADDRESS: Oid<'static> = oid!(1.3.6.1.5.5.7.8.5);
     let (_, certificate) = X509Certificate::from_der(leaf).ok()?;

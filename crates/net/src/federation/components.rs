@@ -1,42 +1,42 @@
 //! Components (XEP-0114). A component can connect to any member of a cluster. The entities of its domains then send
 //! on this connection, like a user on the session of a client.
 
-use super::arriving::Arriving;
-use super::departure::ShownContacts;
-use super::failure::Failure;
+use super::component_presence::ComponentPresenceTracker;
+use super::failure::S2sError;
+use super::inbound_stanzas::InboundStanzas;
 use super::incoming::entropy;
-use super::limits::{COMPONENT_MESSAGES_MAX, NEGOTIATION_TIME};
-use super::mailbox::Bound;
-use super::wire::Wire;
-use crate::addresses::{Addresses, Entered, Unauthenticated};
-use crate::listener::{Listener, Security};
-use crate::session::Services;
+use super::limits::{COMPONENT_MESSAGES_MAX, NEGOTIATION_TIMEOUT};
+use super::mailbox::DomainBinding;
+use super::socket::PeerSocket;
+use crate::addresses::{AddressLimiter, ConnectionGuard, PreAuthGuard};
+use crate::listener::{PortListener, TlsMode};
+use crate::session::SessionServices;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::{Key, ToSession};
-use stentor_runtime::{Administration, Runtime, SessionMessage};
-use stentor_stream::server::{ComponentAction, ComponentStream, KnownComponents, Step};
-use stentor_xmpp::{BareJid, Condition, Stanza, StreamCondition, StreamError};
+use stentor_engine::{EntityKey, ToSession};
+use stentor_runtime::{Runtime, RuntimeHandle, SessionMessage};
+use stentor_stream::server::{ComponentAction, ComponentCredentialsMap, ComponentStream, PeerStreamProgress};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StreamCondition, StreamError};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::timeout;
 
 /// The settings for components.
-pub struct Components {
+pub struct ComponentAcceptor {
     /// The secret and the further domains of each component.
-    pub known: KnownComponents,
+    pub known: ComponentCredentialsMap,
     /// The counts by address.
-    pub addresses: Arc<Addresses>,
+    pub addresses: Arc<AddressLimiter>,
     /// For the certificates, on ports with TLS.
-    pub services: Arc<Services>,
+    pub services: Arc<SessionServices>,
     /// Passes their stanzas on.
-    pub administration: Administration,
+    pub administration: RuntimeHandle,
 }
 
-impl Components {
+impl ComponentAcceptor {
     /// Accepts components until the future is dropped.
-    pub async fn accept(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
+    pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let (components, security) = (Arc::clone(self), listener.security());
         let serve = move |socket: TcpStream, address, entered, load| {
             let components = Arc::clone(&components);
@@ -46,7 +46,7 @@ impl Components {
             });
         };
         listener
-            .serve(runtime, |address, now| self.addresses.enter(address, now), "a component", serve)
+            .serve(runtime, |address, now| self.addresses.admit(address, now), "a component", serve)
             .await;
     }
 
@@ -54,14 +54,17 @@ impl Components {
         &self,
         socket: TcpStream,
         address: IpAddr,
-        security: Security,
-        (entered, unauthenticated): (Entered, Unauthenticated),
+        tls_mode: TlsMode,
+        (guard, auth_guard): (ConnectionGuard, PreAuthGuard),
     ) {
-        let mut wire = Wire::Clear(socket);
-        if security == Security::Direct {
+        let mut peer_socket = PeerSocket::Clear(socket);
+        if tls_mode == TlsMode::Direct {
             let config = self.services.certificates.direct().config();
-            match timeout(NEGOTIATION_TIME, wire.accept(config)).await.unwrap_or(Err(Failure::Silent)) {
-                Ok(accepted) => wire = accepted,
+            match timeout(NEGOTIATION_TIMEOUT, peer_socket.accept(config))
+                .await
+                .unwrap_or(Err(S2sError::Silent))
+            {
+                Ok(accepted) => peer_socket = accepted,
                 Err(error) => {
                     return tracing::info!(%address, %error, "the TLS handshake of a component failed");
                 }
@@ -69,10 +72,11 @@ impl Components {
         }
         let mut stream = ComponentStream::new(Arc::clone(&self.known), entropy());
         let mut output = Vec::new();
-        let greeted = timeout(NEGOTIATION_TIME, greet(&mut wire, &mut stream, &mut output)).await;
+        let greeted =
+            timeout(NEGOTIATION_TIMEOUT, run_handshake(&mut peer_socket, &mut stream, &mut output)).await;
         if let Ok(Some((domains, input))) = greeted {
             if let Some(domain) = domains.first() {
-                unauthenticated.succeeded(domain, Instant::now());
+                auth_guard.record_success(domain, Instant::now());
                 tracing::info!(component = %domain, %address, "a component connected");
             }
             let (sender, messages) = channel(COMPONENT_MESSAGES_MAX * domains.len().max(1));
@@ -80,112 +84,122 @@ impl Components {
             let mut random = [0; 8];
             entropy()(&mut random);
             let connection: Box<str> = format!("{:016x}", u64::from_be_bytes(random)).into();
-            let bound = |(name, domain)| {
-                Bound::new(Key::Domain(domain), (connection.clone(), address), name, sender.clone())
+            let bindings = |(name, domain)| {
+                DomainBinding::new(
+                    EntityKey::Domain(domain),
+                    (connection.clone(), address),
+                    name,
+                    sender.clone(),
+                )
             };
-            let bound = domains.into_iter().enumerate().map(bound).collect::<Option<Vec<_>>>();
-            let Some(bound) = bound else { return };
+            let bindings = domains.into_iter().enumerate().map(bindings).collect::<Option<Vec<_>>>();
+            let Some(bindings) = bindings else { return };
             drop(sender);
-            let link = Link {
-                unbound: bound.len(),
-                bound,
+            let link = ComponentConnection {
+                unbound: bindings.len(),
+                bindings,
                 administration: &self.administration,
                 stream,
                 output,
                 early: Vec::new(),
-                arriving: Arriving::new(&self.administration),
-                shown: ShownContacts::default(),
+                inbound: InboundStanzas::new(&self.administration),
+                presence: ComponentPresenceTracker::default(),
             };
-            link.run(&mut wire, input, messages).await;
+            link.run(&mut peer_socket, input, messages).await;
         } else {
             tracing::info!(%address, "refused a component: its name or its secret is not the configured one");
-            let _ = wire.write(&mut output).await;
+            let _ = peer_socket.write(&mut output).await;
         }
-        wire.shut_down().await;
-        drop(entered);
+        peer_socket.shut_down().await;
+        drop(guard);
     }
 }
 
 /// Runs the handshake, until the component has proved its domains. Returns these, and the input that came after the
 /// handshake.
-async fn greet(
-    wire: &mut Wire,
+async fn run_handshake(
+    peer_socket: &mut PeerSocket,
     stream: &mut ComponentStream,
     output: &mut Vec<u8>,
 ) -> Option<(Vec<BareJid>, Vec<u8>)> {
     let mut buffer = vec![0; 4 * 1024];
     loop {
-        let read = wire.read(&mut buffer).await.ok().filter(|read| *read > 0)?;
+        let read = peer_socket.read(&mut buffer).await.ok().filter(|read| *read > 0)?;
         let mut input = buffer.get(..read).unwrap_or_default();
         match stream.receive(&mut input, output) {
-            Step::More => wire.write(output).await.ok()?,
-            Step::Action(ComponentAction::Proved(domains)) => {
+            PeerStreamProgress::More => peer_socket.write(output).await.ok()?,
+            PeerStreamProgress::Action(ComponentAction::Authenticated(domains)) => {
                 let domains = domains.iter().map(|domain| BareJid::new(None, domain).ok());
                 return Some((domains.collect::<Option<_>>()?, input.to_vec()));
             }
-            Step::Action(_) | Step::Ended => return None,
+            PeerStreamProgress::Action(_) | PeerStreamProgress::Ended => return None,
         }
     }
 }
 
 /// The connection of a component that has proved its domain.
-struct Link<'a> {
+struct ComponentConnection<'a> {
     /// The component's domains. The one with which it connected comes first.
-    bound: Vec<Bound>,
+    bindings: Vec<DomainBinding>,
     /// The number of domains whose entity has not confirmed the connection yet.
     unbound: usize,
-    administration: &'a Administration,
+    administration: &'a RuntimeHandle,
     stream: ComponentStream,
     output: Vec<u8>,
     /// Stanzas to the component before all its domains are bound. The answer to its handshake must come first (3).
     early: Vec<u8>,
     /// Its stanzas that are not handled yet, in order.
-    arriving: Arriving,
-    shown: ShownContacts,
+    inbound: InboundStanzas,
+    presence: ComponentPresenceTracker,
 }
 
-impl Link<'_> {
-    async fn run(mut self, wire: &mut Wire, input: Vec<u8>, mut messages: Receiver<(usize, SessionMessage)>) {
-        self.bound.iter().for_each(Bound::bind);
+impl ComponentConnection<'_> {
+    async fn run(
+        mut self,
+        peer_socket: &mut PeerSocket,
+        input: Vec<u8>,
+        mut messages: Receiver<(usize, SessionMessage)>,
+    ) {
+        self.bindings.iter().for_each(DomainBinding::bind);
         let mut buffer = vec![0; 16 * 1024];
         let mut is_over = false;
         while !is_over {
-            if wire.write(&mut self.output).await.is_err() {
+            if peer_socket.write(&mut self.output).await.is_err() {
                 break;
             }
             // The component's stanzas are read only when stanzas to it can be delivered.
             let is_bound = self.unbound == 0;
             tokio::select! {
                 message = messages.recv() => {
-                    is_over = self.told(message);
+                    is_over = self.on_entity_message(message);
                     if !is_bound && self.unbound == 0 {
-                        self.stream.accepted(&mut self.output);
+                        self.stream.accept_handshake(&mut self.output);
                         self.output.append(&mut self.early);
-                        is_over |= self.take(&input);
+                        is_over |= self.handle_input(&input);
                     }
                 }
-                _ = self.arriving.next() => {}
-                read = wire.read(&mut buffer), if is_bound && !self.arriving.is_full() => {
+                _ = self.inbound.next_ack() => {}
+                read = peer_socket.read(&mut buffer), if is_bound && !self.inbound.is_full() => {
                     is_over = match read {
-                        Ok(read @ 1..) => self.take(buffer.get(..read).unwrap_or_default()),
+                        Ok(read @ 1..) => self.handle_input(buffer.get(..read).unwrap_or_default()),
                         _ => true,
                     };
                 }
             }
         }
-        for bound in &self.bound {
-            bound.leave(true);
-            tracing::info!(component = %bound.key.jid(), "a component disconnected");
+        for bindings in &self.bindings {
+            bindings.unbind(true);
+            tracing::info!(component = %bindings.key.jid(), "a component disconnected");
         }
-        let _ = wire.write(&mut self.output).await;
-        self.arriving.finish().await;
-        if let Some(first) = self.bound.into_iter().next() {
-            tokio::task::spawn_local(self.shown.depart(self.administration.clone(), first.key));
+        let _ = peer_socket.write(&mut self.output).await;
+        self.inbound.drain().await;
+        if let Some(first) = self.bindings.into_iter().next() {
+            tokio::task::spawn_local(self.presence.on_disconnect(self.administration.clone(), first.key));
         }
     }
 
     /// Handles a message of an entity. Returns whether the stream has ended.
-    fn told(&mut self, message: Option<(usize, SessionMessage)>) -> bool {
+    fn on_entity_message(&mut self, message: Option<(usize, SessionMessage)>) -> bool {
         let (name, message) = message.unzip();
         let error: StreamError = match message {
             Some(SessionMessage::User(ToSession::Bound { .. })) => {
@@ -198,13 +212,13 @@ impl Link<'_> {
                 return false;
             }
             Some(SessionMessage::User(ToSession::Reattach)) => {
-                if let Some(bound) = name.and_then(|name| self.bound.get(name)) {
-                    bound.reattach();
+                if let Some(bindings) = name.and_then(|name| self.bindings.get(name)) {
+                    bindings.reattach();
                 }
                 return false;
             }
             Some(SessionMessage::User(ToSession::End(error))) => error,
-            Some(SessionMessage::User(ToSession::BindRefused(_))) | None => {
+            Some(SessionMessage::User(ToSession::BindRejected(_))) | None => {
                 StreamCondition::ResourceConstraint.into()
             }
             Some(SessionMessage::Lost | SessionMessage::Shutdown { .. }) => {
@@ -217,17 +231,21 @@ impl Link<'_> {
     }
 
     /// Handles the input. Returns whether the stream has ended.
-    fn take(&mut self, mut input: &[u8]) -> bool {
+    fn handle_input(&mut self, mut input: &[u8]) -> bool {
         loop {
             match self.stream.receive(&mut input, &mut self.output) {
-                Step::More => return false,
-                Step::Ended | Step::Action(ComponentAction::Closed) => return true,
-                Step::Action(ComponentAction::Stanza(stanza)) => self.sent(stanza),
-                Step::Action(ComponentAction::Answer(answer)) => answer.write_to(&mut self.output),
-                Step::Action(ComponentAction::Proved(_)) => {}
-                Step::Action(ComponentAction::Failed(error)) => {
+                PeerStreamProgress::More => return false,
+                PeerStreamProgress::Ended | PeerStreamProgress::Action(ComponentAction::Closed) => {
+                    return true;
+                }
+                PeerStreamProgress::Action(ComponentAction::Stanza(stanza)) => self.on_stanza(stanza),
+                PeerStreamProgress::Action(ComponentAction::ErrorResponse(answer)) => {
+                    answer.write_to(&mut self.output)
+                }
+                PeerStreamProgress::Action(ComponentAction::Authenticated(_)) => {}
+                PeerStreamProgress::Action(ComponentAction::Failed(error)) => {
                     let (condition, text) = (error.condition.name(), error.text.as_deref());
-                    let component = self.bound.first().map(|bound| bound.key.jid().to_string());
+                    let component = self.bindings.first().map(|bindings| bindings.key.jid().to_string());
                     tracing::warn!(component, condition, text, "a component's stream ended with an error");
                     return true;
                 }
@@ -235,14 +253,14 @@ impl Link<'_> {
         }
     }
 
-    fn sent(&mut self, stanza: Stanza) {
-        if !self.administration.has_way(&stanza) {
-            if let Some(answer) = stanza.error_reply(Condition::RemoteServerNotFound.into()) {
+    fn on_stanza(&mut self, stanza: Stanza) {
+        if !self.administration.has_route(&stanza) {
+            if let Some(answer) = stanza.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
                 answer.write_to(&mut self.output);
             }
             return;
         }
-        self.shown.learn(&stanza);
-        self.arriving.take(stanza);
+        self.presence.record(&stanza);
+        self.inbound.push(stanza);
     }
 }

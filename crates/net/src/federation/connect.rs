@@ -1,22 +1,23 @@
 //! Reaches a domain: tries its servers one after the other, until one accepts a stream.
 
-use super::Federation;
-use super::certificate::{ascii, judge};
-use super::failure::Failure;
-use super::limits::{NEGOTIATION_TIME, REACH_TIME};
-use super::overview::Tried;
+use super::FederationManager;
+use super::certificate::{ascii, domain_verifier};
+use super::failure::S2sError;
+use super::limits::{DOMAIN_CONNECT_TIMEOUT, NEGOTIATION_TIMEOUT};
+use super::registry::TargetAttempt;
 use super::resolve::connect;
-use super::targets::Target;
-use super::wire::Wire;
+use super::socket::PeerSocket;
+use super::targets::S2sTarget;
 use std::net::IpAddr;
 use stentor_stream::server::{
-    DialbackVerdict, InitiatingAction, InitiatingStream, PeerRule, Purpose, Refusal, Step,
+    DialbackVerdict, InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress,
+    StreamPurpose,
 };
 use tokio::time::timeout;
 
 /// An open stream.
-pub(super) struct Reached {
-    pub(super) wire: Wire,
+pub(super) struct EstablishedStream {
+    pub(super) wire: PeerSocket,
     pub(super) stream: InitiatingStream,
     /// Bytes that were read, but not handled.
     pub(super) input: Vec<u8>,
@@ -27,79 +28,86 @@ pub(super) struct Reached {
     /// True if the server's certificate proves the domain. Otherwise DNS must be trusted.
     pub(super) by_certificate: bool,
     /// The purpose that was reached: the stream is ready for stanzas, or has the answer to a question.
-    pub(super) with: InitiatingAction,
+    pub(super) outcome: InitiatingAction,
 }
 
-impl Federation {
+impl FederationManager {
     /// Opens a stream in the name of a domain of this server.
-    pub(super) async fn reach(&self, from: &str, to: &str, purpose: &Purpose) -> Result<Reached, Failure> {
-        self.reach_noting(from, to, purpose, &mut Vec::new()).await
-    }
-
-    /// The same. Adds each tried server to `tried`.
-    pub(super) async fn reach_noting(
+    pub(super) async fn connect(
         &self,
         from: &str,
         to: &str,
-        purpose: &Purpose,
-        tried: &mut Vec<Tried>,
-    ) -> Result<Reached, Failure> {
-        timeout(REACH_TIME, self.reach_any(from, to, purpose, tried)).await.unwrap_or(Err(Failure::Silent))
+        purpose: &StreamPurpose,
+    ) -> Result<EstablishedStream, S2sError> {
+        self.connect_recording(from, to, purpose, &mut Vec::new()).await
     }
 
-    async fn reach_any(
+    /// The same. Adds each tried server to `target_attempt`.
+    pub(super) async fn connect_recording(
         &self,
         from: &str,
         to: &str,
-        purpose: &Purpose,
-        tried: &mut Vec<Tried>,
-    ) -> Result<Reached, Failure> {
+        purpose: &StreamPurpose,
+        target_attempt: &mut Vec<TargetAttempt>,
+    ) -> Result<EstablishedStream, S2sError> {
+        timeout(DOMAIN_CONNECT_TIMEOUT, self.connect_any(from, to, purpose, target_attempt))
+            .await
+            .unwrap_or(Err(S2sError::Silent))
+    }
+
+    async fn connect_any(
+        &self,
+        from: &str,
+        to: &str,
+        purpose: &StreamPurpose,
+        target_attempt: &mut Vec<TargetAttempt>,
+    ) -> Result<EstablishedStream, S2sError> {
         let settings = self.settings.load_full();
-        if settings.streams.rules.of(to) == PeerRule::Blocked {
-            return Err(Failure::Blocked);
+        if settings.streams.rules.for_domain(to) == PeerRule::Blocked {
+            return Err(S2sError::Blocked);
         }
         let named = settings.targets.get(to);
-        let (targets, mut failure) = match named {
-            Some(targets) => (targets.clone(), Failure::NoService),
-            None => self.finder.targets(to).await?,
+        let (targets, mut s_error) = match named {
+            Some(targets) => (targets.clone(), S2sError::NoService),
+            None => self.resolver.targets(to).await?,
         };
         let is_private_allowed = settings.private_addresses || named.is_some();
         for target in targets {
-            let reached = async {
-                let addresses = self.finder.addresses(&target, is_private_allowed).await?;
+            let stream = async {
+                let addresses = self.resolver.addresses(&target, is_private_allowed).await?;
                 let socket = connect(addresses).await;
-                let socket = socket.map_err(|error| Failure::Connection(error.kind().to_string()))?;
+                let socket = socket.map_err(|error| S2sError::Connection(error.kind().to_string()))?;
                 let _ = socket.set_nodelay(true);
-                let negotiated = self.negotiate(Wire::Clear(socket), &target, (from, to), purpose);
-                timeout(NEGOTIATION_TIME, negotiated).await.unwrap_or(Err(Failure::Silent))
+                let negotiated = self.negotiate(PeerSocket::Clear(socket), &target, (from, to), purpose);
+                timeout(NEGOTIATION_TIMEOUT, negotiated).await.unwrap_or(Err(S2sError::Silent))
             };
-            match reached.await {
-                Ok(reached) => {
-                    tried.push(Tried { target, failure: None });
-                    return Ok(reached);
+            match stream.await {
+                Ok(stream) => {
+                    target_attempt.push(TargetAttempt { target, failure: None });
+                    return Ok(stream);
                 }
                 Err(error) => {
                     tracing::debug!(domain = to, host = %target.host, port = target.port, %error, "a server was not reached");
-                    tried.push(Tried { target, failure: Some(error.to_string()) });
-                    failure = failure.or(error);
+                    target_attempt.push(TargetAttempt { target, failure: Some(error.to_string()) });
+                    s_error = s_error.combine(error);
                 }
             }
         }
-        Err(failure)
+        Err(s_error)
     }
 
     async fn negotiate(
         &self,
-        mut wire: Wire,
-        target: &Target,
+        mut peer_socket: PeerSocket,
+        target: &S2sTarget,
         (from, to): (&str, &str),
-        purpose: &Purpose,
-    ) -> Result<Reached, Failure> {
-        let address = wire.address();
+        purpose: &StreamPurpose,
+    ) -> Result<EstablishedStream, S2sError> {
+        let address = peer_socket.address();
         let mut by_certificate = false;
         if target.is_direct {
-            wire = self.secure(wire, from, to, true).await?;
-            by_certificate = self.check(&wire, to, purpose)?;
+            peer_socket = self.start_tls(peer_socket, from, to, true).await?;
+            by_certificate = self.check_certificate(&peer_socket, to, purpose)?;
         }
         let secret = self.settings.load().streams.secret.clone();
         let mut output = Vec::new();
@@ -107,77 +115,109 @@ impl Federation {
             InitiatingStream::new((from, to), purpose.clone(), secret, target.is_direct, &mut output);
         let mut buffer = vec![0; 4 * 1024];
         loop {
-            wire.write(&mut output).await.map_err(|error| Failure::Connection(error.kind().to_string()))?;
-            let read = wire.read(&mut buffer).await;
-            let read = read.map_err(|error| Failure::Connection(error.kind().to_string()))?;
+            peer_socket
+                .write(&mut output)
+                .await
+                .map_err(|error| S2sError::Connection(error.kind().to_string()))?;
+            let read = peer_socket.read(&mut buffer).await;
+            let read = read.map_err(|error| S2sError::Connection(error.kind().to_string()))?;
             if read == 0 {
-                return Err(Failure::Closed);
+                return Err(S2sError::Closed);
             }
             let mut input = buffer.get(..read).unwrap_or_default();
             loop {
                 match stream.receive(&mut input, &mut output) {
-                    Step::More => break,
-                    Step::Ended | Step::Action(InitiatingAction::Closed) => return Err(Failure::Closed),
-                    Step::Action(InitiatingAction::StartTls) => {
-                        wire = self.secure(wire, from, to, false).await?;
-                        by_certificate = self.check(&wire, to, purpose)?;
+                    PeerStreamProgress::More => break,
+                    PeerStreamProgress::Ended | PeerStreamProgress::Action(InitiatingAction::Closed) => {
+                        return Err(S2sError::Closed);
+                    }
+                    PeerStreamProgress::Action(InitiatingAction::StartTls) => {
+                        peer_socket = self.start_tls(peer_socket, from, to, false).await?;
+                        by_certificate = self.check_certificate(&peer_socket, to, purpose)?;
                         stream.tls_established(&mut output);
                         break;
                     }
-                    Step::Action(InitiatingAction::Refused(refusal)) => {
-                        let _ = wire.write(&mut output).await;
-                        return Err(Failure::Refused(refusal));
+                    PeerStreamProgress::Action(InitiatingAction::Rejected(refusal)) => {
+                        let _ = peer_socket.write(&mut output).await;
+                        return Err(S2sError::Refused(refusal));
                     }
-                    Step::Action(InitiatingAction::Ack(_) | InitiatingAction::AckRequest) => {}
-                    Step::Action(with) => {
+                    PeerStreamProgress::Action(InitiatingAction::Ack(_) | InitiatingAction::AckRequest) => {}
+                    PeerStreamProgress::Action(outcome) => {
                         let input = input.to_vec();
-                        return Ok(Reached { wire, stream, input, output, address, by_certificate, with });
+                        return Ok(EstablishedStream {
+                            wire: peer_socket,
+                            stream,
+                            input,
+                            output,
+                            address,
+                            by_certificate,
+                            outcome,
+                        });
                     }
                 }
             }
         }
     }
 
-    async fn secure(&self, wire: Wire, from: &str, to: &str, is_direct: bool) -> Result<Wire, Failure> {
+    async fn start_tls(
+        &self,
+        peer_socket: PeerSocket,
+        from: &str,
+        to: &str,
+        is_direct: bool,
+    ) -> Result<PeerSocket, S2sError> {
         let config = self.tls.load().client(from, is_direct);
-        let config = config.ok_or_else(|| Failure::Tls(format!("there is no certificate of {from}")))?;
-        wire.connect(config, &ascii(to).ok_or(Failure::NoDomain)?).await
+        let config = config.ok_or_else(|| S2sError::Tls(format!("there is no certificate of {from}")))?;
+        peer_socket.connect(config, &ascii(to).ok_or(S2sError::NoDomain)?).await
     }
 
     /// RFC 6120 13.7.2: the receiver of stanzas must prove its domain. A question about a dialback key goes to the
     /// server that DNS names. Returns whether the certificate proves the domain.
-    fn check(&self, wire: &Wire, to: &str, purpose: &Purpose) -> Result<bool, Failure> {
-        let rule = self.settings.load().streams.rules.of(to);
-        match judge(wire.certificates(), &self.tls.load().authorities)(to) {
+    fn check_certificate(
+        &self,
+        peer_socket: &PeerSocket,
+        to: &str,
+        purpose: &StreamPurpose,
+    ) -> Result<bool, S2sError> {
+        let rule = self.settings.load().streams.rules.for_domain(to);
+        match domain_verifier(peer_socket.certificates(), &self.tls.load().roots)(to) {
             Ok(()) => Ok(true),
-            Err(_) if rule == PeerRule::Either || matches!(purpose, Purpose::Verify { .. }) => Ok(false),
-            Err(why) => Err(Failure::Certificate(why)),
+            Err(_) if rule == PeerRule::Either || matches!(purpose, StreamPurpose::Verify { .. }) => {
+                Ok(false)
+            }
+            Err(why) => Err(S2sError::Certificate(why)),
         }
     }
 
     /// Asks a domain's own servers whether they made a dialback key (XEP-0220 2.1.2).
-    pub(super) async fn verify(&self, from: &str, to: &str, id: Box<str>, key: String) -> DialbackVerdict {
-        use stentor_xmpp::{Condition, StanzaError};
-        let purpose = Purpose::Verify { id, key };
-        match self.reach(to, from, &purpose).await {
-            Ok(Reached { mut wire, mut stream, mut output, with, .. }) => {
+    pub(super) async fn verify_dialback_key(
+        &self,
+        from: &str,
+        to: &str,
+        id: Box<str>,
+        key: String,
+    ) -> DialbackVerdict {
+        use stentor_xmpp::{StanzaCondition, StanzaError};
+        let purpose = StreamPurpose::Verify { id, key };
+        match self.connect(to, from, &purpose).await {
+            Ok(EstablishedStream { mut wire, mut stream, mut output, outcome, .. }) => {
                 stream.close(&mut output);
                 let _ = wire.write(&mut output).await;
                 wire.shut_down().await;
-                match with {
+                match outcome {
                     InitiatingAction::Verified(verdict) => verdict,
                     _ => DialbackVerdict::Invalid,
                 }
             }
-            Err(failure) => {
-                let condition = match failure {
-                    Failure::NoDomain | Failure::NoService => Condition::RemoteServerNotFound,
-                    Failure::Refused(Refusal::Error(_)) | Failure::Closed | Failure::Silent => {
-                        Condition::RemoteServerTimeout
+            Err(s_error) => {
+                let condition = match s_error {
+                    S2sError::NoDomain | S2sError::NoService => StanzaCondition::RemoteServerNotFound,
+                    S2sError::Refused(PeerRejection::Error(_)) | S2sError::Closed | S2sError::Silent => {
+                        StanzaCondition::RemoteServerTimeout
                     }
-                    _ => Condition::RemoteServerNotFound,
+                    _ => StanzaCondition::RemoteServerNotFound,
                 };
-                DialbackVerdict::Error(StanzaError::from(condition).with_text(failure.to_string()))
+                DialbackVerdict::Error(StanzaError::from(condition).with_text(s_error.to_string()))
             }
         }
     }

@@ -1,13 +1,13 @@
 //! Why another server cannot be reached, in plain English for the log, the administrator, and the sender of a
 //! message.
 
-use stentor_engine::Lost;
-use stentor_stream::server::Refusal;
-use stentor_xmpp::{Condition, StanzaError, StreamCondition};
+use stentor_engine::PeerDisconnect;
+use stentor_stream::server::PeerRejection;
+use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition};
 
 /// Why another server cannot be reached. The texts contain no IP addresses, because strangers read them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum S2sError {
     #[error("this server is configured not to talk to that domain")]
     Blocked,
     #[error("there is no such domain")]
@@ -25,51 +25,55 @@ pub(super) enum Failure {
     #[error("its server is not trusted: {0}")]
     Certificate(String),
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(PeerRejection),
     #[error("its server does not answer")]
     Silent,
     #[error("its server closed the stream")]
     Closed,
 }
 
-impl Failure {
+impl S2sError {
     /// The failure of a domain, if this was the failure so far, and one more of its servers has failed. The servers
     /// are alternatives (RFC 2782), so waiting is hopeless only if it is for each.
-    pub(super) fn or(self, next: Self) -> Self {
-        if next.is_hopeless() && !self.is_hopeless() { self } else { next }
+    pub(super) fn combine(self, next: Self) -> Self {
+        if next.is_permanent() && !self.is_permanent() { self } else { next }
     }
 
-    fn is_hopeless(&self) -> bool {
-        matches!(self.lost(false), Lost::Hopeless(_))
+    fn is_permanent(&self) -> bool {
+        matches!(self.lost(false), PeerDisconnect::PermanentFailure(_))
     }
 
     /// The news for the remote domain: whether its messages wait, and the error for their senders if they do not.
-    pub(super) fn lost(&self, was_ready: bool) -> Lost {
+    pub(super) fn lost(&self, was_ready: bool) -> PeerDisconnect {
         let error = |condition| StanzaError::from(condition).with_text(format!("{self}."));
         match self {
-            Self::Blocked => Lost::Hopeless(error(Condition::PolicyViolation)),
-            Self::NoDomain | Self::NoService => Lost::Hopeless(error(Condition::RemoteServerNotFound)),
+            Self::Blocked => PeerDisconnect::PermanentFailure(error(StanzaCondition::PolicyViolation)),
+            Self::NoDomain | Self::NoService => {
+                PeerDisconnect::PermanentFailure(error(StanzaCondition::RemoteServerNotFound))
+            }
             // Only an administrator can repair this, so senders must know at once.
-            Self::Refused(Refusal::NoTls) | Self::Certificate(_) => {
-                Lost::Hopeless(error(Condition::RemoteServerTimeout))
+            Self::Refused(PeerRejection::NoTls) | Self::Certificate(_) => {
+                PeerDisconnect::PermanentFailure(error(StanzaCondition::RemoteServerTimeout))
             }
-            Self::Closed if was_ready => Lost::Closed,
-            Self::Connection(_) if was_ready => Lost::Cut(error(Condition::RemoteServerTimeout)),
-            Self::Refused(refusal) if was_ready && is_offence(refusal) => {
-                Lost::Offended(error(Condition::RemoteServerTimeout))
+            Self::Closed if was_ready => PeerDisconnect::Closed,
+            Self::Connection(_) if was_ready => {
+                PeerDisconnect::Interrupted(error(StanzaCondition::RemoteServerTimeout))
             }
-            _ => Lost::Failed(error(Condition::RemoteServerTimeout)),
+            Self::Refused(rejection) if was_ready && is_stanza_violation(rejection) => {
+                PeerDisconnect::StanzaRejected(error(StanzaCondition::RemoteServerTimeout))
+            }
+            _ => PeerDisconnect::Failed(error(StanzaCondition::RemoteServerTimeout)),
         }
     }
 }
 
 /// True if the peer ended the stream because of a stanza that it received.
-fn is_offence(refusal: &Refusal) -> bool {
+fn is_stanza_violation(rejection: &PeerRejection) -> bool {
     use StreamCondition::{
         BadFormat, BadNamespacePrefix, InvalidXml, NotWellFormed, PolicyViolation, RestrictedXml,
         UndefinedCondition, UnsupportedStanzaType,
     };
-    let Refusal::Error(error) = refusal else { return false };
+    let PeerRejection::Error(error) = rejection else { return false };
     matches!(
         error.condition,
         BadFormat
@@ -85,7 +89,7 @@ fn is_offence(refusal: &Refusal) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Failure::{self, Certificate, Connection, Dns, NoDomain, NoService};
+    use super::S2sError::{self, Certificate, Connection, Dns, NoDomain, NoService};
 
     #[test]
     fn domain_is_hopeless_only_if_all_servers_are() {
@@ -99,7 +103,7 @@ mod tests {
             (vec![NoDomain, expired()], expired()),
         ];
         for (failures, expected) in cases {
-            assert_eq!(failures.iter().cloned().fold(NoService, Failure::or), expected, "{failures:?}");
+            assert_eq!(failures.iter().cloned().fold(NoService, S2sError::combine), expected, "{failures:?}");
         }
     }
 }

@@ -1,26 +1,26 @@
 //! A stream that another server opened to send to us. If that server asks for it, we also send on the stream.
 
-use super::Federation;
-use super::arriving::Arriving;
-use super::certificate::judge;
-use super::failure::Failure;
+use super::FederationManager;
+use super::certificate::domain_verifier;
+use super::failure::S2sError;
+use super::inbound_stanzas::InboundStanzas;
 use super::limits::{
-    BURST_SECONDS, CLOSE_TIME, NEGOTIATION_TIME, QUIET_TIME, READ_OUT_TIME, UNPROVED_RATE, UNREAD_BYTES,
-    WRITE_BYTES, WRITE_TIME,
+    BURST_SECONDS, CLOSE_TIMEOUT, DRAIN_IDLE_TIMEOUT, DRAIN_TIMEOUT, NEGOTIATION_TIMEOUT,
+    PENDING_OUTPUT_BYTES_MAX, UNAUTHENTICATED_RATE, WRITE_BYTES, WRITE_TIMEOUT,
 };
-use super::overview::{Shown, Told};
-use super::rates::Rate;
-use super::wire::Wire;
-use super::xep_0288_return::{Return, Wanted};
-use crate::addresses::{Entered, Unauthenticated};
-use crate::listener::Security;
+use super::rates::DomainRateLimit;
+use super::registry::{IncomingS2sCommand, S2sRegistration};
+use super::socket::PeerSocket;
+use super::xep_0288_return::{BidiCommand, BidiSender};
+use crate::addresses::{ConnectionGuard, PreAuthGuard};
+use crate::listener::TlsMode;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
-use stentor_stream::server::{DialbackVerdict, ReceivingAction, ReceivingStream, Step};
+use stentor_stream::server::{DialbackVerdict, PeerStreamProgress, ReceivingAction, ReceivingStream};
 use stentor_xmpp::{BareJid, StreamCondition};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::Receiver;
@@ -29,88 +29,88 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// Serves an accepted connection until it ends.
 pub(super) async fn run(
-    federation: Arc<Federation>,
+    federation: Arc<FederationManager>,
     socket: TcpStream,
     address: IpAddr,
-    security: Security,
-    (entered, unauthenticated): (Entered, Unauthenticated),
+    tls_mode: TlsMode,
+    (guard, auth_guard): (ConnectionGuard, PreAuthGuard),
 ) {
-    let mut wire = Wire::Clear(socket);
+    let mut peer_socket = PeerSocket::Clear(socket);
     let mut tls = None;
-    if security == Security::Direct {
+    if tls_mode == TlsMode::Direct {
         let config = federation.tls.load().server(None);
-        let accepted = timeout(NEGOTIATION_TIME, wire.accept(config)).await;
-        match accepted.unwrap_or(Err(Failure::Silent)) {
-            Ok(accepted) => wire = accepted,
+        let accepted = timeout(NEGOTIATION_TIMEOUT, peer_socket.accept(config)).await;
+        match accepted.unwrap_or(Err(S2sError::Silent)) {
+            Ok(accepted) => peer_socket = accepted,
             Err(error) => return tracing::debug!(%address, %error, "a server's TLS failed"),
         }
-        tls = Some(judge(wire.certificates(), &federation.tls.load().authorities));
+        tls = Some(domain_verifier(peer_socket.certificates(), &federation.tls.load().roots));
     }
-    let (shown, told) = Shown::new(&federation, None, Some(address));
+    let (registration, commands) = S2sRegistration::new(&federation, None, Some(address));
     let stream = ReceivingStream::new(federation.settings.load().streams.clone(), tls, entropy());
     let now = Instant::now();
-    let mut taking = Taking {
-        arriving: Arriving::new(&federation.administration),
+    let mut connection = IncomingS2sConnection {
+        inbound: InboundStanzas::new(&federation.administration),
         federation,
         stream,
-        shown,
+        registration,
         address,
-        rate: Rate::new(UNPROVED_RATE),
-        resumes: now,
-        last: now,
-        unauthenticated: Some(unauthenticated),
+        rate: DomainRateLimit::new(UNAUTHENTICATED_RATE),
+        throttled_until: now,
+        last_read_at: now,
+        unauthenticated: Some(auth_guard),
         output: Vec::new(),
-        stuck: None,
-        returns: None,
+        write_blocked_since: None,
+        bidi: None,
         older: FuturesUnordered::new(),
         newer: Vec::new(),
         checks: FuturesUnordered::new(),
-        state: State::Open,
-        starting: None,
+        state: IncomingS2sState::Open,
+        pending_tls: None,
         is_lost: false,
     };
-    taking.run(wire, told).await;
-    taking.arriving.leave();
-    if let Some(returns) = taking.returns.take() {
-        returns.leave(!taking.is_lost);
+    connection.run(peer_socket, commands).await;
+    connection.inbound.drain_in_background();
+    if let Some(bidi) = connection.bidi.take() {
+        bidi.unbind(!connection.is_lost);
     }
-    drop(entered);
+    drop(guard);
 }
 
-type Verdict = (Box<str>, Box<str>, DialbackVerdict);
+type DialbackCheckResult = (Box<str>, Box<str>, DialbackVerdict);
 
-struct Taking {
-    federation: Arc<Federation>,
+struct IncomingS2sConnection {
+    federation: Arc<FederationManager>,
     stream: ReceivingStream,
-    shown: Shown,
+    registration: S2sRegistration,
     address: IpAddr,
-    rate: Arc<Rate>,
+    rate: Arc<DomainRateLimit>,
     /// The peer has sent too fast, and is not read before this time.
-    resumes: Instant,
+    throttled_until: Instant,
     /// The last time when something was read, or when reading was not possible.
-    last: Instant,
+    last_read_at: Instant,
     /// Exists until a domain is proved.
-    unauthenticated: Option<Unauthenticated>,
+    unauthenticated: Option<PreAuthGuard>,
     output: Vec<u8>,
     /// The time since when the peer has accepted no output. `None` if it is reading.
-    stuck: Option<Instant>,
-    arriving: Arriving,
+    write_blocked_since: Option<Instant>,
+    inbound: InboundStanzas,
     /// Our own stanzas on this stream, if the peer accepts them.
-    returns: Option<Return>,
+    bidi: Option<BidiSender>,
     /// Older connections of the same domain, which must be read to their ends first.
     older: FuturesUnordered<oneshot::Receiver<()>>,
     /// Newer connections of the same domain, which wait for this one.
     newer: Vec<oneshot::Sender<()>>,
-    checks: FuturesUnordered<BoxFuture<'static, Verdict>>,
-    state: State,
+    checks: FuturesUnordered<BoxFuture<'static, DialbackCheckResult>>,
+    state: IncomingS2sState,
     /// TLS must begin, for this domain.
-    starting: Option<Option<Box<str>>>,
+    pending_tls: Option<Option<Box<str>>>,
     /// The connection was lost before the end of the stream.
     is_lost: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum IncomingS2sState {
     Open,
     /// We close the stream when all stanzas have been handled.
     Closing,
@@ -120,98 +120,101 @@ enum State {
     PeerClosed,
 }
 
-impl Taking {
-    async fn run(&mut self, mut wire: Wire, mut told: Receiver<Told>) {
+impl IncomingS2sConnection {
+    async fn run(&mut self, mut peer_socket: PeerSocket, mut commands: Receiver<IncomingS2sCommand>) {
         let begun = Instant::now();
         let mut buffer = vec![0; 16 * 1024];
         let mut was_reading = false;
         loop {
-            if let Some(host) = self.starting.take() {
-                match self.secure(wire, host).await {
-                    Some(secured) => wire = secured,
+            if let Some(host) = self.pending_tls.take() {
+                match self.start_tls(peer_socket, host).await {
+                    Some(secured) => peer_socket = secured,
                     None => return,
                 }
             }
             match self.state {
-                State::Closing if self.arriving.is_empty() => {
+                IncomingS2sState::Closing if self.inbound.is_empty() => {
                     self.acknowledge();
                     self.stream.finish(&mut self.output);
-                    self.state = State::Closed(Instant::now() + CLOSE_TIME);
+                    self.state = IncomingS2sState::Closed(Instant::now() + CLOSE_TIMEOUT);
                 }
-                State::PeerClosed if self.arriving.is_empty() => {
+                IncomingS2sState::PeerClosed if self.inbound.is_empty() => {
                     self.acknowledge();
-                    return self.end(wire).await;
+                    return self.end(peer_socket).await;
                 }
                 _ => {}
             }
-            if self.resumes <= Instant::now() {
+            if self.throttled_until <= Instant::now() {
                 // The older connections have had enough time.
                 self.older.clear();
             }
             let is_reading = self.is_reading();
             if !(is_reading && was_reading) {
-                self.last = Instant::now();
+                self.last_read_at = Instant::now();
             }
             was_reading = is_reading;
-            self.stuck = if self.output.is_empty() { None } else { self.stuck.or(Some(Instant::now())) };
-            let until = match (self.state, self.stuck) {
-                _ if self.unauthenticated.is_some() => Some(begun + NEGOTIATION_TIME),
-                (State::Closed(until), _) => Some(until),
-                (_, stuck) => stuck.map(|stuck| stuck + WRITE_TIME),
+            self.write_blocked_since =
+                if self.output.is_empty() { None } else { self.write_blocked_since.or(Some(Instant::now())) };
+            let until = match (self.state, self.write_blocked_since) {
+                _ if self.unauthenticated.is_some() => Some(begun + NEGOTIATION_TIMEOUT),
+                (IncomingS2sState::Closed(until), _) => Some(until),
+                (_, write_blocked_since) => {
+                    write_blocked_since.map(|write_blocked_since| write_blocked_since + WRITE_TIMEOUT)
+                }
             };
             let has_room = self.output.len() < WRITE_BYTES;
             tokio::select! {
-                count = self.arriving.next() => self.handled(count),
+                count = self.inbound.next_ack() => self.send_ack(count),
                 Some((from, to, verdict)) = self.checks.next(), if !self.checks.is_empty() => {
                     tracing::info!(domain = from, ?verdict, "asked another server about a dialback key");
-                    self.stream.checked(&from, &to, &verdict, &mut self.output);
-                    if self.take(&[]) {
-                        return self.end(wire).await;
+                    self.stream.on_dialback_verdict(&from, &to, &verdict, &mut self.output);
+                    if self.feed_stream(&[]) {
+                        return self.end(peer_socket).await;
                     }
                 }
-                wanted = next(&mut self.returns), if has_room => {
+                wanted = next(&mut self.bidi), if has_room => {
                     if self.send(wanted) {
-                        return self.end(wire).await;
+                        return self.end(peer_socket).await;
                     }
                 }
-                went = wire.exchange(&mut self.output, is_reading.then_some(&mut *buffer)) => match went {
-                    Ok(None) => self.stuck = None,
+                went = peer_socket.read_or_write(&mut self.output, is_reading.then_some(&mut *buffer)) => match went {
+                    Ok(None) => self.write_blocked_since = None,
                     Ok(Some(read @ 1..)) => {
                         if self.read(buffer.get(..read).unwrap_or_default()) {
-                            return self.end(wire).await;
+                            return self.end(peer_socket).await;
                         }
                     }
                     Ok(Some(0)) | Err(_) => {
-                        self.is_lost = self.state == State::Open;
+                        self.is_lost = self.state == IncomingS2sState::Open;
                         return;
                     }
                 },
                 // Nothing is left to read, so the newer connections may start.
-                () = sleep_until(self.last + QUIET_TIME), if is_reading && !self.newer.is_empty() => {
+                () = sleep_until(self.last_read_at + DRAIN_IDLE_TIMEOUT), if is_reading && !self.newer.is_empty() => {
                     self.newer.clear();
                 }
                 _ = self.older.next(), if !self.older.is_empty() => {
                     if self.older.is_empty() {
-                        self.resumes = Instant::now();
+                        self.throttled_until = Instant::now();
                     }
                 }
-                () = sleep_until(self.resumes), if self.resumes > Instant::now() => {}
-                Some(told) = told.recv() => match told {
-                    Told::Close if self.state == State::Open => self.state = State::Closing,
-                    Told::Close => {}
-                    Told::Forbid => {
+                () = sleep_until(self.throttled_until), if self.throttled_until > Instant::now() => {}
+                Some(commands) = commands.recv() => match commands {
+                    IncomingS2sCommand::Close if self.state == IncomingS2sState::Open => self.state = IncomingS2sState::Closing,
+                    IncomingS2sCommand::Close => {}
+                    IncomingS2sCommand::Forbid => {
                         self.stream.fail(StreamCondition::PolicyViolation, &mut self.output);
-                        return self.end(wire).await;
+                        return self.end(peer_socket).await;
                     }
-                    Told::ReadOut(newer) => {
-                        self.last = Instant::now();
+                    IncomingS2sCommand::Drain(newer) => {
+                        self.last_read_at = Instant::now();
                         self.newer.push(newer);
                     }
                 },
                 () = sleep_until(until.unwrap_or(begun)), if until.is_some() => {
                     if self.unauthenticated.is_some() {
                         self.stream.fail(StreamCondition::ConnectionTimeout, &mut self.output);
-                        return self.end(wire).await;
+                        return self.end(peer_socket).await;
                     }
                     return;
                 }
@@ -221,91 +224,95 @@ impl Taking {
 
     fn is_reading(&self) -> bool {
         // A peer that keeps sending could otherwise keep the stream open.
-        !matches!(self.state, State::Closing | State::PeerClosed)
-            && !self.arriving.is_full()
-            && self.output.len() < UNREAD_BYTES
-            && (self.older.is_empty() && self.resumes <= Instant::now())
+        !matches!(self.state, IncomingS2sState::Closing | IncomingS2sState::PeerClosed)
+            && !self.inbound.is_full()
+            && self.output.len() < PENDING_OUTPUT_BYTES_MAX
+            && (self.older.is_empty() && self.throttled_until <= Instant::now())
     }
 
     /// Runs the TLS handshake, for one of our domains.
-    async fn secure(&mut self, mut wire: Wire, host: Option<Box<str>>) -> Option<Wire> {
-        wire.write(&mut self.output).await.ok()?;
+    async fn start_tls(&mut self, mut peer_socket: PeerSocket, host: Option<Box<str>>) -> Option<PeerSocket> {
+        peer_socket.write(&mut self.output).await.ok()?;
         let config = self.federation.tls.load().server(host.as_deref());
-        match timeout(NEGOTIATION_TIME, wire.accept(config)).await.unwrap_or(Err(Failure::Silent)) {
-            Ok(accepted) => wire = accepted,
+        match timeout(NEGOTIATION_TIMEOUT, peer_socket.accept(config)).await.unwrap_or(Err(S2sError::Silent))
+        {
+            Ok(accepted) => peer_socket = accepted,
             Err(error) => {
                 tracing::debug!(address = %self.address, %error, "a server's TLS failed");
                 return None;
             }
         }
-        self.stream.tls_established(judge(wire.certificates(), &self.federation.tls.load().authorities));
-        Some(wire)
+        self.stream
+            .tls_established(domain_verifier(peer_socket.certificates(), &self.federation.tls.load().roots));
+        Some(peer_socket)
     }
 
     /// The stream is about to end. Acknowledges what was handled, even if the peer has not asked. Otherwise, the peer
     /// would send it again on another stream.
     fn acknowledge(&mut self) {
-        if self.arriving.is_counted() {
-            let count = self.arriving.asked();
-            self.stream.handled(count, &mut self.output);
+        if self.inbound.is_counted() {
+            let count = self.inbound.on_ack_request();
+            self.stream.send_ack(count, &mut self.output);
         }
     }
 
-    async fn end(&mut self, mut wire: Wire) {
+    async fn end(&mut self, mut peer_socket: PeerSocket) {
         self.stream.close(&mut self.output);
-        let _ = wire.write(&mut self.output).await;
-        wire.shut_down().await;
+        let _ = peer_socket.write(&mut self.output).await;
+        peer_socket.shut_down().await;
     }
 
     /// Handles the input. Returns whether the stream has ended.
     fn read(&mut self, input: &[u8]) -> bool {
-        self.last = Instant::now();
-        let is_over = self.take(input);
-        self.handled(None);
-        let wait = self.rate.take(input.len());
+        self.last_read_at = Instant::now();
+        let is_over = self.feed_stream(input);
+        self.send_ack(None);
+        let wait = self.rate.consume(input.len());
         if !wait.is_zero() {
-            self.resumes = self.resumes.max(Instant::now() + wait);
+            self.throttled_until = self.throttled_until.max(Instant::now() + wait);
         }
         is_over
     }
 
-    fn take(&mut self, mut input: &[u8]) -> bool {
+    fn feed_stream(&mut self, mut input: &[u8]) -> bool {
         loop {
             match self.stream.receive(&mut input, &mut self.output) {
-                Step::More => return false,
-                Step::Ended => return true,
-                Step::Action(action) => self.act(action),
+                PeerStreamProgress::More => return false,
+                PeerStreamProgress::Ended => return true,
+                PeerStreamProgress::Action(action) => self.handle_action(action),
             }
         }
     }
 
-    fn act(&mut self, action: ReceivingAction) {
+    fn handle_action(&mut self, action: ReceivingAction) {
         match action {
-            ReceivingAction::StartTls { host } => self.starting = Some(host),
-            ReceivingAction::Check { from, to, id, key } => {
+            ReceivingAction::StartTls { host } => self.pending_tls = Some(host),
+            ReceivingAction::VerifyDialbackKey { from, to, id, key } => {
                 let federation = Arc::clone(&self.federation);
                 self.checks.push(Box::pin(async move {
-                    let verdict = federation.verify(&from, &to, id, key).await;
+                    let verdict = federation.verify_dialback_key(&from, &to, id, key).await;
                     (from, to, verdict)
                 }));
             }
-            ReceivingAction::Proved { domain, by_certificate } => self.proved(&domain, by_certificate),
+            ReceivingAction::Authenticated { domain, by_certificate } => {
+                self.on_authenticated(&domain, by_certificate)
+            }
             // One pair of domains on this stream is enough. The peer has other connections for further pairs.
-            ReceivingAction::Both(from, to) if self.returns.is_none() => {
-                self.returns = Return::offer(from, &to, self.address.to_canonical());
+            ReceivingAction::Both(from, to) if self.bidi.is_none() => {
+                self.bidi = BidiSender::offer(from, &to, self.address.to_canonical());
             }
             ReceivingAction::Both(..) => {}
             // It can no longer be acknowledged, so the peer sends it again on another stream.
             ReceivingAction::Stanza(_)
-                if matches!(self.state, State::Closed(_)) && self.arriving.is_counted() => {}
-            ReceivingAction::Stanza(stanza) => self.arriving.take(stanza),
-            ReceivingAction::Answered(answer) => self.arriving.answered(answer),
-            ReceivingAction::Enabled => self.arriving.enabled(),
+                if matches!(self.state, IncomingS2sState::Closed(_)) && self.inbound.is_counted() => {}
+            ReceivingAction::Stanza(stanza) => self.inbound.push(stanza),
+            ReceivingAction::Answered(answer) => self.inbound.on_malformed(answer),
+            ReceivingAction::Enabled => self.inbound.on_sm_enabled(),
             ReceivingAction::AckRequest => {
-                let count = self.arriving.asked();
-                self.stream.handled(count, &mut self.output);
+                let count = self.inbound.on_ack_request();
+                self.stream.send_ack(count, &mut self.output);
             }
-            ReceivingAction::Closed => self.state = State::PeerClosed,
+            ReceivingAction::Closed => self.state = IncomingS2sState::PeerClosed,
             ReceivingAction::Failed(error) => {
                 let (condition, text) = (error.condition.name(), error.text.as_deref());
                 tracing::info!(condition, text, address = %self.address, "the stream from another server ended with an error");
@@ -313,13 +320,13 @@ impl Taking {
         }
     }
 
-    fn proved(&mut self, domain: &str, by_certificate: bool) {
+    fn on_authenticated(&mut self, domain: &str, by_certificate: bool) {
         tracing::info!(domain, by_certificate, address = %self.address, "another server connected");
-        self.older.extend(self.shown.read_out(domain));
+        self.older.extend(self.registration.drain_older(domain));
         if !self.older.is_empty() {
-            self.resumes = Instant::now() + READ_OUT_TIME;
+            self.throttled_until = Instant::now() + DRAIN_TIMEOUT;
         }
-        self.shown.change(|connection| {
+        self.registration.update(|connection| {
             connection.domains.push(domain.into());
             connection.by_certificate = Some(by_certificate);
         });
@@ -327,49 +334,51 @@ impl Taking {
         if let Some(unauthenticated) = self.unauthenticated.take() {
             let bytes = self.federation.settings.load().bytes_per_second_max;
             let burst = bytes.saturating_mul(BURST_SECONDS);
-            self.rate = self.federation.rates.of(domain.as_str(), (bytes, burst));
-            unauthenticated.succeeded(&domain, std::time::Instant::now());
+            self.rate = self.federation.rates.for_domain(domain.as_str(), (bytes, burst));
+            unauthenticated.record_success(&domain, std::time::Instant::now());
         }
-        self.federation.administration.called(domain);
+        self.federation.administration.on_peer_connected(domain);
     }
 
-    fn handled(&mut self, count: Option<u32>) {
-        let handled = self.arriving.handled();
-        self.shown.change(|connection| connection.stanzas = handled);
+    fn send_ack(&mut self, count: Option<u32>) {
+        let handled = self.inbound.handled();
+        self.registration.update(|connection| connection.stanzas = handled);
         if let Some(count) = count {
-            self.stream.handled(count, &mut self.output);
+            self.stream.send_ack(count, &mut self.output);
         }
     }
 
     /// Writes the stanzas that the domain's entity has ready. Returns whether the stream has ended.
-    fn send(&mut self, wanted: Wanted) -> bool {
-        let mut next = Some(wanted);
-        while let Some(wanted) = next {
-            match wanted {
-                Wanted::Send(stanza) if self.stream.takes_stanzas() => self.output.extend_from_slice(&stanza),
+    fn send(&mut self, bidi_command: BidiCommand) -> bool {
+        let mut next = Some(bidi_command);
+        while let Some(bidi_command) = next {
+            match bidi_command {
+                BidiCommand::Send(stanza) if self.stream.accepts_stanzas() => {
+                    self.output.extend_from_slice(&stanza)
+                }
                 // The stanza is sent on another connection when this one has ended.
-                Wanted::Send(_) => {}
-                Wanted::End(error) => {
+                BidiCommand::Send(_) => {}
+                BidiCommand::End(error) => {
                     self.stream.fail(error, &mut self.output);
                     return true;
                 }
             }
-            let more = self.returns.as_mut().filter(|_| self.output.len() < WRITE_BYTES);
-            next = more.and_then(Return::more);
+            let more = self.bidi.as_mut().filter(|_| self.output.len() < WRITE_BYTES);
+            next = more.and_then(BidiSender::try_recv);
         }
         false
     }
 }
 
-async fn next(returns: &mut Option<Return>) -> Wanted {
-    match returns {
-        Some(returns) => returns.next().await,
+async fn next(bidi: &mut Option<BidiSender>) -> BidiCommand {
+    match bidi {
+        Some(bidi) => bidi.recv().await,
         None => pending().await,
     }
 }
 
 /// The system's random number generator, for streams.
-pub(super) fn entropy() -> stentor_stream::Entropy {
+pub(super) fn entropy() -> stentor_stream::EntropySource {
     Box::new(|buffer| {
         // It fails only on a system without a random number generator. Then the server cannot run safely.
         getrandom::fill(buffer).expect("the system has a random number generator");

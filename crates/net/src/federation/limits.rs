@@ -7,37 +7,37 @@ pub(super) const TARGETS_MAX: usize = 8;
 /// Addresses of a server that are tried.
 pub(super) const ADDRESSES_MAX: usize = 8;
 /// The longest time to open a connection.
-pub(super) const CONNECT_TIME: Duration = Duration::from_secs(10);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time from one connection attempt to the next address (RFC 8305 8).
-pub(super) const STAGGER: Duration = Duration::from_millis(250);
+pub(super) const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The longest time from a connection to a stream that carries stanzas. For an accepted connection, until a domain is
 /// proved.
-pub(super) const NEGOTIATION_TIME: Duration = Duration::from_secs(30);
+pub(super) const NEGOTIATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time to reach a domain, for all its servers together.
-pub(super) const REACH_TIME: Duration = Duration::from_secs(60);
+pub(super) const DOMAIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time to write bytes that the peer does not read.
-pub(super) const WRITE_TIME: Duration = Duration::from_secs(60);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time from this server's `</stream:stream>` to the peer's.
-pub(super) const CLOSE_TIME: Duration = Duration::from_secs(5);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between two requests for an acknowledgement (XEP-0198), if nothing was sent in between.
-pub(super) const ACK_AGAIN: Duration = Duration::from_secs(1);
+pub(super) const ACK_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes written together.
 pub(super) const WRITE_BYTES: usize = 64 * 1024;
 /// If this many bytes wait to be written, the server stops reading from the peer. This is more than one write and the
 /// largest stanza after it together, so only answers to the peer's own stanzas can reach it. With a smaller value,
 /// two servers that send much to each other would both wait forever.
-pub(super) const UNREAD_BYTES: usize = 1024 * 1024;
+pub(super) const PENDING_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// The number of stanzas that may wait on a stream that the other server opened (XEP-0288). With more, the stream
 /// ends. There is room for all that can have waited for the domain, since it is sent at once.
-pub(super) const RETURNED_MAX: usize = 20_000;
+pub(super) const BIDI_QUEUE_MAX: usize = 20_000;
 /// The longest time for which a newer connection of a domain waits until an older one has been read to its end.
-pub(super) const READ_OUT_TIME: Duration = Duration::from_secs(5);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// If nothing comes on the older connection for this time, it counts as read to its end.
-pub(super) const QUIET_TIME: Duration = Duration::from_millis(200);
+pub(super) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The number of commands that may wait for a connection.
-pub(super) const TOLD_MAX: usize = 16;
+pub(super) const COMMAND_QUEUE_MAX: usize = 16;
 /// Bytes per second that a server may send before it has proved a domain, and the burst after a pause.
-pub(super) const UNPROVED_RATE: (u32, u32) = (10_000, 100_000);
+pub(super) const UNAUTHENTICATED_RATE: (u32, u32) = (10_000, 100_000);
 /// The length of the burst of a domain that was silent: it may send as much at once as its rate allows in this number
 /// of seconds.
 pub(super) const BURST_SECONDS: u32 = 5;
@@ -47,13 +47,13 @@ pub(super) const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(300), Du
 /// component that reconnects gets all presence that it had and that has changed since, at once.
 pub(super) const COMPONENT_MESSAGES_MAX: usize = 25_000;
 /// How long a lost component has to return before its contacts are notified that it is offline.
-pub(super) const DEPARTURE_TIME: Duration = Duration::from_secs(30);
+pub(super) const COMPONENT_RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pairs of a component's available address and a contact that are remembered. Contacts beyond that are not notified.
-pub(super) const SHOWN_MAX: usize = 100_000;
+pub(super) const TRACKED_PRESENCES_MAX: usize = 100_000;
 /// Stanzas that wait for a connection to another server. Beyond that, the connection ends, and messages use the next
 /// one.
-pub(super) const ORDERS_MAX: usize = 20_000;
+pub(super) const OUTGOING_QUEUE_MAX: usize = 20_000;
 /// Unreachable domains that are remembered for administrators. More would not tell them more.
 pub(super) const UNREACHABLE_MAX: usize = 100;
 /// How long such a domain is remembered after its last attempt.
-pub(super) const UNREACHABLE_TIME: Duration = Duration::from_secs(3_600);
+pub(super) const UNREACHABLE_TTL: Duration = Duration::from_secs(3_600);

@@ -3,13 +3,13 @@
 
 use actix::{Actor, Context, Handler};
 use std::net::IpAddr;
-use stentor_engine::{Event, FromSession, Key, SessionKey};
+use stentor_engine::{EntityEvent, EntityKey, FromSession, SessionKey};
 use stentor_runtime::SessionMessage;
 use tokio::sync::mpsc::Sender;
 
 /// A connection as the entity of one domain sees it: like a session.
-pub(super) struct Bound {
-    pub(super) key: Key,
+pub(super) struct DomainBinding {
+    pub(super) key: EntityKey,
     session: SessionKey,
     /// The resource with which the connection binds.
     resource: Box<str>,
@@ -17,16 +17,16 @@ pub(super) struct Bound {
     peer: IpAddr,
 }
 
-impl Bound {
+impl DomainBinding {
     /// Registers the connection. Messages of the entity come by `messages`, together with `name`, which tells several
     /// domains apart.
     pub(super) fn new(
-        key: Key,
+        key: EntityKey,
         (resource, peer): (Box<str>, IpAddr),
         name: usize,
         messages: Sender<(usize, SessionMessage)>,
     ) -> Option<Self> {
-        let mailbox = Mailbox { name, messages: Some(messages) }.start().recipient();
+        let mailbox = ConnectionMailbox { name, messages: Some(messages) }.start().recipient();
         let session = stentor_runtime::new_session(mailbox, Some(&key))?;
         Some(Self { key, session, resource, peer })
     }
@@ -34,38 +34,38 @@ impl Bound {
     /// Asks the entity to send on this connection.
     pub(super) fn bind(&self) {
         let bind = FromSession::Bind { resource: self.resource.clone(), peer: Some(self.peer) };
-        stentor_runtime::send(self.key.clone(), Event::Session(self.session, bind));
+        stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, bind));
     }
 
     /// Asks again, because the domain has another entity. That entity answers only when all sessions have attached, so
     /// this one counts as attached before the answer.
     pub(super) fn reattach(&self) {
         self.bind();
-        stentor_runtime::reattached(self.session);
+        stentor_runtime::on_reattached(self.session);
     }
 
     /// The connection has ended. `was_closed` is false if it was lost without the end of the stream.
-    pub(super) fn leave(&self, was_closed: bool) {
+    pub(super) fn unbind(&self, was_closed: bool) {
         let gone = match was_closed {
-            true => FromSession::Gone,
+            true => FromSession::Aborted,
             false => FromSession::Detached { attachment: 0, resumable: true },
         };
-        stentor_runtime::send(self.key.clone(), Event::Session(self.session, gone));
-        stentor_runtime::forget_session(self.session);
+        stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, gone));
+        stentor_runtime::remove_session(self.session);
     }
 }
 
 /// Receives messages of the entity. If the task is too slow, the connection ends.
-struct Mailbox {
+struct ConnectionMailbox {
     name: usize,
     messages: Option<Sender<(usize, SessionMessage)>>,
 }
 
-impl Actor for Mailbox {
+impl Actor for ConnectionMailbox {
     type Context = Context<Self>;
 }
 
-impl Handler<SessionMessage> for Mailbox {
+impl Handler<SessionMessage> for ConnectionMailbox {
     type Result = ();
 
     fn handle(&mut self, message: SessionMessage, _: &mut Self::Context) {

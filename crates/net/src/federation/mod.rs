@@ -3,48 +3,48 @@
 //!
 //! The entity of the remote domain decides what happens to a message. This module carries out its orders.
 
-mod arriving;
 mod certificate;
+mod component_presence;
 mod components;
 mod connect;
-mod departure;
 mod failure;
+mod file_cache;
+mod inbound_stanzas;
 mod incoming;
 mod inspection;
 mod limits;
 mod mailbox;
 mod outgoing;
-mod overview;
 mod rates;
+mod registry;
 mod resolve;
+mod socket;
 mod targets;
 mod tls;
 mod unreachable;
-mod watched;
-mod wire;
 mod xep_0288_return;
 
-pub use components::Components;
-pub use inspection::Inspection;
-pub use overview::{Attempt, PeerConnection, Tried};
-pub use targets::Target;
-pub use tls::PeerTls;
+pub use components::ComponentAcceptor;
+pub use inspection::FederationDiagnostics;
+pub use registry::{S2sConnectionInfo, S2sProbeResult, TargetAttempt};
+pub use targets::S2sTarget;
+pub use tls::S2sTlsConfig;
 
-use crate::addresses::Addresses;
-use crate::listener::Listener;
+use crate::addresses::AddressLimiter;
+use crate::listener::PortListener;
 use arc_swap::ArcSwap;
-use limits::{KEEPALIVE, ORDERS_MAX};
-use outgoing::Order;
-use overview::Connections;
+use limits::{KEEPALIVE, OUTGOING_QUEUE_MAX};
+use outgoing::OutgoingS2sCommand;
 use parking_lot::Mutex;
-use rates::Rates;
-use resolve::Finder;
+use rates::DomainRateLimits;
+use registry::S2sRegistry;
+use resolve::S2sResolver;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use stentor_engine::{PeerLink, PeerOrder};
-use stentor_runtime::{Administration, Dialler, Home, Runtime};
-use stentor_stream::server::ReceivingSettings;
+use stentor_engine::{PeerCommand, PeerConnectionId};
+use stentor_runtime::{PeerDialer, RemoteDomainHandle, Runtime, RuntimeHandle};
+use stentor_stream::server::ReceivingStreamSettings;
 use stentor_xmpp::BareJid;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Sender, channel};
@@ -54,9 +54,9 @@ use tokio::sync::mpsc::{Sender, channel};
 #[derive(Clone, Debug)]
 pub struct FederationSettings {
     /// The settings of incoming streams: the domains of this server, and the proofs that others must give.
-    pub streams: Arc<ReceivingSettings>,
+    pub streams: Arc<ReceivingStreamSettings>,
     /// The servers of some domains, which replace the answers of DNS.
-    pub targets: BTreeMap<Box<str>, Vec<Target>>,
+    pub targets: BTreeMap<Box<str>, Vec<S2sTarget>>,
     /// True if DNS may lead to addresses of this machine and its network.
     pub private_addresses: bool,
     /// Bytes a second that the servers of one domain may send to this process.
@@ -64,49 +64,49 @@ pub struct FederationSettings {
 }
 
 /// All connections with other servers.
-pub struct Federation {
+pub struct FederationManager {
     /// The settings.
     pub settings: ArcSwap<FederationSettings>,
     /// The certificates.
-    pub tls: ArcSwap<PeerTls>,
+    pub tls: ArcSwap<S2sTlsConfig>,
     /// The counts of incoming connections by address.
-    pub addresses: Arc<Addresses>,
-    administration: Administration,
-    finder: Finder,
+    pub addresses: Arc<AddressLimiter>,
+    administration: RuntimeHandle,
+    resolver: S2sResolver,
     /// The outgoing connections, by domain and number.
-    links: Mutex<HashMap<(BareJid, PeerLink), Sender<Order>>>,
-    connections: Connections,
-    rates: Rates,
-    unreachable: unreachable::Unreachable,
+    links: Mutex<HashMap<(BareJid, PeerConnectionId), Sender<OutgoingS2sCommand>>>,
+    connections: S2sRegistry,
+    rates: DomainRateLimits,
+    unreachable: unreachable::UnreachableDomains,
 }
 
-impl Federation {
+impl FederationManager {
     /// Reads the addresses of DNS servers from the system's configuration.
     pub fn new(
         settings: FederationSettings,
-        tls: PeerTls,
-        addresses: Addresses,
-        administration: Administration,
+        tls: S2sTlsConfig,
+        limiter: AddressLimiter,
+        runtime_handle: RuntimeHandle,
     ) -> Self {
         Self {
             settings: ArcSwap::from_pointee(settings),
             tls: ArcSwap::from_pointee(tls),
-            addresses: Arc::new(addresses),
-            administration,
-            finder: Finder::new(),
+            addresses: Arc::new(limiter),
+            administration: runtime_handle,
+            resolver: S2sResolver::new(),
             links: Mutex::new(HashMap::new()),
-            connections: Connections::default(),
-            rates: Rates::default(),
-            unreachable: unreachable::Unreachable::default(),
+            connections: S2sRegistry::default(),
+            rates: DomainRateLimits::default(),
+            unreachable: unreachable::UnreachableDomains::default(),
         }
     }
 
-    fn forget(&self, domain: &BareJid, link: PeerLink) {
+    fn remove_link(&self, domain: &BareJid, link: PeerConnectionId) {
         self.links.lock().remove(&(domain.clone(), link));
     }
 
     /// Accepts other servers until the future is dropped.
-    pub async fn accept(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
+    pub async fn accept(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
         let (federation, security) = (Arc::clone(self), listener.security());
         let serve = move |socket: TcpStream, address, entered, load| {
             // Another server may be silent for hours. This finds servers that disappeared without closing the
@@ -122,32 +122,32 @@ impl Federation {
             });
         };
         listener
-            .serve(runtime, |address, now| self.addresses.enter(address, now), "another server", serve)
+            .serve(runtime, |address, now| self.addresses.admit(address, now), "another server", serve)
             .await;
     }
 }
 
 /// Receives the orders of remote domains. It is called on the domain's arbiter, and the connection stays there.
-pub struct Dialling(pub Arc<Federation>);
+pub struct FederationDialer(pub Arc<FederationManager>);
 
-impl Dialler for Dialling {
-    fn order(&self, home: Home, order: PeerOrder) {
-        let (link, order) = match order {
-            PeerOrder::Connect(link, from) => {
-                let (sender, orders) = channel(ORDERS_MAX);
-                self.0.links.lock().insert((home.domain().clone(), link), sender);
+impl PeerDialer for FederationDialer {
+    fn execute(&self, handle: RemoteDomainHandle, command: PeerCommand) {
+        let (link, command) = match command {
+            PeerCommand::Connect(link, from) => {
+                let (sender, orders) = channel(OUTGOING_QUEUE_MAX);
+                self.0.links.lock().insert((handle.domain().clone(), link), sender);
                 let federation = Arc::clone(&self.0);
-                tokio::task::spawn_local(outgoing::run(federation, home, link, from, orders));
+                tokio::task::spawn_local(outgoing::run(federation, handle, link, from, orders));
                 return;
             }
-            PeerOrder::Send(link, stanza) => (link, Order::Send(stanza)),
-            PeerOrder::Close(link) => (link, Order::Close),
+            PeerCommand::Send(link, stanza) => (link, OutgoingS2sCommand::Send(stanza)),
+            PeerCommand::Close(link) => (link, OutgoingS2sCommand::Close),
         };
-        let key = (home.domain().clone(), link);
+        let key = (handle.domain().clone(), link);
         let mut links = self.0.links.lock();
         // A connection that has ended has notified the domain. One that is too slow ends, and also notifies the
         // domain.
-        if links.get(&key).is_some_and(|sender| sender.try_send(order).is_err()) {
+        if links.get(&key).is_some_and(|sender| sender.try_send(command).is_err()) {
             links.remove(&key);
         }
     }

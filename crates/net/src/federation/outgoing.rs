@@ -1,22 +1,24 @@
 //! A stream that we opened to send to another server. If both servers agree, the other one sends on it too
 //! (XEP-0288).
 
-use super::Federation;
-use super::arriving::Arriving;
-use super::connect::Reached;
-use super::failure::Failure;
-use super::limits::{ACK_AGAIN, CLOSE_TIME, UNREAD_BYTES, WRITE_BYTES, WRITE_TIME};
-use super::overview::Shown;
+use super::FederationManager;
+use super::connect::EstablishedStream;
+use super::failure::S2sError;
+use super::inbound_stanzas::InboundStanzas;
+use super::limits::{
+    ACK_REQUEST_INTERVAL, CLOSE_TIMEOUT, PENDING_OUTPUT_BYTES_MAX, WRITE_BYTES, WRITE_TIMEOUT,
+};
+use super::registry::S2sRegistration;
 use std::sync::Arc;
-use stentor_engine::{PeerLink, PeerNews};
-use stentor_runtime::{Administration, Home};
-use stentor_stream::server::{InitiatingAction, Purpose, Refusal, Step};
-use stentor_xmpp::{Counter, Stanza, StreamError, StreamManagementError};
+use stentor_engine::{PeerConnectionId, PeerEvent};
+use stentor_runtime::{RemoteDomainHandle, RuntimeHandle};
+use stentor_stream::server::{InitiatingAction, PeerRejection, PeerStreamProgress, StreamPurpose};
+use stentor_xmpp::{Stanza, StanzaCounter, StreamError, StreamManagementError};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// An order for an open connection.
-pub(super) enum Order {
+pub(super) enum OutgoingS2sCommand {
     Send(Stanza),
     Close,
     /// End the stream at once: the settings do not allow it any more.
@@ -25,212 +27,241 @@ pub(super) enum Order {
 
 /// Connects in the name of `from`, carries out orders, and sends news to the domain's entity.
 pub(super) async fn run(
-    federation: Arc<Federation>,
-    home: Home,
-    link: PeerLink,
+    federation: Arc<FederationManager>,
+    handle: RemoteDomainHandle,
+    link: PeerConnectionId,
     from: Box<str>,
-    mut orders: Receiver<Order>,
+    mut commands: Receiver<OutgoingS2sCommand>,
 ) {
-    let to = home.domain().as_str().to_owned();
-    let (shown, _told) = Shown::new(&federation, Some(&to), None);
+    let to = handle.domain().as_str().to_owned();
+    let (registration, _told) = S2sRegistration::new(&federation, Some(&to), None);
     let is_both = federation.settings.load().streams.is_bidirectional;
-    let purpose = if is_both { Purpose::Both } else { Purpose::Stanzas };
+    let purpose = if is_both { StreamPurpose::Bidirectional } else { StreamPurpose::Stanzas };
     let reached = tokio::select! {
-        reached = federation.reach(&from, &to, &purpose) => reached,
+        reached = federation.connect(&from, &to, &purpose) => reached,
         // No stanza is sent before the stream is open, so an order means that the entity has given up.
-        _ = orders.recv() => Err(Failure::Closed),
+        _ = commands.recv() => Err(S2sError::Closed),
     };
-    federation.unreachable.note(&to, reached.as_ref().err(), Instant::now().into_std());
+    federation.unreachable.record(&to, reached.as_ref().err(), Instant::now().into_std());
     let lost = match reached {
         Ok(reached) => {
             tracing::info!(domain = to, from, "connected to another server");
-            shown.change(|connection| {
+            registration.update(|connection| {
                 connection.address = reached.address;
                 connection.by_certificate = Some(reached.by_certificate);
             });
             let ended =
-                Sending::new(reached, &home, link, &shown, &federation.administration).run(&mut orders).await;
+                OutgoingS2sConnection::new(reached, &handle, link, &registration, &federation.administration)
+                    .run(&mut commands)
+                    .await;
             tracing::info!(domain = to, from, reason = %ended, "a connection to another server ended");
             ended.lost(true)
         }
-        Err(failure) => {
-            tracing::info!(domain = to, from, reason = %failure, "could not reach another server");
-            failure.lost(false)
+        Err(s_error) => {
+            tracing::info!(domain = to, from, reason = %s_error, "could not reach another server");
+            s_error.lost(false)
         }
     };
-    federation.forget(home.domain(), link);
-    home.tell(PeerNews::Lost(link, lost));
+    federation.remove_link(handle.domain(), link);
+    handle.notify(PeerEvent::Disconnected(link, lost));
 }
 
-struct Sending<'a> {
-    reached: Reached,
-    home: &'a Home,
-    link: PeerLink,
-    shown: &'a Shown,
-    is_managed: bool,
+struct OutgoingS2sConnection<'a> {
+    established: EstablishedStream,
+    home: &'a RemoteDomainHandle,
+    link: PeerConnectionId,
+    registration: &'a S2sRegistration,
+    is_sm_enabled: bool,
     /// The stanzas sent. `handled` is the number that the peer has acknowledged.
     sent: u64,
     handled: u64,
     /// True if an `<r/>` has no answer yet.
-    is_asked: bool,
+    is_ack_pending: bool,
     /// The number of stanzas for which the last acknowledgement was requested, and the time when the request may be
     /// repeated.
-    asked: u64,
-    asks: Instant,
+    ack_requested_for: u64,
+    next_ack_request_at: Instant,
     /// The stanzas that the peer sends on this stream.
-    arriving: Arriving,
+    inbound: InboundStanzas,
 }
 
-impl<'a> Sending<'a> {
+impl<'a> OutgoingS2sConnection<'a> {
     fn new(
-        reached: Reached,
-        home: &'a Home,
-        link: PeerLink,
-        shown: &'a Shown,
-        administration: &Administration,
+        established: EstablishedStream,
+        handle: &'a RemoteDomainHandle,
+        link: PeerConnectionId,
+        registration: &'a S2sRegistration,
+        runtime_handle: &RuntimeHandle,
     ) -> Self {
-        let (is_managed, stanza_bytes_max) = match reached.with {
-            InitiatingAction::Ready { is_managed, stanza_bytes_max } => (is_managed, stanza_bytes_max),
+        let (is_sm_enabled, stanza_bytes_max) = match established.outcome {
+            InitiatingAction::Ready { is_sm_enabled, stanza_bytes_max } => (is_sm_enabled, stanza_bytes_max),
             _ => (false, None),
         };
-        home.tell(PeerNews::Ready { link, is_managed, stanza_bytes_max });
-        let arriving = Arriving::new(administration);
-        let (sent, handled, is_asked, asked, asks) = (0, 0, false, 0, Instant::now());
-        Self { reached, home, link, shown, is_managed, sent, handled, is_asked, asked, asks, arriving }
+        handle.notify(PeerEvent::Ready { link, is_managed: is_sm_enabled, stanza_bytes_max });
+        let inbound = InboundStanzas::new(runtime_handle);
+        let (sent, handled, is_ack_pending, ack_requested_for, next_ack_request_at) =
+            (0, 0, false, 0, Instant::now());
+        Self {
+            established,
+            home: handle,
+            link,
+            registration,
+            is_sm_enabled,
+            sent,
+            handled,
+            is_ack_pending,
+            ack_requested_for,
+            next_ack_request_at,
+            inbound,
+        }
     }
 
     /// Runs until the stream is over. Stanzas that arrived on it are still handled.
-    async fn run(mut self, orders: &mut Receiver<Order>) -> Failure {
-        let ended = self.exchange(orders).await;
-        self.arriving.leave();
+    async fn run(mut self, commands: &mut Receiver<OutgoingS2sCommand>) -> S2sError {
+        let ended = self.exchange(commands).await;
+        self.inbound.drain_in_background();
         ended
     }
 
-    async fn exchange(&mut self, orders: &mut Receiver<Order>) -> Failure {
+    async fn exchange(&mut self, commands: &mut Receiver<OutgoingS2sCommand>) -> S2sError {
         let mut buffer = vec![0; 16 * 1024];
-        let input = std::mem::take(&mut self.reached.input);
+        let input = std::mem::take(&mut self.established.input);
         if let Some(ended) = self.read(&input) {
             return ended;
         }
         let mut stuck = None;
         loop {
-            let mut is_owed = self.is_managed && !self.is_asked && self.sent > self.handled;
+            let mut needs_ack_request =
+                self.is_sm_enabled && !self.is_ack_pending && self.sent > self.handled;
             // Some peers answer at once, even while they are still storing the stanzas.
-            if is_owed && (self.sent > self.asked || self.asks <= Instant::now()) {
-                (is_owed, self.is_asked) = (false, true);
-                (self.asked, self.asks) = (self.sent, Instant::now() + ACK_AGAIN);
-                self.reached.stream.request_ack(&mut self.reached.output);
+            if needs_ack_request
+                && (self.sent > self.ack_requested_for || self.next_ack_request_at <= Instant::now())
+            {
+                (needs_ack_request, self.is_ack_pending) = (false, true);
+                (self.ack_requested_for, self.next_ack_request_at) =
+                    (self.sent, Instant::now() + ACK_REQUEST_INTERVAL);
+                self.established.stream.request_ack(&mut self.established.output);
             }
-            stuck = if self.reached.output.is_empty() { None } else { stuck.or(Some(Instant::now())) };
-            let has_room = self.reached.output.len() < WRITE_BYTES;
-            let is_read = self.reached.output.len() < UNREAD_BYTES && !self.arriving.is_full();
+            stuck = if self.established.output.is_empty() { None } else { stuck.or(Some(Instant::now())) };
+            let has_room = self.established.output.len() < WRITE_BYTES;
+            let is_read = self.established.output.len() < PENDING_OUTPUT_BYTES_MAX && !self.inbound.is_full();
             let buffer_if_read = is_read.then_some(&mut *buffer);
             tokio::select! {
-                order = orders.recv(), if has_room => {
-                    match self.obey(order, orders) {
-                        None => self.shown.change(|connection| connection.stanzas = self.sent),
-                        Some(Failure::Blocked) => {
-                            self.reached.stream.finish(&mut self.reached.output);
-                            let _ = self.reached.wire.write(&mut self.reached.output).await;
-                            self.reached.wire.shut_down().await;
-                            return Failure::Blocked;
+                command = commands.recv(), if has_room => {
+                    match self.handle_commands(command, commands) {
+                        None => self.registration.update(|connection| connection.stanzas = self.sent),
+                        Some(S2sError::Blocked) => {
+                            self.established.stream.finish(&mut self.established.output);
+                            let _ = self.established.wire.write(&mut self.established.output).await;
+                            self.established.wire.shut_down().await;
+                            return S2sError::Blocked;
                         }
                         Some(_) => return self.close(&mut buffer).await,
                     }
                 }
-                () = sleep_until(self.asks), if is_owed => {}
-                count = self.arriving.next() => self.tell(count),
-                went = self.reached.wire.exchange(&mut self.reached.output, buffer_if_read) => {
+                () = sleep_until(self.next_ack_request_at), if needs_ack_request => {}
+                count = self.inbound.next_ack() => self.send_ack(count),
+                went = self.established.wire.read_or_write(&mut self.established.output, buffer_if_read) => {
                     let ended = match went {
                         Ok(None) => {
                             stuck = None;
                             None
                         }
-                        Ok(Some(0)) => Some(Failure::Connection("it was cut".to_owned())),
+                        Ok(Some(0)) => Some(S2sError::Connection("it was cut".to_owned())),
                         Ok(Some(read)) => self.read(buffer.get(..read).unwrap_or_default()),
                         Err(error) => {
-                            let said = self.last_words(&mut buffer).await;
-                            Some(said.unwrap_or_else(|| Failure::Connection(error.kind().to_string())))
+                            let said = self.read_close_reason(&mut buffer).await;
+                            Some(said.unwrap_or_else(|| S2sError::Connection(error.kind().to_string())))
                         }
                     };
-                    if let Some(Failure::Closed) = ended {
+                    if let Some(S2sError::Closed) = ended {
                         return self.close(&mut buffer).await;
                     }
                     if let Some(ended) = ended {
-                        let _ = self.reached.wire.write(&mut self.reached.output).await;
-                        self.reached.wire.shut_down().await;
+                        let _ = self.established.wire.write(&mut self.established.output).await;
+                        self.established.wire.shut_down().await;
                         return ended;
                     }
                 }
-                () = sleep_until(stuck.unwrap_or_else(Instant::now) + WRITE_TIME), if stuck.is_some() => {
-                    return Failure::Silent;
+                () = sleep_until(stuck.unwrap_or_else(Instant::now) + WRITE_TIMEOUT), if stuck.is_some() => {
+                    return S2sError::Silent;
                 }
             }
         }
     }
 
     /// Tells the peer how many of its stanzas have been handled.
-    fn tell(&mut self, count: Option<u32>) {
+    fn send_ack(&mut self, count: Option<u32>) {
         if let Some(count) = count {
-            self.reached.stream.handled(count, &mut self.reached.output);
+            self.established.stream.send_ack(count, &mut self.established.output);
         }
     }
 
     /// Writes the ordered stanzas, including those that wait. Returns why the stream must be closed, if it must.
-    fn obey(&mut self, first: Option<Order>, orders: &mut Receiver<Order>) -> Option<Failure> {
+    fn handle_commands(
+        &mut self,
+        first: Option<OutgoingS2sCommand>,
+        commands: &mut Receiver<OutgoingS2sCommand>,
+    ) -> Option<S2sError> {
         let mut next = first;
         loop {
             match next {
-                Some(Order::Send(stanza)) => {
-                    stanza.write_to(&mut self.reached.output);
+                Some(OutgoingS2sCommand::Send(stanza)) => {
+                    stanza.write_to(&mut self.established.output);
                     self.sent += 1;
                 }
-                Some(Order::Forbid) => return Some(Failure::Blocked),
-                Some(Order::Close) | None => return Some(Failure::Closed),
+                Some(OutgoingS2sCommand::Forbid) => return Some(S2sError::Blocked),
+                Some(OutgoingS2sCommand::Close) | None => return Some(S2sError::Closed),
             }
-            if self.reached.output.len() >= WRITE_BYTES {
+            if self.established.output.len() >= WRITE_BYTES {
                 return None;
             }
-            match orders.try_recv() {
-                Ok(order) => next = Some(order),
+            match commands.try_recv() {
+                Ok(command) => next = Some(command),
                 Err(_) => return None,
             }
         }
     }
 
     /// Handles the peer's input. Returns the reason if the stream has ended.
-    fn read(&mut self, mut input: &[u8]) -> Option<Failure> {
+    fn read(&mut self, mut input: &[u8]) -> Option<S2sError> {
         loop {
-            match self.reached.stream.receive(&mut input, &mut self.reached.output) {
-                Step::More => return None,
-                Step::Ended | Step::Action(InitiatingAction::Closed) => return Some(Failure::Closed),
-                Step::Action(InitiatingAction::Refused(refusal)) => return Some(Failure::Refused(refusal)),
-                Step::Action(InitiatingAction::Ack(h)) => {
-                    self.is_asked = false;
+            match self.established.stream.receive(&mut input, &mut self.established.output) {
+                PeerStreamProgress::More => return None,
+                PeerStreamProgress::Ended | PeerStreamProgress::Action(InitiatingAction::Closed) => {
+                    return Some(S2sError::Closed);
+                }
+                PeerStreamProgress::Action(InitiatingAction::Rejected(peer_rejection)) => {
+                    return Some(S2sError::Refused(peer_rejection));
+                }
+                PeerStreamProgress::Action(InitiatingAction::Ack(h)) => {
+                    self.is_ack_pending = false;
                     // Modulo 2^32, like the peer's count.
-                    let more = Counter(h).since(Counter(self.handled as u32));
+                    let more = StanzaCounter(h).since(StanzaCounter(self.handled as u32));
                     if u64::from(more) > self.sent - self.handled {
                         let error = StreamManagementError { h, sent: self.sent as u32 };
-                        return Some(Failure::Refused(Refusal::Unreadable(StreamError::from(error))));
+                        return Some(S2sError::Refused(PeerRejection::Unreadable(StreamError::from(error))));
                     }
                     self.handled += u64::from(more);
-                    self.home.tell(PeerNews::Handled(self.link, self.handled));
+                    self.home.notify(PeerEvent::Handled(self.link, self.handled));
                 }
-                Step::Action(InitiatingAction::Stanza(stanza)) => self.arriving.take(stanza),
-                Step::Action(InitiatingAction::Answered(answer)) => self.arriving.answered(answer),
-                Step::Action(InitiatingAction::AckRequest) => {
-                    let count = self.arriving.asked();
-                    self.tell(Some(count));
+                PeerStreamProgress::Action(InitiatingAction::Stanza(stanza)) => self.inbound.push(stanza),
+                PeerStreamProgress::Action(InitiatingAction::Answered(answer)) => {
+                    self.inbound.on_malformed(answer)
                 }
-                Step::Action(_) => {}
+                PeerStreamProgress::Action(InitiatingAction::AckRequest) => {
+                    let count = self.inbound.on_ack_request();
+                    self.send_ack(Some(count));
+                }
+                PeerStreamProgress::Action(_) => {}
             }
         }
     }
 
     /// Nothing can be written any more. The peer may have sent the reason before it closed the connection.
-    async fn last_words(&mut self, buffer: &mut [u8]) -> Option<Failure> {
-        let until = Instant::now() + CLOSE_TIME;
-        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.reached.wire.read(buffer)).await {
+    async fn read_close_reason(&mut self, buffer: &mut [u8]) -> Option<S2sError> {
+        let until = Instant::now() + CLOSE_TIMEOUT;
+        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.wire.read(buffer)).await {
             if let Some(ended) = self.read(buffer.get(..read).unwrap_or_default()) {
                 return Some(ended);
             }
@@ -239,21 +270,21 @@ impl<'a> Sending<'a> {
     }
 
     /// Closes the stream cleanly: the peer's stanzas are still accepted until it closes its own direction.
-    async fn close(&mut self, buffer: &mut [u8]) -> Failure {
-        let until = Instant::now() + CLOSE_TIME;
-        while !self.arriving.is_empty()
-            && let Ok(count) = timeout_at(until, self.arriving.next()).await
+    async fn close(&mut self, buffer: &mut [u8]) -> S2sError {
+        let until = Instant::now() + CLOSE_TIMEOUT;
+        while !self.inbound.is_empty()
+            && let Ok(count) = timeout_at(until, self.inbound.next_ack()).await
         {
-            self.tell(count);
+            self.send_ack(count);
         }
-        self.reached.stream.finish(&mut self.reached.output);
-        let _ = self.reached.wire.write(&mut self.reached.output).await;
-        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.reached.wire.read(buffer)).await {
+        self.established.stream.finish(&mut self.established.output);
+        let _ = self.established.wire.write(&mut self.established.output).await;
+        while let Ok(Ok(read @ 1..)) = timeout_at(until, self.established.wire.read(buffer)).await {
             if self.read(buffer.get(..read).unwrap_or_default()).is_some() {
                 break;
             }
         }
-        self.reached.wire.shut_down().await;
-        Failure::Closed
+        self.established.wire.shut_down().await;
+        S2sError::Closed
     }
 }

@@ -4,41 +4,41 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use stentor_stream::RateLimit;
+use stentor_stream::ByteRateLimiter;
 
 /// The rate of one domain.
-pub(super) struct Rate {
+pub(super) struct DomainRateLimit {
     since: Instant,
-    limit: Mutex<RateLimit>,
+    limit: Mutex<ByteRateLimiter>,
 }
 
-impl Rate {
+impl DomainRateLimit {
     /// Allows this number of bytes per second, and a burst after a pause.
     pub(super) fn new((bytes_per_second, burst_bytes): (u32, u32)) -> Arc<Self> {
-        let limit = RateLimit::new(bytes_per_second, burst_bytes, Duration::ZERO);
+        let limit = ByteRateLimiter::new(bytes_per_second, burst_bytes, Duration::ZERO);
         Arc::new(Self { since: Instant::now(), limit: Mutex::new(limit) })
     }
 
     /// Counts received bytes. Returns how long to stop reading.
-    pub(super) fn take(&self, bytes: usize) -> Duration {
+    pub(super) fn consume(&self, bytes: usize) -> Duration {
         let mut limit = self.limit.lock();
-        limit.take(bytes, self.since.elapsed())
+        limit.consume(bytes, self.since.elapsed())
     }
 }
 
 /// The rates of all domains that are connected.
 #[derive(Default)]
-pub(super) struct Rates(Mutex<HashMap<Box<str>, Weak<Rate>>>);
+pub(super) struct DomainRateLimits(Mutex<HashMap<Box<str>, Weak<DomainRateLimit>>>);
 
-impl Rates {
+impl DomainRateLimits {
     /// The rate of a domain. All its connections share it.
-    pub(super) fn of(&self, domain: &str, rate: (u32, u32)) -> Arc<Rate> {
+    pub(super) fn for_domain(&self, domain: &str, rate: (u32, u32)) -> Arc<DomainRateLimit> {
         let mut rates = self.0.lock();
         if let Some(rate) = rates.get(domain).and_then(Weak::upgrade) {
             return rate;
         }
         rates.retain(|_, rate| rate.strong_count() > 0);
-        let rate = Rate::new(rate);
+        let rate = DomainRateLimit::new(rate);
         rates.insert(domain.into(), Arc::downgrade(&rate));
         rate
     }
@@ -50,12 +50,13 @@ mod tests {
 
     #[test]
     fn connections_of_a_domain_share_its_rate() {
-        let rates = Rates::default();
-        let (first, second) = (rates.of("a.example", (1, 10)), rates.of("a.example", (1, 10)));
-        assert!(first.take(10).is_zero());
-        assert!(!second.take(10).is_zero(), "the first has taken it all");
-        assert!(rates.of("b.example", (1, 10)).take(10).is_zero(), "another domain");
+        let limits = DomainRateLimits::default();
+        let (first, second) =
+            (limits.for_domain("a.example", (1, 10)), limits.for_domain("a.example", (1, 10)));
+        assert!(first.consume(10).is_zero());
+        assert!(!second.consume(10).is_zero(), "the first has taken it all");
+        assert!(limits.for_domain("b.example", (1, 10)).consume(10).is_zero(), "another domain");
         drop((first, second));
-        assert!(rates.of("a.example", (1, 10)).take(10).is_zero(), "it begins anew");
+        assert!(limits.for_domain("a.example", (1, 10)).consume(10).is_zero(), "it begins anew");
     }
 }

@@ -1,10 +1,10 @@
 //! Finds a domain's servers by DNS, and connects to the first that answers (RFC 8305).
 
 use super::certificate::ascii;
-use super::failure::Failure;
-use super::limits::{ADDRESSES_MAX, CONNECT_TIME, STAGGER, TARGETS_MAX};
-use super::targets::{Service, Target, order};
-use super::watched::Watched;
+use super::failure::S2sError;
+use super::file_cache::FileBackedCache;
+use super::limits::{ADDRESSES_MAX, CONNECT_TIMEOUT, CONNECTION_ATTEMPT_DELAY, TARGETS_MAX};
+use super::targets::{S2sTarget, SrvRecord, sort_records};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::LookupIpStrategy;
 use hickory_resolver::net::NetError;
@@ -24,7 +24,7 @@ const PORT: u16 = 5269;
 const FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
 
 /// DNS as configured in the system. The configuration is read again when it changes.
-pub(super) struct Finder(Watched<Option<TokioResolver>>);
+pub(super) struct S2sResolver(FileBackedCache<Option<TokioResolver>>);
 
 fn system_resolver() -> Option<TokioResolver> {
     let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
@@ -36,47 +36,50 @@ fn system_resolver() -> Option<TokioResolver> {
 
 /// The servers that the SRV records of both kinds name, and the domain's failure if it has no server. A list is `None`
 /// if DNS did not answer. Then the domain may have further servers, so nothing is hopeless.
-fn listed(
+fn targets_from_srv(
     name: &str,
-    starttls: Option<Vec<Service>>,
-    direct: Option<Vec<Service>>,
-) -> (Vec<Target>, Failure) {
-    let failure = if starttls.is_some() && direct.is_some() { Failure::NoService } else { Failure::Dns };
+    starttls: Option<Vec<SrvRecord>>,
+    direct: Option<Vec<SrvRecord>>,
+) -> (Vec<S2sTarget>, S2sError) {
+    let s_error = if starttls.is_some() && direct.is_some() { S2sError::NoService } else { S2sError::Dns };
     if starttls.is_none() && direct.is_none() {
-        return (Vec::new(), failure);
+        return (Vec::new(), s_error);
     }
     let has_starttls = starttls.as_ref().is_some_and(|services| !services.is_empty());
     let direct = direct.unwrap_or_default().into_iter();
-    let direct = direct.map(|it| Service { target: Target { is_direct: true, ..it.target }, ..it });
+    let direct = direct.map(|it| SrvRecord { target: S2sTarget { is_direct: true, ..it.target }, ..it });
     // RFC 2782: a single dot means that the domain does not offer the service. It says nothing about the other one.
     let services = starttls.unwrap_or_default().into_iter().chain(direct);
-    let mut targets = order(services.filter(|service| !service.target.host.is_empty()).collect(), chance);
+    let mut targets = sort_records(
+        services.filter(|srv_record| !srv_record.target.host.is_empty()).collect(),
+        random_up_to,
+    );
     if targets.is_empty() && !has_starttls {
-        targets.push(Target { host: name.into(), port: PORT, is_direct: false });
+        targets.push(S2sTarget { host: name.into(), port: PORT, is_direct: false });
     }
     targets.truncate(TARGETS_MAX);
-    (targets, failure)
+    (targets, s_error)
 }
 
-impl Finder {
+impl S2sResolver {
     pub(super) fn new() -> Self {
-        Self(Watched::new(FILES.map(Into::into).into(), system_resolver))
+        Self(FileBackedCache::new(FILES.map(Into::into).into(), system_resolver))
     }
 
     /// The servers of a domain, in the order in which to try them, and the domain's failure before any is tried.
-    pub(super) async fn targets(&self, domain: &str) -> Result<(Vec<Target>, Failure), Failure> {
-        let name = ascii(domain).ok_or(Failure::NoDomain)?;
+    pub(super) async fn targets(&self, domain: &str) -> Result<(Vec<S2sTarget>, S2sError), S2sError> {
+        let name = ascii(domain).ok_or(S2sError::NoDomain)?;
         if name.parse::<IpAddr>().is_ok() {
-            return Ok(listed(&name, Some(Vec::new()), Some(Vec::new())));
+            return Ok(targets_from_srv(&name, Some(Vec::new()), Some(Vec::new())));
         }
         let (starttls, direct) =
-            tokio::join!(self.services("_xmpp-server", &name), self.services("_xmpps-server", &name));
-        Ok(listed(&name, starttls, direct))
+            tokio::join!(self.lookup_srv("_xmpp-server", &name), self.lookup_srv("_xmpps-server", &name));
+        Ok(targets_from_srv(&name, starttls, direct))
     }
 
     /// Reads SRV records. `None` if DNS does not answer.
-    pub(super) async fn services(&self, service: &str, name: &str) -> Option<Vec<Service>> {
-        let found = self.0.get()?.srv_lookup(format!("{service}._tcp.{name}.")).await;
+    pub(super) async fn lookup_srv(&self, srv_record: &str, name: &str) -> Option<Vec<SrvRecord>> {
+        let found = self.0.get()?.srv_lookup(format!("{srv_record}._tcp.{name}.")).await;
         let records = match found {
             Ok(found) => found,
             Err(error) if error.is_no_records_found() => return Some(Vec::new()),
@@ -86,8 +89,8 @@ impl Finder {
             RData::SRV(srv) => {
                 let host = srv.target.to_ascii();
                 let host = host.trim_end_matches('.').into();
-                let target = Target { host, port: srv.port, is_direct: false };
-                Some(Service { priority: srv.priority, weight: srv.weight, target })
+                let target = S2sTarget { host, port: srv.port, is_direct: false };
+                Some(SrvRecord { priority: srv.priority, weight: srv.weight, target })
             }
             _ => None,
         });
@@ -96,8 +99,8 @@ impl Finder {
 
     /// Looks up the addresses of a name. If IPv4 and IPv6 both fail, the resolver only reports the error for IPv6,
     /// and most servers have no IPv6 address.
-    async fn look_up(&self, host: &str) -> Result<Vec<IpAddr>, Failure> {
-        let (resolver, name) = (self.0.get().ok_or(Failure::Dns)?, format!("{host}."));
+    async fn lookup_ip(&self, host: &str) -> Result<Vec<IpAddr>, S2sError> {
+        let (resolver, name) = (self.0.get().ok_or(S2sError::Dns)?, format!("{host}."));
         match resolver.lookup_ip(name.as_str()).await {
             Ok(found) => Ok(found.iter().collect()),
             Err(error) if error.is_no_records_found() => {
@@ -111,17 +114,17 @@ impl Finder {
     /// The addresses of a server, alternating between IPv6 and IPv4.
     pub(super) async fn addresses(
         &self,
-        target: &Target,
+        target: &S2sTarget,
         is_private_allowed: bool,
-    ) -> Result<Vec<SocketAddr>, Failure> {
+    ) -> Result<Vec<SocketAddr>, S2sError> {
         let found = match target.host.parse::<IpAddr>() {
             Ok(address) => vec![address],
-            Err(_) => self.look_up(&target.host).await?,
+            Err(_) => self.lookup_ip(&target.host).await?,
         };
         let allowed = found.iter().copied().filter(|address| is_private_allowed || is_public(*address));
         let (mut v6, v4): (Vec<IpAddr>, Vec<IpAddr>) = allowed.partition(IpAddr::is_ipv6);
         if v6.is_empty() && v4.is_empty() {
-            return Err(if found.is_empty() { Failure::NoDomain } else { Failure::Private });
+            return Err(if found.is_empty() { S2sError::NoDomain } else { S2sError::Private });
         }
         for (index, address) in v4.into_iter().enumerate() {
             v6.insert((2 * index + 1).min(v6.len()), address);
@@ -131,12 +134,12 @@ impl Finder {
     }
 }
 
-fn failure(error: NetError) -> Failure {
-    if error.is_no_records_found() { Failure::NoDomain } else { Failure::Dns }
+fn failure(error: NetError) -> S2sError {
+    if error.is_no_records_found() { S2sError::NoDomain } else { S2sError::Dns }
 }
 
 /// A random number from 0 to `max`.
-fn chance(max: u32) -> u32 {
+fn random_up_to(max: u32) -> u32 {
     let mut random = [0; 4];
     // Without random numbers the order follows the weights, which is acceptable for one server.
     let _ = getrandom::fill(&mut random);
@@ -152,14 +155,18 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
         match addresses.next() {
             Some(address) => {
                 attempts.spawn(async move {
-                    let connected = timeout(CONNECT_TIME, TcpStream::connect(address)).await;
+                    let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
                     connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
                 });
             }
             None if attempts.is_empty() => return Err(last),
             None => {}
         }
-        let wait = if addresses.len() > 0 { STAGGER } else { CONNECT_TIME + Duration::from_secs(1) };
+        let wait = if addresses.len() > 0 {
+            CONNECTION_ATTEMPT_DELAY
+        } else {
+            CONNECT_TIMEOUT + Duration::from_secs(1)
+        };
         match timeout(wait, attempts.join_next()).await {
             Ok(Some(Ok(Ok(socket)))) => return Ok(socket),
             Ok(Some(Ok(Err(error)))) => last = error,
@@ -173,29 +180,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unanswered_question_proves_nothing() {
-        let service = |host: &str| {
-            vec![Service {
+    fn dns_timeout_is_not_a_permanent_failure() {
+        let srv_record = |host: &str| {
+            vec![SrvRecord {
                 priority: 0,
                 weight: 0,
-                target: Target { host: host.into(), port: 1, is_direct: false },
+                target: S2sTarget { host: host.into(), port: 1, is_direct: false },
             }]
         };
-        let (none, dot) = (|| Some(Vec::new()), || Some(service("")));
+        let (none, dot) = (|| Some(Vec::new()), || Some(srv_record("")));
         let cases = [
-            (none(), none(), "example.org", Failure::NoService),
-            (dot(), dot(), "", Failure::NoService),
-            (dot(), none(), "", Failure::NoService),
-            (none(), dot(), "example.org", Failure::NoService),
-            (None, dot(), "example.org", Failure::Dns),
-            (dot(), None, "", Failure::Dns),
-            (None, None, "", Failure::Dns),
-            (Some(service("xmpp")), None, "xmpp", Failure::Dns),
+            (none(), none(), "example.org", S2sError::NoService),
+            (dot(), dot(), "", S2sError::NoService),
+            (dot(), none(), "", S2sError::NoService),
+            (none(), dot(), "example.org", S2sError::NoService),
+            (None, dot(), "example.org", S2sError::Dns),
+            (dot(), None, "", S2sError::Dns),
+            (None, None, "", S2sError::Dns),
+            (Some(srv_record("xmpp")), None, "xmpp", S2sError::Dns),
         ];
-        for (row, (starttls, direct, hosts, failure)) in cases.into_iter().enumerate() {
-            let (targets, found) = listed("example.org", starttls, direct);
+        for (row, (starttls, direct, hosts, s_error)) in cases.into_iter().enumerate() {
+            let (targets, found) = targets_from_srv("example.org", starttls, direct);
             let targets: String = targets.iter().map(|target| &*target.host).collect();
-            assert_eq!((&*targets, found), (hosts, failure), "row {row}");
+            assert_eq!((&*targets, found), (hosts, s_error), "row {row}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 /// A server to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
+pub struct S2sTarget {
     /// Its DNS name or IP address.
     pub host: Box<str>,
     /// Its port.
@@ -13,24 +13,27 @@ pub struct Target {
 
 /// An SRV record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Service {
+pub(super) struct SrvRecord {
     pub(super) priority: u16,
     pub(super) weight: u16,
-    pub(super) target: Target,
+    pub(super) target: S2sTarget,
 }
 
 /// Sorts the records of both kinds by priority. Within a priority the order is random, and a higher weight makes an
 /// early place more likely. `random` returns a number from 0 to its argument.
-pub(super) fn order(mut services: Vec<Service>, mut random: impl FnMut(u32) -> u32) -> Vec<Target> {
+pub(super) fn sort_records(
+    mut services: Vec<SrvRecord>,
+    mut random: impl FnMut(u32) -> u32,
+) -> Vec<S2sTarget> {
     // A record with weight 0 must be first to have a small chance.
-    services.sort_by_key(|service| (service.priority, service.weight));
+    services.sort_by_key(|srv_record| (srv_record.priority, srv_record.weight));
     let mut targets = Vec::with_capacity(services.len());
-    while let Some(priority) = services.first().map(|service| service.priority) {
-        let same = services.iter().take_while(|service| service.priority == priority);
-        let total = same.map(|service| u32::from(service.weight)).sum();
+    while let Some(priority) = services.first().map(|srv_record| srv_record.priority) {
+        let same = services.iter().take_while(|srv_record| srv_record.priority == priority);
+        let total = same.map(|srv_record| u32::from(srv_record.weight)).sum();
         let (chosen, mut sum) = (random(total), 0);
-        let index = services.iter().position(|service| {
-            sum += u32::from(service.weight);
+        let index = services.iter().position(|srv_record| {
+            sum += u32::from(srv_record.weight);
             sum >= chosen
         });
         targets.push(services.remove(index.unwrap_or(0)).target);
@@ -42,8 +45,8 @@ pub(super) fn order(mut services: Vec<Service>, mut random: impl FnMut(u32) -> u
 mod tests {
     use super::*;
 
-    fn service(priority: u16, weight: u16, host: &str) -> Service {
-        Service { priority, weight, target: Target { host: host.into(), port: 5269, is_direct: false } }
+    fn service(priority: u16, weight: u16, host: &str) -> SrvRecord {
+        SrvRecord { priority, weight, target: S2sTarget { host: host.into(), port: 5269, is_direct: false } }
     }
 
     #[test]
@@ -55,7 +58,7 @@ mod tests {
             service(10, 0, "none"),
         ];
         let names = |random: fn(u32) -> u32| -> Vec<String> {
-            order(services.clone(), random).into_iter().map(|target| target.host.into()).collect()
+            sort_records(services.clone(), random).into_iter().map(|target| target.host.into()).collect()
         };
         assert_eq!(names(|_| 0), ["none", "light", "heavy", "last"]);
         assert_eq!(names(|total| total), ["heavy", "light", "none", "last"]);

@@ -1,8 +1,8 @@
 //! TLS with other servers. Each domain of this server has its own certificate, which it shows whichever side
 //! connected. The peer's certificate never fails the handshake. It is checked afterwards if a proof is needed.
 
-use crate::keyring::{Keyring, Resolver};
-use crate::tls::{Certificates, OldestTls, TlsError, versions};
+use crate::keyring::{CertificateKeyring, SniResolver};
+use crate::tls::{MinTlsVersion, TlsCertificates, TlsError, versions};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
@@ -20,36 +20,36 @@ use std::sync::Arc;
 const ALPN: &[u8] = b"xmpp-server";
 
 /// The TLS settings for streams between servers. They are always replaced as a whole.
-pub struct PeerTls {
-    keyring: Arc<Keyring>,
+pub struct S2sTlsConfig {
+    keyring: Arc<CertificateKeyring>,
     /// For TLS from the first byte, where the peer names the domain in the handshake. Other connections get a copy
     /// with the certificate of their domain.
     server: Arc<ServerConfig>,
     /// The same for outgoing connections.
     client: ClientConfig,
     /// The authorities whose certificates are accepted from other servers.
-    pub(super) authorities: Arc<RootCertStore>,
+    pub(super) roots: Arc<RootCertStore>,
 }
 
-impl PeerTls {
+impl S2sTlsConfig {
     /// Uses the certificates of this server's hosts, and these trusted authorities.
     ///
     /// # Errors
     /// See [`TlsError`].
     pub fn new(
-        certificates: &Certificates,
-        authorities: RootCertStore,
-        oldest: OldestTls,
+        certificates: &TlsCertificates,
+        roots: RootCertStore,
+        oldest: MinTlsVersion,
     ) -> Result<Self, TlsError> {
         let (keyring, provider) = (certificates.keyring(), Arc::new(ring::default_provider()));
         let server = server_config(resolver(&keyring, None), oldest, &provider)?;
         let client = client_config(&keyring.first.1, oldest, &provider)?;
-        Ok(Self { keyring, server, client, authorities: Arc::new(authorities) })
+        Ok(Self { keyring, server, client, roots: Arc::new(roots) })
     }
 
     /// The certificate of a domain of this server.
     pub(super) fn certificate(&self, domain: &str) -> Option<Arc<CertifiedKey>> {
-        self.keyring.of_domain(domain)
+        self.keyring.for_domain(domain)
     }
 
     /// For an incoming connection. `domain` is the domain that the peer named before TLS.
@@ -72,20 +72,20 @@ impl PeerTls {
     }
 }
 
-fn resolver(keyring: &Arc<Keyring>, fallback: Option<Arc<CertifiedKey>>) -> Resolver {
-    Resolver { keyring: Arc::clone(keyring), find: Keyring::of_domain, fallback }
+fn resolver(keyring: &Arc<CertificateKeyring>, fallback: Option<Arc<CertifiedKey>>) -> SniResolver {
+    SniResolver { keyring: Arc::clone(keyring), find: CertificateKeyring::for_domain, fallback }
 }
 
 fn server_config(
-    resolver: Resolver,
-    oldest: OldestTls,
+    resolver: SniResolver,
+    oldest: MinTlsVersion,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(versions(oldest))
         .map_err(|error| TlsError::Setup(error.to_string()))?;
     let mut config = builder
-        .with_client_cert_verifier(Arc::new(Noted(Arc::clone(provider))))
+        .with_client_cert_verifier(Arc::new(DeferredCertVerifier(Arc::clone(provider))))
         .with_cert_resolver(Arc::new(resolver));
     config.alpn_protocols = vec![ALPN.to_vec()];
     // Each connection shows its certificate. Connections between servers are few, and last long.
@@ -97,7 +97,7 @@ fn server_config(
 
 fn client_config(
     key: &Arc<CertifiedKey>,
-    oldest: OldestTls,
+    oldest: MinTlsVersion,
     provider: &Arc<CryptoProvider>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
@@ -105,7 +105,7 @@ fn client_config(
         .map_err(|error| TlsError::Setup(error.to_string()))?;
     let mut config = builder
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Noted(Arc::clone(provider))))
+        .with_custom_certificate_verifier(Arc::new(DeferredCertVerifier(Arc::clone(provider))))
         .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(key))));
     config.resumption = Resumption::disabled();
     Ok(config)
@@ -113,9 +113,9 @@ fn client_config(
 
 /// Accepts any certificate, if the peer has its key.
 #[derive(Debug)]
-struct Noted(Arc<CryptoProvider>);
+struct DeferredCertVerifier(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Noted {
+impl ServerCertVerifier for DeferredCertVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -150,7 +150,7 @@ impl ServerCertVerifier for Noted {
     }
 }
 
-impl ClientCertVerifier for Noted {
+impl ClientCertVerifier for DeferredCertVerifier {
     fn client_auth_mandatory(&self) -> bool {
         // A server without a certificate can still use dialback.
         false

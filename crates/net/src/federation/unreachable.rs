@@ -1,32 +1,32 @@
 //! The domains that this process could not reach lately, for administrators.
 
-use super::failure::Failure;
-use super::limits::{UNREACHABLE_MAX, UNREACHABLE_TIME};
+use super::failure::S2sError;
+use super::limits::{UNREACHABLE_MAX, UNREACHABLE_TTL};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// The last failure of each domain, with its time.
 #[derive(Default)]
-pub(super) struct Unreachable(Mutex<BTreeMap<String, (Failure, Instant)>>);
+pub(super) struct UnreachableDomains(Mutex<BTreeMap<String, (S2sError, Instant)>>);
 
-impl Unreachable {
-    fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<String, (Failure, Instant)>> {
+impl UnreachableDomains {
+    fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<String, (S2sError, Instant)>> {
         let mut failures = self.0.lock();
-        failures.retain(|_, (_, at)| now.saturating_duration_since(*at) < UNREACHABLE_TIME);
+        failures.retain(|_, (_, at)| now.saturating_duration_since(*at) < UNREACHABLE_TTL);
         failures
     }
 
     /// Notes the result of an attempt to connect.
-    pub(super) fn note(&self, domain: &str, failure: Option<&Failure>, now: Instant) {
+    pub(super) fn record(&self, domain: &str, s_error: Option<&S2sError>, now: Instant) {
         let mut failures = self.recent(now);
-        match failure {
+        match s_error {
             // A mistyped or blocked address needs no administrator.
-            None | Some(Failure::Blocked | Failure::NoDomain | Failure::NoService) => {
+            None | Some(S2sError::Blocked | S2sError::NoDomain | S2sError::NoService) => {
                 drop(failures.remove(domain))
             }
-            Some(failure) if failures.len() < UNREACHABLE_MAX || failures.contains_key(domain) => {
-                failures.insert(domain.to_owned(), (failure.clone(), now));
+            Some(s_error) if failures.len() < UNREACHABLE_MAX || failures.contains_key(domain) => {
+                failures.insert(domain.to_owned(), (s_error.clone(), now));
             }
             Some(_) => {}
         }
@@ -44,15 +44,16 @@ mod tests {
 
     #[test]
     fn domain_is_listed_until_reached_or_forgotten() {
-        let (unreachable, now) = (Unreachable::default(), Instant::now());
-        for (domain, failure) in [("a", Failure::Dns), ("b", Failure::Silent), ("typo", Failure::NoDomain)] {
-            unreachable.note(domain, Some(&failure), now);
+        let (unreachable, now) = (UnreachableDomains::default(), Instant::now());
+        for (domain, s_error) in [("a", S2sError::Dns), ("b", S2sError::Silent), ("typo", S2sError::NoDomain)]
+        {
+            unreachable.record(domain, Some(&s_error), now);
         }
-        unreachable.note("b", None, now);
+        unreachable.record("b", None, now);
         assert_eq!(unreachable.list(now), [("a".to_owned(), "DNS does not answer".to_owned())]);
         (0..2 * UNREACHABLE_MAX)
-            .for_each(|number| unreachable.note(&number.to_string(), Some(&Failure::Dns), now));
+            .for_each(|number| unreachable.record(&number.to_string(), Some(&S2sError::Dns), now));
         assert_eq!(unreachable.list(now).len(), UNREACHABLE_MAX);
-        assert_eq!(unreachable.list(now + UNREACHABLE_TIME), []);
+        assert_eq!(unreachable.list(now + UNREACHABLE_TTL), []);
     }
 }

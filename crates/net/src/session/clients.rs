@@ -5,19 +5,21 @@ use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_auth::{Fault, Found};
-use stentor_engine::{Command, Key, Reply};
-use stentor_runtime::protocol::Internal;
-use stentor_runtime::protocol::accounts::{Begin, Begun, Bound, LoggedIn, Login};
-use stentor_stream::{ClientLogin, FoundClient};
+use stentor_auth::{AuthBackendError, CredentialLookup};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_runtime::protocol::InternalElement;
+use stentor_runtime::protocol::accounts::{
+    BeginSession, BeginSessionResponse, DeviceLogin, DeviceLoginResponse, RecordBoundResource,
+};
+use stentor_stream::{ClientLogin, TokenLookup};
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 /// How long an account may take to store a client's login. Beyond that, the client logs in without a token.
-const NOTED_WITHIN: Duration = Duration::from_secs(10);
+const RECORD_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An installation of a client that has named itself at its login (XEP-0388 2.3).
 #[derive(Debug)]
-pub(super) struct Installation {
+pub(super) struct ClientInstallation {
     id: String,
     /// The end of the names that the server gives to its resources.
     resource: String,
@@ -35,79 +37,88 @@ impl Session {
         let providers = Some(&self.services.providers).filter(|it| it.has_provider(account.domain()));
         let provider = providers.map(|providers| (Arc::clone(providers), account.clone()));
         let has_provider = provider.is_some();
-        let found = async move {
+        let lookup = async move {
             let (mut client, credential) = (client.await?, credential.await?);
             if let Some(client) = &mut client {
                 let is_admitted = match (&credential, provider) {
                     // The records are read one after the other, so the account may have been disabled in between.
-                    (Found::Disabled(_), _) => false,
+                    (CredentialLookup::Disabled(_), _) => false,
                     (_, Some((providers, account))) => providers.confirm(account, client.seen).await?,
                     (_, None) => true,
                 };
                 if !is_admitted {
-                    client.end_tokens();
+                    client.expire_tokens();
                 }
             }
             let now = stentor_runtime::now().unix;
             let credential = credential.into_account();
-            Ok(client.zip(credential).map(|(client, credential)| FoundClient { client, credential, now }))
+            Ok(client.zip(credential).map(|(client, credential)| TokenLookup { client, credential, now }))
         };
-        let then = move |found: Result<Option<FoundClient>, Fault>, session: &mut Self| {
-            if let (Some(login), Ok(Some(found))) = (&mut session.login, &found) {
-                login.found = Some((account, Found::Account(found.credential.clone())));
+        let then = move |lookup: Result<Option<TokenLookup>, AuthBackendError>, session: &mut Self| {
+            if let (Some(login), Ok(Some(lookup))) = (&mut session.login, &lookup) {
+                login.credentials = Some((account, CredentialLookup::Account(lookup.credential.clone())));
             }
-            if has_provider && found.is_err() {
-                session.excuse();
+            if has_provider && lookup.is_err() {
+                session.exempt_address();
             }
             if let Some(stream) = &mut session.stream {
-                stream.client_found(found, &mut session.output);
+                stream.on_client_lookup(lookup, &mut session.output);
             }
         };
-        self.await_answer(has_provider.then_some(Duration::ZERO), found, actor, then);
+        self.await_response(has_provider.then_some(Duration::ZERO), lookup, actor, then);
     }
 
     /// Asks the account to store the client's login and its token.
-    pub(super) fn note_client(&mut self, login: ClientLogin, actor: &mut Context<Self>) {
+    pub(super) fn record_client(&mut self, login: ClientLogin, actor: &mut Context<Self>) {
         let Some(account) = self.account() else { return };
         self.installation =
-            Some(Box::new(Installation { id: login.id.clone(), resource: login.resource.clone() }));
+            Some(Box::new(ClientInstallation { id: login.id.clone(), resource: login.resource.clone() }));
         let services = Arc::clone(&self.services);
-        let found = self.login.as_mut().and_then(|login| login.found.take_if(|(of, _)| *of == account));
+        let credentials =
+            self.login.as_mut().and_then(|login| login.credentials.take_if(|(of, _)| *of == account));
         let noted = async move {
-            let credential = match (&login.token, found) {
-                (Some(_), Some((_, found))) => found.into_account(),
-                (Some(_), None) => {
-                    services.credentials.credential(&account).await.ok().and_then(Found::into_account)
-                }
+            let credential = match (&login.token, credentials) {
+                (Some(_), Some((_, credentials))) => credentials.into_account(),
+                (Some(_), None) => services
+                    .credentials
+                    .credential(&account)
+                    .await
+                    .ok()
+                    .and_then(CredentialLookup::into_account),
                 (None, _) => None,
             };
-            let request = written(login, credential.map(|credential| credential.digest())).to_iq();
-            let answer = services.administration.ask(Key::User(account), Command::Request(request));
-            let Ok(Some(Reply::Answer(answer))) = tokio::time::timeout(NOTED_WITHIN, answer).await else {
+            let request = login_request(login, credential.map(|credential| credential.digest())).to_iq();
+            let answer =
+                services.administration.request(EntityKey::User(account), EntityCommand::Request(request));
+            let Ok(Some(CommandReply::Response(answer))) =
+                tokio::time::timeout(RECORD_LOGIN_TIMEOUT, answer).await
+            else {
                 return None;
             };
-            LoggedIn::within(&answer)?.ends
+            DeviceLoginResponse::from_stanza(&answer)?.ends
         };
         let answer = wrap_future::<_, Self>(noted).map(|ends, session, actor| {
             if let Some(stream) = &mut session.stream {
-                stream.client_noted(ends.as_deref());
+                stream.on_client_recorded(ends.as_deref());
             }
-            session.answer_given(actor);
+            session.continue_stream(actor);
         });
         actor.spawn(answer);
     }
 
     /// Tells the account which installation binds this resource, unless its name shows that. Monal names its
     /// installation at the login, and then binds a resource of its own choice.
-    pub(super) fn note_bound(&mut self, jid: &FullJid, actor: &mut Context<Self>) {
-        let Some(Installation { id, resource }) = self.installation.take().map(|it| *it) else { return };
+    pub(super) fn record_bound_resource(&mut self, jid: &FullJid, actor: &mut Context<Self>) {
+        let Some(ClientInstallation { id, resource }) = self.installation.take().map(|it| *it) else {
+            return;
+        };
         if !resource.is_empty() && jid.resource().ends_with(&resource) {
             return;
         }
-        let request = Bound { id, resource: jid.resource().into() }.to_iq();
-        let (services, user) = (Arc::clone(&self.services), Key::User(jid.to_bare()));
+        let request = RecordBoundResource { id, resource: jid.resource().into() }.to_iq();
+        let (services, user) = (Arc::clone(&self.services), EntityKey::User(jid.to_bare()));
         actor.spawn(wrap_future(async move {
-            if services.administration.ask(user, Command::Request(request)).await.is_none() {
+            if services.administration.request(user, EntityCommand::Request(request)).await.is_none() {
                 tracing::warn!(
                     "could not store the resource of a device; removing the device will not end this session"
                 );
@@ -116,34 +127,48 @@ impl Session {
     }
 
     /// Starts the session of a client that asked for one in its authentication.
-    pub(super) fn begin(&mut self, carbons: bool, actor: &mut Context<Self>) {
+    pub(super) fn begin_session(&mut self, carbons: bool, actor: &mut Context<Self>) {
         let Some(jid) = self.attachment.as_ref().map(|attached| attached.jid().clone()) else { return };
-        let request = Begin { resource: jid.resource().into(), wants_carbons: carbons }.to_iq();
+        let request = BeginSession { resource: jid.resource().into(), wants_carbons: carbons }.to_iq();
         let services = Arc::clone(&self.services);
-        let begun = async move {
-            let answer = services.administration.ask(Key::User(jid.to_bare()), Command::Request(request));
+        let response = async move {
+            let answer = services
+                .administration
+                .request(EntityKey::User(jid.to_bare()), EntityCommand::Request(request));
             match answer.await {
-                Some(Reply::Answer(answer)) => Begun::within(&answer),
+                Some(CommandReply::Response(answer)) => BeginSessionResponse::from_stanza(&answer),
                 _ => None,
             }
         };
-        let answer = wrap_future::<_, Self>(begun).map(|begun, session, actor| {
-            match (begun, &mut session.stream) {
-                (Some(begun), Some(stream)) => stream.begun(begun.metadata.as_ref(), &mut session.output),
+        let answer = wrap_future::<_, Self>(response).map(|response, session, actor| {
+            match (response, &mut session.stream) {
+                (Some(response), Some(stream)) => {
+                    stream.on_session_started(response.metadata.as_ref(), &mut session.output)
+                }
                 // Ends the stream, because the client relies on copies that it would not get.
                 _ => session.fail(StreamCondition::InternalServerError),
             }
-            session.answer_given(actor);
+            session.continue_stream(actor);
         });
         actor.spawn(answer);
     }
 }
 
 /// The request for the user entity. The token ends with `credential`.
-fn written(login: ClientLogin, credential: Option<String>) -> Login {
+fn login_request(login: ClientLogin, credential: Option<String>) -> DeviceLogin {
     let ClientLogin { id, software, device, resource, used, token, .. } = login;
     let (token, credential) = token.zip(credential).unzip();
     let (token, mechanism) = token.map(|(number, mechanism)| (number, mechanism.name().into())).unzip();
     let (forgets, used) = (used.as_ref().is_some_and(|used| used.1), used.map(|used| used.0));
-    Login { id, software, device, resource: Some(resource), used, forgets, token, mechanism, credential }
+    DeviceLogin {
+        id,
+        software,
+        device,
+        resource: Some(resource),
+        used,
+        forgets,
+        token,
+        mechanism,
+        credential,
+    }
 }

@@ -2,21 +2,23 @@
 //! create an account, even where registration is closed. The invitation belongs to the host. It is used up once the
 //! account exists. A guest can also use it without a stream, on its web page.
 
-use super::{Services, Session, register};
+use super::{Session, SessionServices, register};
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::{Command, Key, Reply};
-use stentor_runtime::Administration;
-use stentor_runtime::protocol::invitations::{self, Release, Show, Shown, Use};
-use stentor_runtime::protocol::{Payload, Request};
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_runtime::RuntimeHandle;
+use stentor_runtime::protocol::invitations::{
+    self, GetInvitation, InvitationDetails, RedeemInvitation, ReleaseInvitation,
+};
+use stentor_runtime::protocol::{InternalRequest, IqPayload};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The invitation for an account that is being created. Without one, only names that are reserved by an invitation
 /// are refused.
-pub(super) struct Claim {
+pub(super) struct InvitationClaim {
     host: BareJid,
     token: Option<Box<str>>,
     /// The address that becomes a contact of the account.
@@ -44,21 +46,21 @@ impl Session {
                     Err(StanzaError::from(condition).with_text(text))
                 }
             };
-            session.registration_answered(&request, answer);
-            session.answer_given(actor);
+            session.send_registration_response(&request, answer);
+            session.continue_stream(actor);
         });
         actor.spawn(answer);
     }
 }
 
-impl Services {
+impl SessionServices {
     /// A valid invitation of this host.
     ///
     /// # Errors
     /// `item-not-found` if it is unknown, was used, or has expired.
-    pub async fn invitation(&self, host: &str, token: &str) -> Result<Shown, Condition> {
-        let host = BareJid::parse(host).map_err(|_| Condition::ItemNotFound)?;
-        ask(&self.administration, &host, Show { token: token.into() }).await
+    pub async fn invitation(&self, host: &str, token: &str) -> Result<InvitationDetails, StanzaCondition> {
+        let host = BareJid::parse(host).map_err(|_| StanzaCondition::ItemNotFound)?;
+        send_request(&self.administration, &host, GetInvitation { token: token.into() }).await
     }
 
     /// Creates the account of an invited guest who has no stream. The rules are those for a client, and the attempt
@@ -73,58 +75,62 @@ impl Services {
         username: &str,
         password: String,
     ) -> Result<BareJid, StanzaError> {
-        let _counted = self.addresses.enter(address, Instant::now()).ok_or(Condition::ResourceConstraint)?;
+        let _counted =
+            self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         if !self.settings.load().host(host).is_some_and(|host| host.invitations) {
-            return Err(Condition::ServiceUnavailable.into());
+            return Err(StanzaCondition::ServiceUnavailable.into());
         }
-        let account = register::checked(host, username, &password)?;
+        let account = register::validate_account(host, username, &password)?;
         self.invitation(host, token).await?;
-        self.expect_length(&password, stentor_runtime::Chooser::Page)?;
-        register::make(Arc::clone(self), address, account.clone(), password, Some(token.into())).await?;
+        self.check_password_length(&password, stentor_runtime::PasswordOrigin::Page)?;
+        register::create_account(Arc::clone(self), address, account.clone(), password, Some(token.into()))
+            .await?;
         Ok(account)
     }
 }
 
-impl Claim {
+impl InvitationClaim {
     /// Must be called before the account is created.
     pub(super) async fn begin(
-        administration: &Administration,
+        runtime_handle: &RuntimeHandle,
         account: &BareJid,
         token: Option<Box<str>>,
-    ) -> Result<Self, Condition> {
+    ) -> Result<Self, StanzaCondition> {
         let host = account.to_domain();
-        let claim = invitations::Claim {
+        let claim = invitations::ClaimInvitation {
             token: token.as_deref().map(Into::into),
             name: account.local().map(Into::into),
         };
-        let (contact, groups) =
-            ask(administration, &host, claim).await?.map(|it| (it.contact, it.groups)).unwrap_or_default();
+        let (contact, groups) = send_request(runtime_handle, &host, claim)
+            .await?
+            .map(|it| (it.contact, it.groups))
+            .unwrap_or_default();
         let (contact, groups) =
             (contact.and_then(|it| BareJid::parse(&it).ok()), groups.unwrap_or_default().into());
         Ok(Self { host, token, contact, groups })
     }
 
     /// Must be called after the account was created or refused.
-    pub(super) async fn end(self, administration: &Administration, account: &BareJid, is_made: bool) {
+    pub(super) async fn end(self, runtime_handle: &RuntimeHandle, account: &BareJid, is_created: bool) {
         let Some(token) = self.token.map(String::from) else { return };
-        let ended = match is_made {
-            true => ask(administration, &self.host, Use { token }).await,
-            false => ask(administration, &self.host, Release { token }).await,
+        let ended = match is_created {
+            true => send_request(runtime_handle, &self.host, RedeemInvitation { token }).await,
+            false => send_request(runtime_handle, &self.host, ReleaseInvitation { token }).await,
         };
         if let Err(condition) = ended {
             tracing::warn!(%account, condition = condition.name(), "could not mark an invitation as used");
         }
-        for group in self.groups.split_whitespace().filter(|_| is_made) {
-            if !administration.join_group(account, group).await {
+        for group in self.groups.split_whitespace().filter(|_| is_created) {
+            if !runtime_handle.join_group(account, group).await {
                 tracing::warn!(%account, group, "could not add an account to the group of its invitation");
             }
         }
-        let Some(contact) = self.contact.filter(|_| is_made) else { return };
+        let Some(contact) = self.contact.filter(|_| is_created) else { return };
         for (one, other) in [(account, &contact), (&contact, account)] {
             let name = other.local().unwrap_or_else(|| other.domain()).to_owned();
-            let command = Command::AddContact { jid: other.clone(), name };
-            let added = administration.ask(Key::User(one.clone()), command).await;
-            if added != Some(Reply::Done) {
+            let command = EntityCommand::AddContact { jid: other.clone(), name };
+            let added = runtime_handle.request(EntityKey::User(one.clone()), command).await;
+            if added != Some(CommandReply::Done) {
                 tracing::warn!(account = %one, contact = %other, "could not add the contact of an invitation");
             }
         }
@@ -132,21 +138,26 @@ impl Claim {
 }
 
 /// Sends a request to a host or an account, in the name of the server.
-pub(super) async fn ask<R: Request>(
-    administration: &Administration,
-    whom: &BareJid,
+pub(super) async fn send_request<R: InternalRequest>(
+    runtime_handle: &RuntimeHandle,
+    recipient: &BareJid,
     payload: R,
-) -> Result<R::Answer, Condition> {
+) -> Result<R::Response, StanzaCondition> {
     let mut request = Stanza::iq(IqType::Set, "invitation");
     request.push(&payload.to_element());
-    let answer = match administration.ask(Key::User(whom.clone()), Command::Request(request)).await {
-        Some(Reply::Answer(answer)) => answer,
-        Some(Reply::NotFound) if whom.local().is_some() => return Err(Condition::ItemNotFound),
-        _ => return Err(Condition::InternalServerError),
+    let answer = match runtime_handle
+        .request(EntityKey::User(recipient.clone()), EntityCommand::Request(request))
+        .await
+    {
+        Some(CommandReply::Response(answer)) => answer,
+        Some(CommandReply::NotFound) if recipient.local().is_some() => {
+            return Err(StanzaCondition::ItemNotFound);
+        }
+        _ => return Err(StanzaCondition::InternalServerError),
     };
     if answer.iq_type() != IqType::Error {
-        return R::Answer::decode(answer.payload().as_ref()).ok_or(Condition::InternalServerError);
+        return R::Response::decode(answer.payload().as_ref()).ok_or(StanzaCondition::InternalServerError);
     }
     let error = answer.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root()));
-    Err(error.map_or(Condition::InternalServerError, |error| error.condition))
+    Err(error.map_or(StanzaCondition::InternalServerError, |error| error.condition))
 }

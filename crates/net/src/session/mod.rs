@@ -2,52 +2,52 @@
 
 mod actions;
 mod admission;
-mod attaching;
 mod clients;
+mod fair_queue;
 mod invitations;
-mod management;
-mod moving;
+mod liveness;
+mod migration;
 mod password_reset;
 mod passwords;
 mod providers;
 mod pump;
+mod reattach;
 mod register;
 mod scripts;
 mod services;
-mod silence;
-mod turns;
+mod stream_management;
 mod user;
 mod websocket;
 mod xep_0352;
 
 pub use register::invitation_label;
-pub use services::{Services, SessionLimits};
+pub use services::{SessionLimits, SessionServices};
 
-use crate::addresses::{Entered, Unauthenticated};
-use crate::listener::Security;
-use crate::tls::Handshake;
-use crate::transport::Transport;
+use crate::addresses::{ConnectionGuard, PreAuthGuard};
+use crate::listener::TlsMode;
+use crate::tls::TlsHandshake;
+use crate::transport::SessionTransport;
 use actix::{Actor, ActorContext, AsyncContext, Context, Handler};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
-use stentor_engine::{Asking, Attachment, FromSession, Key, SessionKey};
-use stentor_runtime::{EndReason, SessionMessage};
-use stentor_stream::rfc_6455::WebSocket;
-use stentor_stream::{ClientStream, Connection, RateLimit};
+use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey};
+use stentor_runtime::{SessionEndReason, SessionMessage};
+use stentor_stream::rfc_6455::WebSocketCodec;
+use stentor_stream::{ByteRateLimiter, ClientStream, ConnectionKind};
 use stentor_xmpp::{BareJid, Stanza, StreamCondition};
 use tokio::net::TcpStream;
 
 /// The actor of one connection.
 pub(crate) struct Session {
-    services: Arc<Services>,
+    services: Arc<SessionServices>,
     limits: Arc<SessionLimits>,
     /// None until the actor has started.
     key: Option<SessionKey>,
-    transport: Transport,
+    transport: SessionTransport,
     /// The WebSocket between transport and stream, if there is one.
-    websocket: Option<Box<WebSocket>>,
+    websocket: Option<Box<WebSocketCodec>>,
     /// `None` until the initial TLS handshake has ended.
     stream: Option<Box<ClientStream>>,
     /// Input that the stream has not accepted yet, because it waits for an answer or for room.
@@ -56,10 +56,10 @@ pub(crate) struct Session {
     output: Vec<u8>,
     written: usize,
     /// The key of the session's user.
-    user: Option<Key>,
+    user: Option<EntityKey>,
     attachment: Option<Attachment>,
     /// Since when the session waits for its user's next entity to accept it.
-    attaching: Option<Duration>,
+    attaching_since: Option<Duration>,
     /// Stanzas of this read, which are sent to the user together.
     batch: Vec<Stanza>,
     /// The number of sent stanzas of this attachment, and the number that was reported to the user.
@@ -67,80 +67,80 @@ pub(crate) struct Session {
     reported: u64,
     unreported_bytes: usize,
     /// Bytes of a resumed stream that are sent again. They do not mean that the client is slow to read.
-    excused: usize,
-    acks: management::Acks,
-    rate: Option<Box<RateLimit>>,
-    is_held: bool,
+    resent_bytes: usize,
+    acks: stream_management::AckState,
+    rate: Option<Box<ByteRateLimiter>>,
+    is_throttled: bool,
     /// The host for which TLS begins once `output` is written.
-    starting: Option<String>,
+    pending_tls: Option<String>,
     /// The certificates of the handshake under way.
-    handshake: Option<Box<Handshake>>,
+    handshake: Option<Box<TlsHandshake>>,
     /// True if the client has authenticated, and its user lives on another arbiter.
     is_moving: bool,
     /// True if the client has closed its stream. The server's stream is closed after the user's last answer.
     is_closing: bool,
     /// True if the client's input has ended.
-    is_at_end: bool,
+    is_eof: bool,
     /// True if the stream's state machine must be called again without input, because it may have ended or has more
     /// actions.
-    is_settling: bool,
+    needs_poll: bool,
     /// Bytes received since the stream ended.
-    lingered: usize,
+    lingered_bytes: usize,
     /// The token of the client's invitation (XEP-0445).
     invitation: Option<Box<str>>,
     /// The installation that has logged in, until it binds a resource.
-    installation: Option<Box<clients::Installation>>,
+    installation: Option<Box<clients::ClientInstallation>>,
     /// The request to the user for a resource, until it is answered.
-    asking: Option<Box<Asking>>,
+    pending_request: Option<Box<AttachRequest>>,
     /// Wakes the pump from another future.
     waker: Option<std::task::Waker>,
-    silence: silence::Silence,
+    liveness: liveness::LivenessTracker,
     /// `None` once the client has a resource.
-    login: Option<Box<admission::Login>>,
+    login: Option<Box<admission::LoginProgress>>,
     /// The session's turn to hand over stanzas.
-    turn: turns::Turn,
-    client_state: xep_0352::ClientState,
-    phase: Phase,
-    unauthenticated: Option<Unauthenticated>,
+    ticket: fair_queue::QueueTicket,
+    client_state: xep_0352::CsiState,
+    phase: ConnectionPhase,
+    unauthenticated: Option<PreAuthGuard>,
     address: IpAddr,
-    entered: Option<Entered>,
+    entered: Option<ConnectionGuard>,
     _load: Arc<AtomicUsize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum ConnectionPhase {
     Open,
     /// Write the remaining output, then shut down.
-    Ending,
+    Flushing,
     /// Everything is written. The client may still send.
     Lingering,
     /// Close the connection without writing the rest.
-    Leaving,
+    Aborting,
     /// Nothing is read or written any more.
-    Over,
+    Closed,
 }
 
 /// The initial state of a session, on the arbiter that accepted it or on its user's.
-struct Parts {
-    services: Arc<Services>,
+struct SessionParts {
+    services: Arc<SessionServices>,
     limits: Arc<SessionLimits>,
-    transport: Transport,
-    websocket: Option<Box<WebSocket>>,
+    transport: SessionTransport,
+    websocket: Option<Box<WebSocketCodec>>,
     stream: Option<Box<ClientStream>>,
-    handshake: Option<Box<Handshake>>,
+    handshake: Option<Box<TlsHandshake>>,
     input: Vec<u8>,
     output: Vec<u8>,
-    user: Option<Key>,
-    rate: Option<Box<RateLimit>>,
-    login: Option<Box<admission::Login>>,
-    unauthenticated: Option<Unauthenticated>,
+    user: Option<EntityKey>,
+    rate: Option<Box<ByteRateLimiter>>,
+    login: Option<Box<admission::LoginProgress>>,
+    unauthenticated: Option<PreAuthGuard>,
     address: IpAddr,
-    entered: Option<Entered>,
+    entered: Option<ConnectionGuard>,
     load: Arc<AtomicUsize>,
 }
 
-impl From<Parts> for Session {
-    fn from(parts: Parts) -> Self {
+impl From<SessionParts> for Session {
+    fn from(parts: SessionParts) -> Self {
         Self {
             services: parts.services,
             limits: parts.limits,
@@ -153,31 +153,31 @@ impl From<Parts> for Session {
             written: 0,
             user: parts.user,
             attachment: None,
-            attaching: None,
+            attaching_since: None,
             batch: Vec::new(),
             outbound: 0,
             reported: 0,
             unreported_bytes: 0,
-            excused: 0,
-            acks: management::Acks::default(),
+            resent_bytes: 0,
+            acks: stream_management::AckState::default(),
             rate: parts.rate,
-            is_held: false,
-            starting: None,
+            is_throttled: false,
+            pending_tls: None,
             handshake: parts.handshake,
             is_moving: false,
             is_closing: false,
-            is_at_end: false,
-            is_settling: false,
-            lingered: 0,
+            is_eof: false,
+            needs_poll: false,
+            lingered_bytes: 0,
             invitation: None,
             installation: None,
-            asking: None,
+            pending_request: None,
             waker: None,
-            silence: silence::Silence::new(pump::uptime()),
+            liveness: liveness::LivenessTracker::new(pump::uptime()),
             login: parts.login,
-            turn: turns::Turn::default(),
-            client_state: xep_0352::ClientState::default(),
-            phase: Phase::Open,
+            ticket: fair_queue::QueueTicket::default(),
+            client_state: xep_0352::CsiState::default(),
+            phase: ConnectionPhase::Open,
             unauthenticated: parts.unauthenticated,
             address: parts.address,
             entered: parts.entered,
@@ -186,18 +186,18 @@ impl From<Parts> for Session {
     }
 }
 
-impl Parts {
+impl SessionParts {
     /// The state for an accepted connection.
-    fn first(
-        transport: Transport,
+    fn new(
+        transport: SessionTransport,
         stream: Option<Box<ClientStream>>,
         address: IpAddr,
-        (entered, unauthenticated): (Entered, Unauthenticated),
-        services: Arc<Services>,
+        (guard, auth_guard): (ConnectionGuard, PreAuthGuard),
+        services: Arc<SessionServices>,
         load: Arc<AtomicUsize>,
     ) -> Self {
         let limits = services.limits.load_full();
-        let rate = limits.stranger_rate(pump::uptime());
+        let rate = limits.unauthenticated_rate(pump::uptime());
         Self {
             services,
             limits,
@@ -209,10 +209,10 @@ impl Parts {
             output: Vec::new(),
             user: None,
             rate,
-            login: Some(admission::Login::new()),
-            unauthenticated: Some(unauthenticated),
+            login: Some(admission::LoginProgress::new()),
+            unauthenticated: Some(auth_guard),
             address,
-            entered: Some(entered),
+            entered: Some(guard),
             load,
         }
     }
@@ -225,8 +225,8 @@ mod token {
     pub(super) const IDLE: u64 = 2;
     pub(super) const CLOSE: u64 = 3;
     pub(super) const RATE: u64 = 4;
-    pub(super) const REQUEST: u64 = 5;
-    pub(super) const ANSWER: u64 = 6;
+    pub(super) const ACK_REQUEST: u64 = 5;
+    pub(super) const ACK_TIMEOUT: u64 = 6;
     pub(super) const ATTACH: u64 = 7;
 }
 
@@ -235,47 +235,47 @@ impl Session {
     pub(crate) fn start(
         socket: TcpStream,
         address: IpAddr,
-        security: Security,
-        (entered, unauthenticated): (Entered, Unauthenticated),
-        services: Arc<Services>,
+        tls_mode: TlsMode,
+        (guard, auth_guard): (ConnectionGuard, PreAuthGuard),
+        services: Arc<SessionServices>,
         load: Arc<AtomicUsize>,
     ) {
-        let mut transport = Transport::clear(socket);
-        let (stream, handshake) = match security {
-            Security::StartTls => (Some(new_stream(&services, Connection::Clear)), None),
-            Security::Proxied => (Some(new_stream(&services, Connection::Proxied)), None),
-            Security::Direct => {
+        let mut transport = SessionTransport::clear(socket);
+        let (stream, handshake) = match tls_mode {
+            TlsMode::StartTls => (Some(new_stream(&services, ConnectionKind::Clear)), None),
+            TlsMode::Proxied => (Some(new_stream(&services, ConnectionKind::Proxied)), None),
+            TlsMode::Direct => {
                 let handshake = services.certificates.direct();
                 transport.start_tls(handshake.config());
                 (None, Some(Box::new(handshake)))
             }
         };
-        let parts = Parts::first(transport, stream, address, (entered, unauthenticated), services, load);
-        Actor::start(Self::from(Parts { handshake, ..parts }));
+        let parts = SessionParts::new(transport, stream, address, (guard, auth_guard), services, load);
+        Actor::start(Self::from(SessionParts { handshake, ..parts }));
     }
 
-    /// Starts a session on this arbiter for a WebSocket. `answer` opens the WebSocket, and `read` has the bytes that
+    /// Starts a session on this arbiter for a WebSocket. `response` opens the WebSocket, and `read` has the bytes that
     /// followed its request.
     pub(crate) fn start_websocket(
-        transport: Transport,
-        (answer, mut read): (Vec<u8>, Vec<u8>),
+        transport: SessionTransport,
+        (response, mut read): (Vec<u8>, Vec<u8>),
         address: IpAddr,
-        entered: (Entered, Unauthenticated),
-        services: Arc<Services>,
+        guard: (ConnectionGuard, PreAuthGuard),
+        services: Arc<SessionServices>,
         load: Arc<AtomicUsize>,
     ) {
-        let stream = Some(new_stream(&services, Connection::WebSocket));
-        let parts = Parts::first(transport, stream, address, entered, services, load);
-        let (mut websocket, mut output) = (WebSocket::default(), answer);
+        let stream = Some(new_stream(&services, ConnectionKind::WebSocket));
+        let parts = SessionParts::new(transport, stream, address, guard, services, load);
+        let (mut websocket, mut output) = (WebSocketCodec::default(), response);
         let text = websocket.read(&mut read, &mut output);
         read.truncate(text);
         let websocket = Some(Box::new(websocket));
-        Actor::start(Self::from(Parts { websocket, output, input: read, ..parts }));
+        Actor::start(Self::from(SessionParts { websocket, output, input: read, ..parts }));
     }
 
-    fn after(&self, wait: Duration, token: u64) {
+    fn set_timer(&self, wait: Duration, token: u64) {
         if let Some(key) = self.key {
-            stentor_runtime::after(key, wait, token);
+            stentor_runtime::set_session_timer(key, wait, token);
         }
     }
 
@@ -284,9 +284,9 @@ impl Session {
         self.key.map_or(0, |key| key.serial)
     }
 
-    fn tell_user(&self, event: FromSession) {
+    fn send_to_user(&self, event: FromSession) {
         if let (Some(session), Some(user)) = (self.key, &self.user) {
-            stentor_runtime::send(user.clone(), stentor_engine::Event::Session(session, event));
+            stentor_runtime::send(user.clone(), stentor_engine::EntityEvent::Session(session, event));
         }
     }
 
@@ -295,63 +295,63 @@ impl Session {
         match &mut self.stream {
             Some(stream) => {
                 stream.fail(error, &mut self.output);
-                self.is_settling = true;
+                self.needs_poll = true;
             }
-            None => self.phase = Phase::Over,
+            None => self.phase = ConnectionPhase::Closed,
         }
     }
 
     /// The connection is lost, or counts as lost. The user keeps the stream if it can be resumed and was not closed.
-    fn lose(&mut self) {
-        self.phase = Phase::Over;
-        self.detach(EndReason::Lost);
+    fn on_connection_lost(&mut self) {
+        self.phase = ConnectionPhase::Closed;
+        self.detach(SessionEndReason::Lost);
     }
 
     /// The same, but with a proper end of TLS. A client would take an end without it for an attack.
-    fn let_go(&mut self) {
-        self.lose();
-        self.phase = Phase::Leaving;
+    fn disconnect_cleanly(&mut self) {
+        self.on_connection_lost();
+        self.phase = ConnectionPhase::Aborting;
     }
 
     /// The process ends. All clients resume a stream after a lost connection, but not all do so after a stream error.
-    fn shut_down(&mut self, user_goes_on: bool) {
+    fn shut_down(&mut self, user_continues: bool) {
         let is_resumable = self.attachment.as_ref().is_some_and(|attached| attached.stream().is_some());
-        if user_goes_on && is_resumable {
-            self.let_go();
+        if user_continues && is_resumable {
+            self.disconnect_cleanly();
         } else {
             self.fail(StreamCondition::SystemShutdown);
         }
     }
 
-    fn detach(&mut self, why: EndReason) {
+    fn detach(&mut self, why: SessionEndReason) {
         if let Some(attachment) = self.attachment.take() {
-            let why = if self.is_closing { EndReason::Closed } else { why };
+            let why = if self.is_closing { SessionEndReason::Closed } else { why };
             if let (Some(session), Some(user)) = (self.key, &self.user) {
-                stentor_runtime::session_ends(session, user, &attachment, Some(self.address), why);
+                stentor_runtime::on_session_end(session, user, &attachment, Some(self.address), why);
             }
-        } else if self.asking.take().is_some() {
-            self.tell_user(FromSession::Gone);
+        } else if self.pending_request.take().is_some() {
+            self.send_to_user(FromSession::Aborted);
         }
     }
 
-    fn timer(&mut self, timer: u64) {
+    fn on_timer(&mut self, timer: u64) {
         let deadline = self.stream.as_ref().map(|stream| stream.deadline());
         match timer {
-            token::NEGOTIATION => self.check_login(deadline),
-            token::HANDSHAKE => self.check_handshake(),
+            token::NEGOTIATION => self.on_login_timer(deadline),
+            token::HANDSHAKE => self.on_handshake_timer(),
             token::CLOSE => self.detach_and_end(),
-            token::RATE => self.is_held = false,
-            token::IDLE => self.check_idle(deadline),
-            token::REQUEST => self.request_acknowledgement(),
-            token::ANSWER => self.check_answer(),
-            token::ATTACH => self.check_attaching(),
+            token::RATE => self.is_throttled = false,
+            token::IDLE => self.on_idle_timer(deadline),
+            token::ACK_REQUEST => self.on_ack_request_timer(),
+            token::ACK_TIMEOUT => self.on_ack_timeout(),
+            token::ATTACH => self.on_attach_timer(),
             _ => {}
         }
     }
 
     fn detach_and_end(&mut self) {
-        self.detach(EndReason::Closed);
-        self.phase = Phase::Over;
+        self.detach(SessionEndReason::Closed);
+        self.phase = ConnectionPhase::Closed;
     }
 
     /// Makes the runtime poll the pump.
@@ -366,7 +366,7 @@ impl Session {
     }
 }
 
-fn new_stream(services: &Services, connection: Connection) -> Box<ClientStream> {
+fn new_stream(services: &SessionServices, connection: ConnectionKind) -> Box<ClientStream> {
     let entropy = Box::new(|buffer: &mut [u8]| {
         // It fails only on a system without a random number generator. Then the server cannot run safely.
         getrandom::fill(buffer).expect("the system has a random number generator");
@@ -379,18 +379,18 @@ impl Actor for Session {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.key = stentor_runtime::new_session(context.address().recipient(), self.user.as_ref());
-        self.time_login();
-        if matches!(self.transport, Transport::Handshake(_)) {
-            self.time_handshake();
+        self.set_login_timer();
+        if matches!(self.transport, SessionTransport::Handshake(_)) {
+            self.set_handshake_timer();
         }
-        context.spawn(pump::Pump);
+        context.spawn(pump::SessionPump);
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
         self.end_login();
-        self.detach(EndReason::Lost);
+        self.detach(SessionEndReason::Lost);
         if let Some(key) = self.key {
-            stentor_runtime::forget_session(key);
+            stentor_runtime::remove_session(key);
         }
     }
 }
@@ -400,13 +400,13 @@ impl Handler<SessionMessage> for Session {
 
     fn handle(&mut self, message: SessionMessage, context: &mut Self::Context) {
         match message {
-            SessionMessage::User(message) => self.user(message),
-            SessionMessage::Timer(timer) => self.timer(timer),
-            SessionMessage::Lost => self.let_go(),
-            SessionMessage::Shutdown { user_goes_on } => self.shut_down(user_goes_on),
+            SessionMessage::User(message) => self.on_user_message(message),
+            SessionMessage::Timer(timer) => self.on_timer(timer),
+            SessionMessage::Lost => self.disconnect_cleanly(),
+            SessionMessage::Shutdown { is_resumable } => self.shut_down(is_resumable),
         }
         // The pump is polled next, and writes the results.
-        if self.phase == Phase::Over {
+        if self.phase == ConnectionPhase::Closed {
             context.stop();
         }
     }

@@ -1,25 +1,25 @@
 //! The link to reset a password, for its web page. A new password counts against the limits of its address like a
 //! client's connection.
 
-use super::Services;
-use super::invitations::ask;
+use super::SessionServices;
+use super::invitations::send_request;
 use std::net::IpAddr;
 use std::time::Instant;
-use stentor_runtime::Chooser;
+use stentor_runtime::PasswordOrigin;
 use stentor_runtime::protocol::accounts::{CheckReset, UseReset};
-use stentor_xmpp::{BareJid, Condition, StanzaError};
+use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
-impl Services {
+impl SessionServices {
     /// Checks a link to reset a password.
     ///
     /// # Errors
     /// `item-not-found` if it is unknown, was used, or has expired. The answer does not show whether the account exists.
-    pub async fn check_reset(&self, account: &BareJid, token: &str) -> Result<(), Condition> {
+    pub async fn check_reset(&self, account: &BareJid, token: &str) -> Result<(), StanzaCondition> {
         let is_served = self.administration.hosts().get(account.domain()).is_some();
         if !is_served || account.local().is_none() || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err(Condition::ItemNotFound);
+            return Err(StanzaCondition::ItemNotFound);
         }
-        ask(&self.administration, account, CheckReset { token: token.into() }).await
+        send_request(&self.administration, account, CheckReset { token: token.into() }).await
     }
 
     /// Sets a password, and uses the link up. The account's sessions end.
@@ -33,13 +33,15 @@ impl Services {
         token: &str,
         password: String,
     ) -> Result<(), StanzaError> {
-        let _counted = self.addresses.enter(address, Instant::now()).ok_or(Condition::ResourceConstraint)?;
+        let _counted =
+            self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         // Checked before the password is hashed, which costs most.
         self.check_reset(account, token).await?;
-        self.expect_length(&password, Chooser::Page)?;
-        let keys = self.administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
-        let keys = str::from_utf8(&keys).map_err(|_| Condition::InternalServerError)?;
-        ask(&self.administration, account, UseReset { token: token.into(), keys: keys.into() }).await?;
+        self.check_password_length(&password, PasswordOrigin::Page)?;
+        let keys = self.administration.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
+        let keys = str::from_utf8(&keys).map_err(|_| StanzaCondition::InternalServerError)?;
+        send_request(&self.administration, account, UseReset { token: token.into(), keys: keys.into() })
+            .await?;
         tracing::info!(%account, %address, "changed a password by its link");
         Ok(())
     }

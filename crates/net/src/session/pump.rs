@@ -1,9 +1,9 @@
 //! The session's one loop: read, step, flush.
 
-use super::{Phase, Session};
+use super::{ConnectionPhase, Session};
 use crate::limits::{
-    LINGER_BYTES_MAX, OUTPUT_BYTES_HOLD, OUTPUT_BYTES_MAX, READ_BYTES, READS_MAX, SPARE_OUTPUT_BYTES_MAX,
-    UNREPORTED_BYTES_MAX, UNREPORTED_MAX,
+    LINGER_BYTES_MAX, OUTPUT_BYTES_MAX, OUTPUT_HIGH_WATER_BYTES, READ_BYTES, READS_MAX,
+    SPARE_OUTPUT_BYTES_MAX, UNREPORTED_BYTES_MAX, UNREPORTED_MAX,
 };
 use actix::fut::ActorFuture;
 use actix::{ActorContext, Context};
@@ -13,11 +13,11 @@ use std::sync::LazyLock;
 use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 use stentor_engine::FromSession;
-use stentor_stream::Connection;
+use stentor_stream::ConnectionKind;
 use tokio::io::ReadBuf;
 
 /// The session's loop. It runs as long as the actor.
-pub(super) struct Pump;
+pub(super) struct SessionPump;
 
 thread_local! {
     /// The input buffer for all sockets of this arbiter. Bytes that a stream does not accept at once are copied.
@@ -33,7 +33,7 @@ pub(super) fn uptime() -> Duration {
     START.elapsed()
 }
 
-impl ActorFuture<Session> for Pump {
+impl ActorFuture<Session> for SessionPump {
     type Output = ();
 
     fn poll(
@@ -45,15 +45,15 @@ impl ActorFuture<Session> for Pump {
         if !session.waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
             session.waker = Some(context.waker().clone());
         }
-        if session.phase == Phase::Leaving {
+        if session.phase == ConnectionPhase::Aborting {
             // If there is no room to write it, the client only sees the end of the connection.
             let _ = session.transport.poll_shutdown(context);
-            session.phase = Phase::Over;
+            session.phase = ConnectionPhase::Closed;
         } else if session.try_admission(context) {
             session.run(actor, context);
-            session.follow_login();
+            session.update_login_progress();
         }
-        if session.phase == Phase::Over {
+        if session.phase == ConnectionPhase::Closed {
             actor.stop();
             return Poll::Ready(());
         }
@@ -65,12 +65,12 @@ impl Session {
     fn run(&mut self, actor: &mut Context<Self>, context: &mut task::Context<'_>) {
         match self.poll_tls(context) {
             Poll::Pending => return,
-            Poll::Ready(false) => return self.lose(),
+            Poll::Ready(false) => return self.on_connection_lost(),
             Poll::Ready(true) => {}
         }
-        if self.is_settling || (!self.input.is_empty() && self.is_ready()) {
-            self.is_settling = false;
-            self.go_on(actor);
+        if self.needs_poll || (!self.input.is_empty() && self.is_ready()) {
+            self.needs_poll = false;
+            self.resume_input(actor);
         }
         let mut reads = 0;
         // True if the socket was read until it was empty, so that it wakes the pump when there is more.
@@ -80,16 +80,16 @@ impl Session {
             is_read_empty = !self.read(actor, context);
             match self.poll_tls(context) {
                 Poll::Pending => return,
-                Poll::Ready(false) => return self.lose(),
+                Poll::Ready(false) => return self.on_connection_lost(),
                 Poll::Ready(true) => {}
             }
         }
         self.check_websocket();
         let was_ready = self.is_ready();
-        if self.is_resting() {
-            self.rest(context);
+        if self.can_defer_output() {
+            self.flush_previous_output(context);
         } else {
-            self.consider_request();
+            self.maybe_request_ack();
             self.write(context);
         }
         if self.is_moving && self.output.is_empty() {
@@ -108,8 +108,8 @@ impl Session {
     }
 
     fn is_open_and_ready(&self) -> bool {
-        let is_open = self.phase == Phase::Open && !self.is_at_end && !self.is_websocket_closed();
-        is_open && !self.is_settling && self.is_ready()
+        let is_open = self.phase == ConnectionPhase::Open && !self.is_eof && !self.is_websocket_closed();
+        is_open && !self.needs_poll && self.is_ready()
     }
 
     /// Returns false if the handshake failed.
@@ -118,16 +118,16 @@ impl Session {
             return Poll::Ready(true);
         }
         // The output without TLS, which ends with `<proceed/>`, is written before the handshake begins.
-        if let Some(host) = self.starting.take() {
+        if let Some(host) = self.pending_tls.take() {
             self.write(context);
             if !self.output.is_empty() {
-                self.starting = Some(host);
+                self.pending_tls = Some(host);
                 return Poll::Pending;
             }
             let handshake = self.services.certificates.starttls(&host);
             self.transport.start_tls(handshake.config());
             self.handshake = Some(Box::new(handshake));
-            self.time_handshake();
+            self.set_handshake_timer();
         }
         match self.transport.poll_handshake(context) {
             Poll::Pending => return Poll::Pending,
@@ -141,7 +141,7 @@ impl Session {
             let info = handshake.info(connection);
             match &mut self.stream {
                 Some(stream) => stream.tls_established(info),
-                None => self.stream = Some(super::new_stream(&self.services, Connection::Tls(info))),
+                None => self.stream = Some(super::new_stream(&self.services, ConnectionKind::Tls(info))),
             }
         }
         Poll::Ready(true)
@@ -149,17 +149,17 @@ impl Session {
 
     /// True if the session can accept more input.
     fn is_ready(&self) -> bool {
-        let has_room = self.attachment.as_ref().is_none_or(|attachment| attachment.room() > 0);
-        let is_stopped = self.is_held || self.is_moving || self.attaching.is_some();
-        let is_stopped = is_stopped || self.turn.is_awaited(self.serial());
-        has_room && !is_stopped && self.output.len() - self.written < OUTPUT_BYTES_HOLD
+        let has_room = self.attachment.as_ref().is_none_or(|attachment| attachment.remaining_capacity() > 0);
+        let is_stopped = self.is_throttled || self.is_moving || self.attaching_since.is_some();
+        let is_stopped = is_stopped || self.ticket.is_waiting(self.serial());
+        has_room && !is_stopped && self.output.len() - self.written < OUTPUT_HIGH_WATER_BYTES
     }
 
     /// True if the session does not read because of the server. Then the client's silence proves nothing.
-    pub(super) fn is_held_up(&self) -> bool {
-        let is_full = self.attachment.as_ref().is_some_and(|attachment| attachment.room() == 0);
-        let is_waiting = is_full || !self.input.is_empty() || self.attaching.is_some();
-        is_waiting && self.output.len() - self.written < OUTPUT_BYTES_HOLD
+    pub(super) fn is_blocked_by_server(&self) -> bool {
+        let is_full = self.attachment.as_ref().is_some_and(|attachment| attachment.remaining_capacity() == 0);
+        let is_waiting = is_full || !self.input.is_empty() || self.attaching_since.is_some();
+        is_waiting && self.output.len() - self.written < OUTPUT_HIGH_WATER_BYTES
     }
 
     /// Reads once. Returns false if there is no input at this time.
@@ -171,16 +171,16 @@ impl Session {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
                 // A client that has closed its stream may end its half of the connection, and still read.
                 Poll::Ready(Ok(())) if self.is_closing => {
-                    self.is_at_end = true;
+                    self.is_eof = true;
                     return false;
                 }
                 // The input ended without the end of the stream, or with an error. So the connection is lost.
                 Poll::Ready(_) => {
-                    self.lose();
+                    self.on_connection_lost();
                     return false;
                 }
             }
-            self.heard();
+            self.record_input();
             self.limit_rate(buffer.filled().len());
             let mut rest = match &mut self.websocket {
                 None => buffer.filled(),
@@ -196,7 +196,7 @@ impl Session {
     }
 
     /// The stream continues with the rest of an earlier read.
-    pub(super) fn go_on(&mut self, actor: &mut Context<Self>) {
+    pub(super) fn resume_input(&mut self, actor: &mut Context<Self>) {
         let input = std::mem::take(&mut self.input);
         let mut rest = &*input;
         self.step(&mut rest, actor);
@@ -205,10 +205,10 @@ impl Session {
 
     fn limit_rate(&mut self, bytes: usize) {
         let Some(rate) = &mut self.rate else { return };
-        let wait = rate.take(bytes, uptime());
+        let wait = rate.consume(bytes, uptime());
         if !wait.is_zero() {
-            self.is_held = true;
-            self.after(wait, super::token::RATE);
+            self.is_throttled = true;
+            self.set_timer(wait, super::token::RATE);
         }
     }
 
@@ -219,23 +219,23 @@ impl Session {
             let rest = self.output.get(self.written..).unwrap_or_default();
             match self.transport.poll_write(context, rest) {
                 Poll::Ready(Ok(written)) if written > 0 => self.written += written,
-                Poll::Ready(_) => return self.lose(),
-                Poll::Pending => return self.cut_if_unread(),
+                Poll::Ready(_) => return self.on_connection_lost(),
+                Poll::Pending => return self.enforce_output_limit(),
             }
         }
         self.written = 0;
-        self.excused = 0;
-        self.client_state.note_written();
-        self.give_back_output();
+        self.resent_bytes = 0;
+        self.client_state.on_flushed();
+        self.release_output();
         match self.transport.poll_flush(context) {
-            Poll::Ready(Ok(())) => self.flushed(),
-            Poll::Ready(Err(_)) => return self.lose(),
+            Poll::Ready(Ok(())) => self.on_flushed(),
+            Poll::Ready(Err(_)) => return self.on_connection_lost(),
             Poll::Pending => return,
         }
-        if self.phase == Phase::Ending && self.transport.poll_shutdown(context).is_ready() {
-            self.phase = Phase::Lingering;
+        if self.phase == ConnectionPhase::Flushing && self.transport.poll_shutdown(context).is_ready() {
+            self.phase = ConnectionPhase::Lingering;
         }
-        if self.phase == Phase::Lingering {
+        if self.phase == ConnectionPhase::Lingering {
             self.linger(context);
         }
     }
@@ -249,7 +249,7 @@ impl Session {
     }
 
     /// Empties the output. The larger of its buffer and the spare one becomes the spare one.
-    fn give_back_output(&mut self) {
+    fn release_output(&mut self) {
         let mut output = std::mem::take(&mut self.output);
         output.clear();
         if (1..=SPARE_OUTPUT_BYTES_MAX).contains(&output.capacity()) {
@@ -259,14 +259,14 @@ impl Session {
 
     /// Removes written bytes from the output. If the client still does not read, its connection is closed, and it can
     /// resume.
-    fn cut_if_unread(&mut self) {
-        if self.written >= OUTPUT_BYTES_HOLD {
+    fn enforce_output_limit(&mut self) {
+        if self.written >= OUTPUT_HIGH_WATER_BYTES {
             self.output.drain(..self.written);
             self.written = 0;
         }
-        if self.output.len() - self.written > OUTPUT_BYTES_MAX + self.excused {
+        if self.output.len() - self.written > OUTPUT_BYTES_MAX + self.resent_bytes {
             tracing::warn!(address = %self.address, "a client does not read what it is sent; closed its connection");
-            self.lose();
+            self.on_connection_lost();
         }
     }
 
@@ -278,12 +278,12 @@ impl Session {
                 match self.transport.poll_read(context, &mut buffer) {
                     Poll::Pending => return,
                     Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
-                        self.lingered += buffer.filled().len();
+                        self.lingered_bytes += buffer.filled().len();
                     }
-                    Poll::Ready(_) => self.phase = Phase::Over,
+                    Poll::Ready(_) => self.phase = ConnectionPhase::Closed,
                 }
-                if self.phase == Phase::Over || self.lingered > LINGER_BYTES_MAX {
-                    self.phase = Phase::Over;
+                if self.phase == ConnectionPhase::Closed || self.lingered_bytes > LINGER_BYTES_MAX {
+                    self.phase = ConnectionPhase::Closed;
                     return;
                 }
             }
@@ -291,14 +291,14 @@ impl Session {
         });
     }
 
-    fn flushed(&mut self) {
+    fn on_flushed(&mut self) {
         if self.outbound - self.reported < UNREPORTED_MAX && self.unreported_bytes < UNREPORTED_BYTES_MAX {
             return;
         }
         self.reported = self.outbound;
         self.unreported_bytes = 0;
         if let Some(attachment) = self.attachment.as_ref().map(|a| a.number()) {
-            self.tell_user(FromSession::Flushed { attachment, outbound: self.outbound });
+            self.send_to_user(FromSession::Flushed { attachment, outbound: self.outbound });
         }
     }
 }

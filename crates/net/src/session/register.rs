@@ -1,17 +1,17 @@
 //! XEP-0077 2.4, 3.1: registration of accounts by strangers, if the host allows it. The user entity handles the
 //! change of a password and the removal of an account.
 
-use super::invitations::Claim;
-use super::{Services, Session};
+use super::invitations::InvitationClaim;
+use super::{Session, SessionServices};
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::{Command, Key, Reply};
-use stentor_runtime::protocol::scripts::MayRegister;
-use stentor_runtime::{Chooser, Hook};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_runtime::protocol::scripts::RegistrationCheck;
+use stentor_runtime::{PasswordOrigin, ScriptHook};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 
 impl Session {
     /// Returns the form, or creates an account.
@@ -20,66 +20,79 @@ impl Session {
             return self.check_invitation(host, request, actor);
         }
         if request.iq_type() == IqType::Get {
-            return self.registration_answered(&request, Ok(Some(form())));
+            return self.send_registration_response(&request, Ok(Some(form())));
         }
         let wanted = account(host, &request).and_then(|(account, password)| {
-            self.services.expect_length(&password, Chooser::Program).and(Ok((account, password)))
+            self.services
+                .check_password_length(&password, PasswordOrigin::Program)
+                .and(Ok((account, password)))
         });
         let (account, password) = match wanted {
             Ok(wanted) => wanted,
-            Err(error) => return self.registration_answered(&request, Err(error)),
+            Err(error) => return self.send_registration_response(&request, Err(error)),
         };
         // An invited client can create an account, no matter how many others registered from its address.
         let is_invited = self.invitation.is_some();
-        if !is_invited && !self.unauthenticated.as_ref().is_some_and(|one| one.register(Instant::now())) {
+        if !is_invited && !self.unauthenticated.as_ref().is_some_and(|one| one.try_register(Instant::now())) {
             // XEP-0077 3.1.1 requires no particular condition. This one has the type `wait`.
-            let error = StanzaError::from(Condition::ResourceConstraint);
+            let error = StanzaError::from(StanzaCondition::ResourceConstraint);
             let text = "There were too many registrations from this address. Try again in an hour.";
-            return self.registration_answered(&request, Err(error.with_text(text)));
+            return self.send_registration_response(&request, Err(error.with_text(text)));
         }
         let settings = self.services.settings.load();
         if !is_invited && !settings.host(host).is_some_and(|host| host.registration) {
-            return self.registration_answered(&request, Err(Condition::ServiceUnavailable.into()));
+            return self
+                .send_registration_response(&request, Err(StanzaCondition::ServiceUnavailable.into()));
         }
-        let made = make(Arc::clone(&self.services), self.address, account, password, self.invitation.clone());
-        let answer = wrap_future::<_, Self>(made).map(move |made, session, actor| {
-            if let (Err(StanzaError { condition: Condition::Conflict, .. }), Some(one)) =
+        let made = create_account(
+            Arc::clone(&self.services),
+            self.address,
+            account,
+            password,
+            self.invitation.clone(),
+        );
+        let response = wrap_future::<_, Self>(made).map(move |made, session, actor| {
+            if let (Err(StanzaError { condition: StanzaCondition::Conflict, .. }), Some(one)) =
                 (&made, &session.unauthenticated)
             {
-                one.name_was_taken(Instant::now());
+                one.record_name_conflict(Instant::now());
             }
             if made.is_ok() {
                 session.invitation = None;
             }
-            session.registration_answered(&request, made.map(|()| None));
-            session.answer_given(actor);
+            session.send_registration_response(&request, made.map(|()| None));
+            session.continue_stream(actor);
         });
-        actor.spawn(answer);
+        actor.spawn(response);
     }
 
-    pub(super) fn registration_answered(
+    pub(super) fn send_registration_response(
         &mut self,
         request: &Stanza,
-        answer: Result<Option<Element>, StanzaError>,
+        response: Result<Option<Element>, StanzaError>,
     ) {
-        let answer = match answer {
+        let response = match response {
             Ok(payload) => Some(request.result_reply(payload.as_ref())),
             Err(error) => request.error_reply(error),
         };
-        if let (Some(stream), Some(mut answer)) = (&mut self.stream, answer) {
+        if let (Some(stream), Some(mut response)) = (&mut self.stream, response) {
             // The client has no address yet, so the answer has no `to`.
-            answer.set_to(None);
-            stream.registration_answered(&answer, &mut self.output);
+            response.set_to(None);
+            stream.send_registration_response(&response, &mut self.output);
         }
     }
 }
 
-impl Services {
+impl SessionServices {
     /// Refuses a new password that is too short.
-    pub(super) fn expect_length(&self, password: &str, chooser: Chooser) -> Result<(), StanzaError> {
+    pub(super) fn check_password_length(
+        &self,
+        password: &str,
+        origin: PasswordOrigin,
+    ) -> Result<(), StanzaError> {
         let refused =
-            |why| StanzaError::from(Condition::NotAcceptable).with_text(format!("Too short: {why}."));
-        self.administration.check_password_length(password, chooser).map_err(refused)
+            |why| StanzaError::from(StanzaCondition::NotAcceptable).with_text(format!("Too short: {why}."));
+        self.administration.check_password_length(password, origin).map_err(refused)
     }
 }
 
@@ -93,19 +106,19 @@ fn form() -> Element {
 
 /// The requested account and its password.
 fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaError> {
-    let query = request.payload().ok_or(Condition::BadRequest)?;
+    let query = request.payload().ok_or(StanzaCondition::BadRequest)?;
     if query.child("remove", ns::REGISTER).is_some() {
         // XEP-0077 3.2: the client is not registered yet.
-        return Err(Condition::UnexpectedRequest.into());
+        return Err(StanzaCondition::UnexpectedRequest.into());
     }
     let text = |name| query.child(name, ns::REGISTER).map(|field| field.text()).unwrap_or_default();
     let password = text("password");
-    Ok((checked(host, &text("username"), &password)?, password))
+    Ok((validate_account(host, &text("username"), &password)?, password))
 }
 
 /// The account with this username, if both the name and the password are allowed.
-pub(super) fn checked(host: &str, username: &str, password: &str) -> Result<BareJid, StanzaError> {
-    let refused = |text: &str| StanzaError::from(Condition::NotAcceptable).with_text(text);
+pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Result<BareJid, StanzaError> {
+    let refused = |text: &str| StanzaError::from(StanzaCondition::NotAcceptable).with_text(text);
     if username.is_empty() || password.is_empty() {
         return Err(refused("A username and a password are needed."));
     }
@@ -115,7 +128,7 @@ pub(super) fn checked(host: &str, username: &str, password: &str) -> Result<Bare
         )
     };
     let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;
-    if let Some(other) = stentor_xmpp::spelling_elsewhere(&username) {
+    if let Some(other) = stentor_xmpp::legacy_localpart(&username) {
         return Err(refused(&format!(
             "Other servers cannot reach this username. Please choose {other} instead."
         )));
@@ -135,57 +148,58 @@ pub fn invitation_label(token: &str) -> Option<&str> {
     token.get(..6)
 }
 
-pub(super) async fn make(
-    services: Arc<Services>,
+pub(super) async fn create_account(
+    services: Arc<SessionServices>,
     address: std::net::IpAddr,
     account: BareJid,
     password: String,
     invitation: Option<Box<str>>,
 ) -> Result<(), StanzaError> {
     if services.providers.has_provider(account.domain()) {
-        return Err(Condition::NotAllowed.into());
+        return Err(StanzaCondition::NotAllowed.into());
     }
     // Checked before the password is hashed, which costs most.
     let found = services.credentials.credential(&account).await;
     if found.is_ok_and(|found| found.into_account().is_some()) {
-        return Err(Condition::Conflict.into());
+        return Err(StanzaCondition::Conflict.into());
     }
     let administration = &services.administration;
-    if administration.hosts().has_hook(Hook::Register, account.domain()) {
-        let request = MayRegister {
+    if administration.hosts().has_hook(ScriptHook::Register, account.domain()) {
+        let request = RegistrationCheck {
             account: account.to_string(),
             address: address.to_string(),
             is_invited: invitation.is_some(),
         };
-        services.ask_scripts(account.to_domain(), request).await?;
+        services.check_with_scripts(account.to_domain(), request).await?;
     }
     let is_refused =
         services.settings.load().host(account.domain()).is_some_and(|host| host.refuse_lookalikes);
     // Kept until the account exists, so that the second of two similar names at the same time is refused. This does
     // not work for two members at the same time.
-    let _permit = if is_refused { services.lookalikes.acquire().await.ok() } else { None };
+    let _permit = if is_refused { services.lookalike_check_permits.acquire().await.ok() } else { None };
     if is_refused {
         match administration.has_lookalike(&account).await {
-            Ok(true) => return Err(Condition::Conflict.into()),
+            Ok(true) => return Err(StanzaCondition::Conflict.into()),
             Ok(false) => {}
             Err(fault) => {
                 tracing::error!(%fault, "could not read the names of accounts");
-                return Err(Condition::InternalServerError.into());
+                return Err(StanzaCondition::InternalServerError.into());
             }
         }
     }
-    let keys = administration.derive(password).await.ok_or(Condition::NotAcceptable)?;
+    let keys = administration.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
     let label = invitation.as_deref().and_then(invitation_label).map(str::to_owned);
-    let claim = Claim::begin(administration, &account, invitation).await?;
-    let reply = administration.ask(Key::User(account.clone()), Command::CreateAccount(keys)).await;
-    claim.end(administration, &account, reply == Some(Reply::Done)).await;
+    let claim = InvitationClaim::begin(administration, &account, invitation).await?;
+    let reply =
+        administration.request(EntityKey::User(account.clone()), EntityCommand::CreateAccount(keys)).await;
+    claim.end(administration, &account, reply == Some(CommandReply::Done)).await;
     match reply {
-        Some(Reply::Done) => {
+        Some(CommandReply::Done) => {
             tracing::info!(%account, %address, invitation = label, "registered an account");
             Ok(())
         }
-        Some(Reply::Exists) => Err(Condition::Conflict.into()),
-        _ => Err(Condition::InternalServerError.into()),
+        Some(CommandReply::Exists) => Err(StanzaCondition::Conflict.into()),
+        _ => Err(StanzaCondition::InternalServerError.into()),
     }
 }
 

@@ -1,35 +1,35 @@
 //! The parts of the server that sessions use.
 
-use crate::addresses::Addresses;
-use crate::tls::Certificates;
+use crate::addresses::AddressLimiter;
+use crate::tls::TlsCertificates;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_auth::{Credentials, LoginProviders};
-use stentor_runtime::Administration;
-use stentor_stream::{RateLimit, Settings, limits as stream_limits};
+use stentor_auth::{CredentialSource, LoginProviders};
+use stentor_runtime::RuntimeHandle;
+use stentor_stream::{ByteRateLimiter, ClientStreamSettings, limits as stream_limits};
 use stentor_xmpp::BareJid;
 use tokio::sync::Semaphore;
 
 /// The parts of the server that all sessions share.
-pub struct Services {
+pub struct SessionServices {
     /// The settings of streams. They are always replaced as a whole. A stream keeps the settings with which it began.
-    pub settings: ArcSwap<Settings>,
+    pub settings: ArcSwap<ClientStreamSettings>,
     /// The certificates.
-    pub certificates: Certificates,
+    pub certificates: TlsCertificates,
     /// Reads the credentials of accounts.
-    pub credentials: Arc<dyn Credentials>,
+    pub credentials: Arc<dyn CredentialSource>,
     /// Checks the logins of domains that have a provider.
     pub providers: Arc<dyn LoginProviders>,
     /// The counts by address.
-    pub addresses: Arc<Addresses>,
+    pub addresses: Arc<AddressLimiter>,
     /// The limits of a connection. They are always replaced as a whole. A session keeps the limits with which it
     /// began.
     pub limits: ArcSwap<SessionLimits>,
     /// Creates accounts, and sends commands to entities.
-    pub administration: Administration,
-    pub(super) checks: Semaphore,
-    pub(super) lookalikes: Semaphore,
+    pub administration: RuntimeHandle,
+    pub(super) password_check_permits: Semaphore,
+    pub(super) lookalike_check_permits: Semaphore,
 }
 
 /// The limits of a connection.
@@ -40,13 +40,13 @@ pub struct SessionLimits {
     /// The accounts that have no such limit once they have logged in.
     pub unlimited: Vec<BareJid>,
     /// The longest TLS handshake.
-    pub handshake: Duration,
+    pub handshake_timeout: Duration,
     /// The longest time from the connection to a bound or resumed resource.
-    pub login: Duration,
+    pub login_timeout: Duration,
     /// The silence after which the server checks whether the client is still connected.
-    pub idle: Duration,
+    pub idle_timeout: Duration,
     /// How long the client has to answer that check. Then the connection counts as lost.
-    pub answer: Duration,
+    pub response_timeout: Duration,
 }
 
 impl Default for SessionLimits {
@@ -54,49 +54,49 @@ impl Default for SessionLimits {
         Self {
             rate: Some((stream_limits::RATE_BYTES_PER_SECOND, stream_limits::RATE_BURST_BYTES)),
             unlimited: Vec::new(),
-            handshake: stream_limits::HANDSHAKE_TIME_MAX,
-            login: stream_limits::NEGOTIATION_TIME_MAX,
-            idle: Duration::from_secs(300),
-            answer: Duration::from_secs(30),
+            handshake_timeout: stream_limits::HANDSHAKE_TIMEOUT,
+            login_timeout: stream_limits::NEGOTIATION_TIMEOUT,
+            idle_timeout: Duration::from_secs(300),
+            response_timeout: Duration::from_secs(30),
         }
     }
 }
 
 impl SessionLimits {
     /// The rate limit of a client that has logged in.
-    pub(super) fn user_rate(&self, account: &BareJid, now: Duration) -> Option<Box<RateLimit>> {
+    pub(super) fn user_rate(&self, account: &BareJid, now: Duration) -> Option<Box<ByteRateLimiter>> {
         let (rate, burst) = self.rate.filter(|_| !self.unlimited.contains(account))?;
-        Some(Box::new(RateLimit::new(rate, burst, now)))
+        Some(Box::new(ByteRateLimiter::new(rate, burst, now)))
     }
 
     /// The rate limit before the login.
-    pub(super) fn stranger_rate(&self, now: Duration) -> Option<Box<RateLimit>> {
+    pub(super) fn unauthenticated_rate(&self, now: Duration) -> Option<Box<ByteRateLimiter>> {
         let (rate, burst) = self.rate?;
-        Some(Box::new(RateLimit::new(rate, burst.min(stream_limits::STRANGER_BURST_BYTES), now)))
+        Some(Box::new(ByteRateLimiter::new(rate, burst.min(stream_limits::UNAUTHENTICATED_BURST_BYTES), now)))
     }
 }
 
-impl Services {
+impl SessionServices {
     /// The parts that sessions share.
     pub fn new(
-        settings: Settings,
-        certificates: Certificates,
-        credentials: Arc<dyn Credentials>,
+        settings: ClientStreamSettings,
+        certificates: TlsCertificates,
+        source: Arc<dyn CredentialSource>,
         providers: Arc<dyn LoginProviders>,
-        addresses: Addresses,
+        limiter: AddressLimiter,
         limits: SessionLimits,
-        administration: Administration,
+        runtime_handle: RuntimeHandle,
     ) -> Self {
         Self {
             settings: ArcSwap::from_pointee(settings),
             certificates,
-            credentials,
+            credentials: source,
             providers,
-            addresses: Arc::new(addresses),
+            addresses: Arc::new(limiter),
             limits: ArcSwap::from_pointee(limits),
-            administration,
-            checks: Semaphore::new(stentor_runtime::limits::hashing_max()),
-            lookalikes: Semaphore::new(1),
+            administration: runtime_handle,
+            password_check_permits: Semaphore::new(stentor_runtime::limits::hashing_max()),
+            lookalike_check_permits: Semaphore::new(1),
         }
     }
 }

@@ -1,15 +1,15 @@
 //! Handles the user's messages to its session.
 
-use super::{Phase, Session, token};
+use super::{ConnectionPhase, Session, token};
 use stentor_engine::{Attachment, ToSession};
-use stentor_runtime::{EndReason, Figure};
-use stentor_stream::Enabled;
-use stentor_xmpp::Condition;
+use stentor_runtime::{RuntimeCounter, SessionEndReason};
+use stentor_stream::SmEnabledResponse;
+use stentor_xmpp::StanzaCondition;
 
 impl Session {
     /// Handles a message of the user.
-    pub(super) fn user(&mut self, message: ToSession) {
-        if self.phase != Phase::Open {
+    pub(super) fn on_user_message(&mut self, message: ToSession) {
+        if self.phase != ConnectionPhase::Open {
             return;
         }
         match message {
@@ -17,13 +17,13 @@ impl Session {
                 let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) else {
                     return;
                 };
-                attached.sent(&stanza, entry, waiting);
+                attached.on_sent(&stanza, entry, waiting);
                 self.outbound += 1;
                 self.unreported_bytes += stanza.len();
                 self.borrow_output();
                 let before = self.output.len();
                 self.write_stanza(&stanza);
-                self.client_state.wrote(&stanza, self.output.len() - before);
+                self.client_state.record_stanza(&stanza, self.output.len() - before);
                 self.count_sent(&stanza);
             }
             ToSession::Confirmed { attachment, inbound } => {
@@ -31,83 +31,87 @@ impl Session {
                     attached.confirmed(inbound);
                 }
             }
-            ToSession::Answer { attachment, inbound } => {
+            ToSession::AckResponse { attachment, inbound } => {
                 if self.attachment.as_ref().is_some_and(|a| a.number() == attachment) {
-                    self.answer(inbound);
+                    self.on_handled_count(inbound);
                 }
             }
             ToSession::Snapshot { attachment, snapshot } => {
                 if let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) {
-                    attached.note(snapshot);
+                    attached.set_snapshot(snapshot);
                 }
             }
             ToSession::End(error) => {
                 // Mostly the user has removed the attachment already. It has not if it refused an event, or if its
                 // gate did.
-                self.detach(EndReason::Told);
+                self.detach(SessionEndReason::ByServer);
                 self.fail(error);
             }
-            ToSession::Attached { attachment, inbound } => self.attached(attachment, inbound),
+            ToSession::Attached { attachment, inbound } => self.on_attached(attachment, inbound),
             ToSession::Reattach => self.attach(),
-            message => self.negotiated(message),
+            message => self.on_negotiation_result(message),
         }
     }
 
     /// Writes a stanza.
     pub(super) fn write_stanza(&mut self, stanza: &[u8]) {
         if let Some(stream) = &mut self.stream {
-            stream.stanza(stanza, &mut self.output);
+            stream.send_stanza(stanza, &mut self.output);
         }
     }
 
-    fn negotiated(&mut self, message: ToSession) {
+    fn on_negotiation_result(&mut self, message: ToSession) {
         let Some(stream) = &mut self.stream else { return };
         let output = &mut self.output;
         if !matches!(message, ToSession::ManagementEnabled { .. })
-            && self.asking.take_if(|asking| asking.is_answered_by(&message)).is_none()
+            && self
+                .pending_request
+                .take_if(|session_request| session_request.is_answered_by(&message))
+                .is_none()
         {
             // The request was repeated, and this is a second answer.
             return;
         }
         match message {
             ToSession::Bound { attachment, jid } => {
-                stentor_runtime::tally(Figure::Bound, 1);
-                stream.bound(&jid, output);
+                stentor_runtime::increment(RuntimeCounter::Bound, 1);
+                stream.on_bound(&jid, output);
                 self.attachment = Some(Attachment::bound(attachment, jid));
-                self.after(self.idle(), token::IDLE);
+                self.set_timer(self.idle_timeout(), token::IDLE);
                 // With its authentication, the client may have requested more features (XEP-0386).
-                self.is_settling = true;
+                self.needs_poll = true;
             }
-            ToSession::BindRefused(error) => {
-                stream.bind_refused(&error, output);
-                self.is_settling = true;
+            ToSession::BindRejected(error) => {
+                stream.on_bind_rejected(&error, output);
+                self.needs_poll = true;
             }
             ToSession::Resumed(resumed) => {
                 let attached = Attachment::resumed(&resumed);
-                stream.resumed(attached.jid(), attached.handled().0, output);
+                stream.on_resumed(attached.jid(), attached.handled().0, output);
                 self.attachment = Some(attached);
-                stentor_runtime::tally(Figure::Resumed, 1);
-                for copy in &resumed.again {
+                stentor_runtime::increment(RuntimeCounter::Resumed, 1);
+                for copy in &resumed.resend {
                     self.write_stanza(&copy.stanza);
                     self.count_sent(&copy.stanza);
                 }
-                self.excused = self.output.len();
-                self.after(self.idle(), token::IDLE);
+                self.resent_bytes = self.output.len();
+                self.set_timer(self.idle_timeout(), token::IDLE);
             }
             ToSession::ResumeFailed { handled } => {
-                stentor_runtime::tally(Figure::NotResumed, 1);
-                stream.resume_failed(Condition::ItemNotFound, handled.map(|h| h.0), output);
-                self.is_settling = true;
+                stentor_runtime::increment(RuntimeCounter::NotResumed, 1);
+                stream.on_resume_failed(StanzaCondition::ItemNotFound, handled.map(|h| h.0), output);
+                self.needs_poll = true;
             }
             ToSession::ManagementEnabled { resumable, max } => {
                 let account = self.attachment.as_ref().map(|attached| attached.jid().to_bare());
                 let id = resumable.zip(account);
                 let id = id.map(|(id, account)| stentor_xmpp::resumption_id(&account, &id.to_string()));
-                let enabled = Enabled { id: id.as_deref(), max: id.as_ref().map(|_| max), location: None };
-                stream.management_enabled(&enabled, output);
-                self.is_settling = true;
+                let enabled =
+                    SmEnabledResponse { id: id.as_deref(), max: id.as_ref().map(|_| max), location: None };
+                stream.on_sm_enabled(&enabled, output);
+                self.needs_poll = true;
                 if let Some(attached) = &mut self.attachment {
-                    attached.enabled(resumable);
+                    attached.on_enabled(resumable);
                 }
             }
             _ => {}

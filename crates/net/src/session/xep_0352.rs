@@ -2,20 +2,20 @@
 //! its output. They keep their order. They are sent before the next important stanza, when the client is active
 //! again, or when there are many.
 
-use super::{Phase, Session};
+use super::{ConnectionPhase, Session};
 use crate::limits::{IDLE_OUTPUT_BYTES_MAX, IDLE_OUTPUT_MAX};
 use std::task::{Context, Poll};
-use stentor_xmpp::{Kind, PresenceType, Stanza, ns};
+use stentor_xmpp::{PresenceType, Stanza, StanzaKind, ns};
 
 /// The client's state, and the stanzas that wait because of it.
 #[derive(Debug, Default)]
-pub(super) struct ClientState {
+pub(super) struct CsiState {
     is_inactive: bool,
     /// The number and the bytes of stanzas in the output that can wait.
     waiting: (usize, usize),
 }
 
-impl ClientState {
+impl CsiState {
     /// The client reports whether it is active.
     pub(super) fn set_active(&mut self, is_active: bool) {
         self.is_inactive = !is_active;
@@ -26,7 +26,7 @@ impl ClientState {
     }
 
     /// Counts a stanza that was added to the output with this number of bytes.
-    pub(super) fn wrote(&mut self, stanza: &[u8], bytes: usize) {
+    pub(super) fn record_stanza(&mut self, stanza: &[u8], bytes: usize) {
         if self.is_inactive && can_wait(stanza) {
             self.waiting.0 += 1;
             self.waiting.1 += bytes;
@@ -34,7 +34,7 @@ impl ClientState {
     }
 
     /// The output was written.
-    pub(super) fn note_written(&mut self) {
+    pub(super) fn on_flushed(&mut self) {
         self.waiting = (0, 0);
     }
 
@@ -51,14 +51,14 @@ impl ClientState {
 
 impl Session {
     /// True if the whole output can wait.
-    pub(super) fn is_resting(&self) -> bool {
-        self.phase == Phase::Open && self.client_state.can_wait(self.output.len())
+    pub(super) fn can_defer_output(&self) -> bool {
+        self.phase == ConnectionPhase::Open && self.client_state.can_wait(self.output.len())
     }
 
     /// Flushes only bytes that were written before.
-    pub(super) fn rest(&mut self, context: &mut Context<'_>) {
+    pub(super) fn flush_previous_output(&mut self, context: &mut Context<'_>) {
         if let Poll::Ready(Err(_)) = self.transport.poll_flush(context) {
-            self.lose();
+            self.on_connection_lost();
         }
     }
 }
@@ -67,7 +67,7 @@ impl Session {
 fn can_wait(stanza: &[u8]) -> bool {
     let Some(stanza) = Stanza::from_bytes(stanza) else { return false };
     match stanza.kind() {
-        Kind::Presence => {
+        StanzaKind::Presence => {
             let is_of_somebody =
                 matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Unavailable);
             // Its own presence tells a client that it has entered a room.
@@ -78,7 +78,7 @@ fn can_wait(stanza: &[u8]) -> bool {
             });
             is_of_somebody && !is_own
         }
-        Kind::Message => {
+        StanzaKind::Message => {
             let mut is_typing = false;
             let is_idle = stanza.children().all(|child| {
                 is_typing |= child.namespace == ns::CHAT_STATES;
@@ -87,7 +87,7 @@ fn can_wait(stanza: &[u8]) -> bool {
             });
             is_idle && is_typing
         }
-        Kind::Iq => false,
+        StanzaKind::Iq => false,
     }
 }
 
@@ -121,17 +121,17 @@ mod tests {
     #[test]
     fn presence_does_not_delay_other_output() {
         let presence = b"<presence from='a@b/c'/>";
-        let mut state = ClientState::default();
-        state.wrote(presence, 24);
+        let mut state = CsiState::default();
+        state.record_stanza(presence, 24);
         assert!(!state.can_wait(24), "the client is active");
         state.set_active(false);
-        state.wrote(presence, 24);
+        state.record_stanza(presence, 24);
         assert!(state.can_wait(24));
         assert!(!state.can_wait(30), "there is something else");
-        (1..IDLE_OUTPUT_MAX).for_each(|_| state.wrote(presence, 24));
+        (1..IDLE_OUTPUT_MAX).for_each(|_| state.record_stanza(presence, 24));
         assert!(!state.can_wait(24 * IDLE_OUTPUT_MAX), "there are many");
-        state.note_written();
-        state.wrote(presence, 24);
+        state.on_flushed();
+        state.record_stanza(presence, 24);
         state.set_active(true);
         assert!(!state.can_wait(24));
     }

@@ -4,21 +4,22 @@
 //! A WebSocket is handled here, because its session moves to the arbiter of its user. Once it is open, it is counted,
 //! limited and resumed like any other client connection.
 
-mod passed;
+mod handover;
+mod limiter;
 mod request;
-mod visits;
 
-pub use passed::{Passed, Visitor};
+pub use handover::{DetachedHttpConnection, HttpConnection};
 
-use crate::arrivals::Arrival;
+use crate::acceptor::AcceptedConnection;
 use crate::limits::{
     BOSH_ADDRESS_MAX, BOSH_CONNECTIONS_PER_STREAM, HTTP_ADDRESS_MAX, HTTP_HEAD_BYTES_MAX, READ_BYTES,
 };
-use crate::listener::Listener;
-use crate::proxy::Proxy;
-use crate::session::{Services, Session};
-use crate::transport::Transport;
-use request::Request;
+use crate::listener::PortListener;
+use crate::proxy::TrustedProxy;
+use crate::session::{Session, SessionServices};
+use crate::transport::SessionTransport;
+use limiter::{HttpConnectionGuard, HttpConnectionLimiter};
+use request::FirstHttpRequest;
 use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
@@ -29,11 +30,10 @@ use stentor_runtime::Runtime;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use visits::{Visit, Visits};
 
 /// The limits of the public HTTP port, for all addresses together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WebLimits {
+pub struct WebConnectionLimits {
     /// Connections for files and pages. As many more may wait for their first request, and as many more may be for
     /// BOSH without a session.
     pub connections_max: usize,
@@ -42,116 +42,124 @@ pub struct WebLimits {
 }
 
 /// The public HTTP port.
-pub struct Web {
-    limits: WebLimits,
-    services: Arc<Services>,
+pub struct WebAcceptor {
+    limits: WebConnectionLimits,
+    services: Arc<SessionServices>,
     /// The addresses of proxies. Only they may connect without TLS, and name a client's address. If there are none,
     /// TLS ends here.
-    proxies: Vec<Proxy>,
-    pass_on: Box<dyn Fn(Passed) + Send + Sync>,
+    proxies: Vec<TrustedProxy>,
+    forward: Box<dyn Fn(DetachedHttpConnection) + Send + Sync>,
     /// Connections whose first request has not arrived. Then each purpose is counted apart, so that none takes the
     /// places of another.
-    opening: Arc<Visits>,
-    bosh: Arc<Visits>,
-    pages: Arc<Visits>,
+    opening: Arc<HttpConnectionLimiter>,
+    bosh: Arc<HttpConnectionLimiter>,
+    pages: Arc<HttpConnectionLimiter>,
 }
 
-impl Web {
-    /// `pass_on` receives the connections whose request does not open a stream. It must not block.
+impl WebAcceptor {
+    /// `forward` receives the connections whose request does not open a stream. It must not block.
     pub fn new(
-        services: Arc<Services>,
-        proxies: Vec<Proxy>,
-        limits: WebLimits,
-        pass_on: impl Fn(Passed) + Send + Sync + 'static,
+        services: Arc<SessionServices>,
+        proxies: Vec<TrustedProxy>,
+        limits: WebConnectionLimits,
+        forward: impl Fn(DetachedHttpConnection) + Send + Sync + 'static,
     ) -> Self {
         Self {
             limits,
             services,
             proxies,
-            pass_on: Box::new(pass_on),
-            opening: Visits::new("not known yet", BOSH_ADDRESS_MAX),
-            bosh: Visits::new("BOSH", BOSH_ADDRESS_MAX),
-            pages: Visits::new("files and pages", HTTP_ADDRESS_MAX),
+            forward: Box::new(forward),
+            opening: HttpConnectionLimiter::new("not known yet", BOSH_ADDRESS_MAX),
+            bosh: HttpConnectionLimiter::new("BOSH", BOSH_ADDRESS_MAX),
+            pages: HttpConnectionLimiter::new("files and pages", HTTP_ADDRESS_MAX),
         }
     }
 
     /// Accepts connections until the future is dropped.
-    pub async fn run(self: &Arc<Self>, listener: &Listener, runtime: &Runtime) {
-        let mut arrivals = listener.arrivals();
+    pub async fn run(self: &Arc<Self>, listener: &PortListener, runtime: &Runtime) {
+        let mut arrivals = listener.acceptor();
         loop {
-            let Arrival { socket, peer, address } = arrivals.next().await;
-            let is_proxy = Proxy::is_among(&self.proxies, address);
+            let AcceptedConnection { socket, peer, address } = arrivals.accept().await;
+            let is_proxy = TrustedProxy::is_trusted(&self.proxies, address);
             // A load balancer may handle TLS itself, or stand between the proxy and this server.
-            if !self.proxies.is_empty() && !is_proxy && !Proxy::is_among(&self.proxies, peer) {
+            if !self.proxies.is_empty() && !is_proxy && !TrustedProxy::is_trusted(&self.proxies, peer) {
                 tracing::debug!(%address, "a connection that is not from a proxy is refused");
                 continue;
             }
             // All clients of a proxy share its address.
-            let Some(visit) = self.opening.enter((!is_proxy).then_some(address), self.limits.connections_max)
+            let Some(visit) = self.opening.admit((!is_proxy).then_some(address), self.limits.connections_max)
             else {
                 continue;
             };
             let web = Arc::clone(self);
-            arrivals.place(runtime, socket, address, move |socket, load| {
+            arrivals.dispatch(runtime, socket, address, move |socket, load| {
                 actix_rt::spawn(async move { web.receive(socket, address, visit, load).await });
             });
         }
     }
 
     /// Reads a connection's first request, and passes the connection on.
-    async fn receive(&self, socket: TcpStream, peer: IpAddr, opening: Visit, load: Arc<AtomicUsize>) {
-        let time = self.services.limits.load().handshake;
+    async fn receive(
+        &self,
+        socket: TcpStream,
+        peer: IpAddr,
+        opening: HttpConnectionGuard,
+        load: Arc<AtomicUsize>,
+    ) {
+        let time = self.services.limits.load().handshake_timeout;
         let Ok(Ok((transport, read))) = timeout(time, self.read_head(socket)).await else { return };
         let address = request::client_address(&read, peer, &self.proxies);
         let is_proxied = !self.proxies.is_empty();
         drop(opening);
         match request::read(&read, is_proxied) {
-            request @ (Request::Bosh | Request::Other) => {
-                let is_bosh = request == Request::Bosh;
+            request @ (FirstHttpRequest::Bosh | FirstHttpRequest::Other) => {
+                let is_bosh = request == FirstHttpRequest::Bosh;
                 // A proxy that does not name its clients has no share.
-                let client = Some(address).filter(|address| !Proxy::is_among(&self.proxies, *address));
-                let Some(visit) = self.enter(is_bosh, client) else {
-                    return refuse(transport, request::TOO_MANY).await;
+                let client =
+                    Some(address).filter(|address| !TrustedProxy::is_trusted(&self.proxies, *address));
+                let Some(guard) = self.admit(is_bosh, client) else {
+                    return reject(transport, request::TOO_MANY).await;
                 };
-                let passed = Passed::new(transport, read, address, is_proxied, is_bosh, visit);
-                match passed {
-                    Ok(passed) => (self.pass_on)(passed),
+                let connection =
+                    DetachedHttpConnection::new(transport, read, address, is_proxied, is_bosh, guard);
+                match connection {
+                    Ok(connection) => (self.forward)(connection),
                     Err(error) => tracing::warn!(%error, "could not move a connection to another thread"),
                 }
             }
-            Request::Stream { answer, length } => {
-                let Some(entered) = self.services.addresses.enter_or_wait(address, Instant::now()) else {
-                    return refuse(transport, request::TOO_MANY).await;
+            FirstHttpRequest::WebSocket { response, length } => {
+                let Some(entered) = self.services.addresses.admit_or_wait(address, Instant::now()) else {
+                    return reject(transport, request::TOO_MANY).await;
                 };
                 let rest = read.get(length..).unwrap_or_default().to_vec();
                 let services = Arc::clone(&self.services);
-                Session::start_websocket(transport, (answer, rest), address, entered, services, load);
+                Session::start_websocket(transport, (response, rest), address, entered, services, load);
             }
-            Request::Refused(answer) => refuse(transport, answer).await,
+            FirstHttpRequest::Rejected(response) => reject(transport, response).await,
         }
     }
 
     /// Counts a connection that the HTTP server will answer. `None` if a limit is reached.
-    fn enter(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<Visit> {
+    fn admit(&self, is_bosh: bool, client: Option<IpAddr>) -> Option<HttpConnectionGuard> {
         if is_bosh {
             let streams = self.services.addresses.streams().min(self.limits.bosh_sessions_max);
-            self.bosh.enter(client, self.limits.connections_max + BOSH_CONNECTIONS_PER_STREAM * streams)
+            self.bosh.admit(client, self.limits.connections_max + BOSH_CONNECTIONS_PER_STREAM * streams)
         } else {
-            self.pages.enter(client, self.limits.connections_max)
+            self.pages.admit(client, self.limits.connections_max)
         }
     }
 
     /// The connection with TLS, or without it behind a proxy. Also the bytes that were read: a complete head, or as
     /// many as a head may have.
-    async fn read_head(&self, socket: TcpStream) -> io::Result<(Transport, Vec<u8>)> {
-        let mut transport = Transport::clear(socket);
+    async fn read_head(&self, socket: TcpStream) -> io::Result<(SessionTransport, Vec<u8>)> {
+        let mut transport = SessionTransport::clear(socket);
         if self.proxies.is_empty() {
             transport.start_tls(self.services.certificates.web());
             poll_fn(|context| transport.poll_handshake(context)).await?;
         }
         let mut read = Vec::new();
         let mut buffer = vec![0; READ_BYTES.min(HTTP_HEAD_BYTES_MAX)];
-        while !request::is_whole(&read) && read.len() < HTTP_HEAD_BYTES_MAX {
+        while !request::is_head_complete(&read) && read.len() < HTTP_HEAD_BYTES_MAX {
             let mut buffer = ReadBuf::new(&mut buffer);
             poll_fn(|context| transport.poll_read(context, &mut buffer)).await?;
             if buffer.filled().is_empty() {
@@ -164,8 +172,8 @@ impl Web {
 }
 
 /// Writes an answer, and closes the connection.
-async fn refuse(mut transport: Transport, answer: &str) {
-    let mut rest = answer.as_bytes();
+async fn reject(mut transport: SessionTransport, response: &str) {
+    let mut rest = response.as_bytes();
     while !rest.is_empty() {
         match poll_fn(|context| transport.poll_write(context, rest)).await {
             Ok(written) if written > 0 => rest = rest.get(written..).unwrap_or_default(),

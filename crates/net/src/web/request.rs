@@ -1,7 +1,7 @@
 //! The first request of a connection: whether it opens a WebSocket (RFC 6455 4.2) for XMPP (RFC 7395 3.1).
 
 use crate::limits::HTTP_HEADERS_MAX;
-use crate::proxy::Proxy;
+use crate::proxy::TrustedProxy;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use httparse::{Header, Status};
@@ -15,15 +15,15 @@ const BOSH_PATH: &str = "/bosh";
 
 /// The result of a first request.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum FirstHttpRequest {
     /// The HTTP server must answer it, even if it is no HTTP.
     Other,
     /// The same, for a request of BOSH.
     Bosh,
     /// It opens a WebSocket with this answer. `length` is the size of the head in bytes.
-    Stream { answer: Vec<u8>, length: usize },
+    WebSocket { response: Vec<u8>, length: usize },
     /// It gets this answer, and the connection is closed.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 /// The answer to an address that has reached a limit of streams or connections.
@@ -40,48 +40,52 @@ const IN_CLEAR: &str = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nCo
     The proxy was reached in clear; wss:// or https:// is needed.\n";
 
 /// True if the head of a request has ended.
-pub(super) fn is_whole(read: &[u8]) -> bool {
+pub(super) fn is_head_complete(read: &[u8]) -> bool {
     read.windows(4).any(|end| end == b"\r\n\r\n")
 }
 
 /// Reads a request. A proxy is trusted to say whether the client uses TLS.
-pub(super) fn read(bytes: &[u8], is_proxied: bool) -> Request {
+pub(super) fn read(bytes: &[u8], is_proxied: bool) -> FirstHttpRequest {
     let mut headers = [httparse::EMPTY_HEADER; HTTP_HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
-    let Ok(Status::Complete(length)) = request.parse(bytes) else { return Request::Other };
+    let Ok(Status::Complete(length)) = request.parse(bytes) else { return FirstHttpRequest::Other };
     let path = request.path.unwrap_or_default().split('?').next();
     let headers = &*request.headers;
     let is_clear = is_proxied && is_forwarded_in_clear(headers);
     if path == Some(BOSH_PATH) {
         let has_stanzas = request.method == Some("POST");
-        return if is_clear && has_stanzas { Request::Refused(IN_CLEAR) } else { Request::Bosh };
+        return if is_clear && has_stanzas {
+            FirstHttpRequest::Rejected(IN_CLEAR)
+        } else {
+            FirstHttpRequest::Bosh
+        };
     }
     let is_upgrade =
         has_token(headers, "upgrade", "websocket") && has_token(headers, "connection", "upgrade");
     if request.method != Some("GET") || path != Some(PATH) || !is_upgrade {
-        return Request::Other;
+        return FirstHttpRequest::Other;
     }
     if value(headers, "sec-websocket-version") != Some("13") {
-        return Request::Refused(VERSION);
+        return FirstHttpRequest::Rejected(VERSION);
     }
     // RFC 6455 4.1 asks for 16 bytes. Some libraries send another number, and the key protects only the client.
     let key = value(headers, "sec-websocket-key").filter(|key| !key.is_empty());
-    let Some(key) = key else { return Request::Refused(MALFORMED) };
+    let Some(key) = key else { return FirstHttpRequest::Rejected(MALFORMED) };
     if !has_token(headers, "sec-websocket-protocol", "xmpp") {
-        return Request::Refused(PROTOCOL);
+        return FirstHttpRequest::Rejected(PROTOCOL);
     }
     if is_clear {
-        return Request::Refused(IN_CLEAR);
+        return FirstHttpRequest::Rejected(IN_CLEAR);
     }
     // RFC 6455 4.2.2
     let accept =
         Sha1::new().chain_update(key).chain_update("258EAFA5-E914-47DA-95CA-C5AB0DC85B11").finalize();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: {}\r\n\
          Sec-WebSocket-Protocol: xmpp\r\n\r\n",
         STANDARD.encode(accept)
     );
-    Request::Stream { answer: answer.into_bytes(), length }
+    FirstHttpRequest::WebSocket { response: response.into_bytes(), length }
 }
 
 /// True if the proxy says that the client does not use TLS. In a chain of proxies, the first one has seen the client.
@@ -92,15 +96,15 @@ fn is_forwarded_in_clear(headers: &[Header<'_>]) -> bool {
     })
 }
 
-/// The address of the client that has sent this request. See [`Proxy::client`].
-pub(super) fn client_address(bytes: &[u8], peer: IpAddr, proxies: &[Proxy]) -> IpAddr {
+/// The address of the client that has sent this request. See [`TrustedProxy::client_address`].
+pub(super) fn client_address(bytes: &[u8], peer: IpAddr, proxies: &[TrustedProxy]) -> IpAddr {
     let mut headers = [httparse::EMPTY_HEADER; HTTP_HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     if request.parse(bytes).is_err() {
         return peer;
     }
     let named = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("x-forwarded-for"));
-    Proxy::client(proxies, peer, named.map(|header| header.value))
+    TrustedProxy::client_address(proxies, peer, named.map(|header| header.value))
 }
 
 fn value<'h>(headers: &[Header<'h>], name: &str) -> Option<&'h str> {
@@ -124,55 +128,57 @@ mod tests {
 
     #[test]
     fn accept_header_matches_the_rfc_example() {
-        let Request::Stream { answer, length } = read(UPGRADE.as_bytes(), false) else { panic!("refused") };
+        let FirstHttpRequest::WebSocket { response, length } = read(UPGRADE.as_bytes(), false) else {
+            panic!("refused")
+        };
         assert_eq!(length, UPGRADE.len());
         assert!(
-            String::from_utf8(answer).expect("text").contains("Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n")
+            String::from_utf8(response).expect("text").contains("Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n")
         );
     }
 
     #[test]
     fn invalid_upgrade_request_is_refused() {
-        let check = |from: &str, to: &str, is_proxied: bool, expected: Request| {
+        let check = |from: &str, to: &str, is_proxied: bool, expected: FirstHttpRequest| {
             assert!(UPGRADE.contains(from));
             assert_eq!(read(UPGRADE.replacen(from, to, 1).as_bytes(), is_proxied), expected, "{to}");
         };
-        check("GET", "POST", false, Request::Other);
-        check("/ws", "/wss", false, Request::Other);
-        check("Upgrade: WebSocket\r\n", "", false, Request::Other);
-        check("GET /ws HTTP/1.1\r\n", "<stream:stream>", false, Request::Other);
-        check("13", "8", false, Request::Refused(VERSION));
-        check("dGhlIHNhbXBsZSBub25jZQ==", "", false, Request::Refused(MALFORMED));
-        check("a, xmpp", "a", false, Request::Refused(PROTOCOL));
-        check("\r\n\r\n", "\r\nX-Forwarded-Proto: http\r\n\r\n", true, Request::Refused(IN_CLEAR));
-        for answer in [PROTOCOL, IN_CLEAR] {
-            let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
-            assert!(head.contains(&format!("Content-Length: {}\r\n", body.len())), "{answer}");
+        check("GET", "POST", false, FirstHttpRequest::Other);
+        check("/ws", "/wss", false, FirstHttpRequest::Other);
+        check("Upgrade: WebSocket\r\n", "", false, FirstHttpRequest::Other);
+        check("GET /ws HTTP/1.1\r\n", "<stream:stream>", false, FirstHttpRequest::Other);
+        check("13", "8", false, FirstHttpRequest::Rejected(VERSION));
+        check("dGhlIHNhbXBsZSBub25jZQ==", "", false, FirstHttpRequest::Rejected(MALFORMED));
+        check("a, xmpp", "a", false, FirstHttpRequest::Rejected(PROTOCOL));
+        check("\r\n\r\n", "\r\nX-Forwarded-Proto: http\r\n\r\n", true, FirstHttpRequest::Rejected(IN_CLEAR));
+        for response in [PROTOCOL, IN_CLEAR] {
+            let (head, body) = response.split_once("\r\n\r\n").expect("a body");
+            assert!(head.contains(&format!("Content-Length: {}\r\n", body.len())), "{response}");
         }
     }
 
     #[test]
     fn key_of_another_length_is_accepted() {
         let request = UPGRADE.replace("dGhlIHNhbXBsZSBub25jZQ==", "c2hvcnQ=");
-        assert!(matches!(read(request.as_bytes(), false), Request::Stream { .. }));
+        assert!(matches!(read(request.as_bytes(), false), FirstHttpRequest::WebSocket { .. }));
     }
 
     #[test]
     fn bosh_in_clear_is_refused() {
-        let check = |scheme: &str, expected: Request| {
+        let check = |scheme: &str, expected: FirstHttpRequest| {
             let request = format!("POST /bosh HTTP/1.1\r\nX-Forwarded-Proto: {scheme}\r\n\r\n");
             assert_eq!(read(request.as_bytes(), true), expected, "{scheme}");
         };
-        check("http", Request::Refused(IN_CLEAR));
-        check("https", Request::Bosh);
-        check("HTTPS, http", Request::Bosh);
+        check("http", FirstHttpRequest::Rejected(IN_CLEAR));
+        check("https", FirstHttpRequest::Bosh);
+        check("HTTPS, http", FirstHttpRequest::Bosh);
     }
 
     /// S162 of docs/security.md.
     #[test]
     fn only_known_proxies_can_name_clients() {
         let address = |text: &str| text.parse::<IpAddr>().expect("an address");
-        let proxies = ["127.0.0.1", "10.0.0.0/8"].map(|text| Proxy::parse(text).expect("a proxy"));
+        let proxies = ["127.0.0.1", "10.0.0.0/8"].map(|text| TrustedProxy::parse(text).expect("a proxy"));
         let check = |peer: &str, named: &str, expected: &str| {
             let request = UPGRADE.replacen("\r\n\r\n", &format!("\r\nX-Forwarded-For: {named}\r\n\r\n"), 1);
             assert_eq!(

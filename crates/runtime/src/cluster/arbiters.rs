@@ -1,55 +1,55 @@
 //! Orders of the cluster's thread to the arbiters, and their reports.
 
-use super::core::Core;
-use crate::start::Shared;
+use super::core::ClusterCore;
+use crate::start::RuntimeShared;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{HandOvers, ToMember};
-use stentor_engine::{MemberId, Slot, Table};
+use stentor_cluster::arbiter::{HandoverProgress, ToMember};
+use stentor_engine::{MemberId, RoutingTable, Slot};
 
 /// An order to all arbiters. It waits until they have started.
-pub(super) enum Order {
-    Install(Arc<Table>),
+pub(super) enum ArbiterCommand {
+    Install(Arc<RoutingTable>),
     Gathered(Vec<Slot>),
     Quiesce(Vec<Slot>),
-    Released,
+    LeaseRenewed,
     Rerouted(MemberId, Vec<ToMember>),
-    Gone(MemberId),
+    MemberRemoved(MemberId),
     Unreachable(MemberId),
 }
 
-impl Core {
+impl ClusterCore {
     /// The arbiters have started.
-    pub(super) fn run(&mut self, shared: Arc<Shared>) {
-        self.hand_overs = HandOvers::new(shared.routers.len());
-        self.ways.run(&shared);
+    pub(super) fn on_runtime_started(&mut self, shared: Arc<RuntimeShared>) {
+        self.handovers = HandoverProgress::new(shared.routers.len());
+        self.links_state.set_runtime(&shared);
         self.shared = Some(shared);
-        for order in std::mem::take(&mut self.waiting) {
-            self.order(order);
+        for command in std::mem::take(&mut self.waiting) {
+            self.send_command(command);
         }
         self.start_links();
     }
 
-    pub(super) fn order(&mut self, order: Order) {
-        let Some(shared) = &self.shared else { return self.waiting.push(order) };
-        match order {
-            Order::Install(table) => {
-                shared.install(&table);
-                self.ways.installed(table.version());
+    pub(super) fn send_command(&mut self, command: ArbiterCommand) {
+        let Some(shared) = &self.shared else { return self.waiting.push(command) };
+        match command {
+            ArbiterCommand::Install(table) => {
+                shared.install_table(&table);
+                self.links_state.set_version(table.version());
             }
-            Order::Gathered(slots) => shared.gathered(&slots.into()),
-            Order::Quiesce(slots) => shared.quiesce(&slots.into()),
-            Order::Released => shared.released(),
-            Order::Rerouted(member, items) => shared.from_member(member, items),
-            Order::Gone(member) => shared.gone(member),
-            Order::Unreachable(member) => shared.unreachable(member),
+            ArbiterCommand::Gathered(slots) => shared.on_gathered(&slots.into()),
+            ArbiterCommand::Quiesce(slots) => shared.quiesce(&slots.into()),
+            ArbiterCommand::LeaseRenewed => shared.on_lease_renewed(),
+            ArbiterCommand::Rerouted(member, items) => shared.dispatch_from_member(member, items),
+            ArbiterCommand::MemberRemoved(member) => shared.on_member_removed(member),
+            ArbiterCommand::Unreachable(member) => shared.on_member_unreachable(member),
         }
     }
 
     /// An arbiter has handed over everything for this version. Once all arbiters have, the steward is notified.
-    pub(super) fn handed_over(&mut self, now: u64, arbiter: u16, version: u64) {
-        self.hand_overs.said(arbiter, version, version);
-        if let Some(version) = self.hand_overs.take(self.table.version()) {
-            self.steward.handed_over(now, version);
+    pub(super) fn on_handed_over(&mut self, now: u64, arbiter: u16, version: u64) {
+        self.handovers.record(arbiter, version, version);
+        if let Some(version) = self.handovers.take_completed(self.table.version()) {
+            self.coordinator.on_handed_over(now, version);
         }
     }
 }

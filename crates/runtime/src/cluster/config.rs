@@ -1,20 +1,20 @@
 //! The settings of a member.
 
-use super::links::TlsMaterial;
+use super::links::ClusterCertificates;
 use core::net::SocketAddr;
 use stentor_cluster::GossipKeys;
-use stentor_cluster::wire::Version;
+use stentor_cluster::wire::WireVersion;
 
 /// An address to listen on, and the address that other members use for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct ClusterEndpoint {
     /// The address to listen on. For port 0, the system chooses a port.
     pub bind: SocketAddr,
     /// The address for other members. Port 0 stands for the port that was opened.
     pub advertised: SocketAddr,
 }
 
-impl Endpoint {
+impl ClusterEndpoint {
     /// The same address for both.
     pub fn at(address: SocketAddr) -> Self {
         Self { bind: address, advertised: address }
@@ -37,15 +37,15 @@ pub struct ClusterConfig {
     /// The cluster's id, which all its members have, and no others.
     pub cluster: Box<str>,
     /// The address for links, which use TCP.
-    pub link: Endpoint,
+    pub link: ClusterEndpoint,
     /// The address for gossip, which uses UDP.
-    pub gossip: Endpoint,
+    pub gossip: ClusterEndpoint,
     /// This member's share of the slots, relative to the weights of others. With 0 it gets no slots.
     pub weight: u16,
     /// A digest of the settings that must be equal on all members.
     pub settings: u64,
     /// The certificates and the key.
-    pub tls: TlsMaterial,
+    pub tls: ClusterCertificates,
     /// The cluster's keys of gossip.
     pub keys: GossipKeys,
     /// The versions of the format between members, normally [`ClusterConfig::WIRE`].
@@ -54,5 +54,5 @@ pub struct ClusterConfig {
 
 impl ClusterConfig {
     /// The versions that this program has.
-    pub const WIRE: (u16, u16) = Version::RANGE;
+    pub const WIRE: (u16, u16) = WireVersion::RANGE;
 }

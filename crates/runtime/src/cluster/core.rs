@@ -1,82 +1,83 @@
 //! The state of the cluster's thread: the steward, gossip and the other members. It also carries out the steward's
 //! actions.
 
-use super::arbiters::Order;
-use super::cell::Watch;
+use super::arbiters::ArbiterCommand;
+use super::cell::PanicGuard;
 use super::clock::{now, now_ms};
-use super::incoming::Known;
-use super::limits::{PARTING_LOOK_MS, PARTING_MS, WARNING_MS};
-use super::links::{self, Channel, Target, Tls, server_name};
-use super::peers::Ways;
-use super::register::Asking;
-use super::versions::Versions;
-use super::{Input, Published};
-use crate::start::Shared;
+use super::incoming::RemoteMember;
+use super::limits::{LEAVE_POLL_INTERVAL_MS, LEAVE_TIMEOUT_MS, WARNING_INTERVAL_MS};
+use super::links::{self, ClusterTls, LinkChannel, LinkTarget, server_name};
+use super::peers::ClusterLinks;
+use super::register::RegisterClient;
+use super::versions::VersionWaiters;
+use super::{ClusterInput, ClusterWatches};
+use crate::start::RuntimeShared;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_cluster::arbiter::{HandOvers, Report, rerouted};
+use stentor_cluster::arbiter::{ArbiterReport, HandoverProgress, rerouted};
 use stentor_cluster::link::{Link, LinkBudget, LinkSettings};
-use stentor_cluster::wire::Version;
+use stentor_cluster::wire::WireVersion;
 use stentor_cluster::{
-    Action, Ending, Gossip, GossipConfig, GossipKeys, GossipOutput, Hint, PeerMessage, Steward,
+    CoordinatorAction, Gossip, GossipConfig, GossipHint, GossipKeys, GossipOutput, MembershipEnd,
+    PeerMessage, SlotCoordinator,
 };
-use stentor_engine::{MemberId, MemberInfo, Slot, Table};
+use stentor_engine::{MemberId, MemberInfo, RoutingTable, Slot};
 use tokio::net::UdpSocket;
 use tokio::sync::oneshot;
 
 /// The id of this member, and the first table that contains it.
-pub(super) type JoinedBy = (MemberId, Arc<Table>);
+pub(super) type JoinResult = (MemberId, Arc<RoutingTable>);
 
 /// The state of the cluster's thread.
-pub(super) struct Core {
+pub(super) struct ClusterCore {
     pub(super) me: Option<MemberId>,
     pub(super) info: MemberInfo,
     cluster: Box<str>,
     /// The number that stands for the cluster in greetings.
     pub(super) cluster_number: u64,
-    pub(super) steward: Steward,
+    pub(super) coordinator: SlotCoordinator,
     pub(super) gossip: Option<Gossip>,
     keys: Option<GossipKeys>,
     socket: Rc<UdpSocket>,
-    pub(super) ways: Arc<Ways>,
-    pub(super) published: Arc<Published>,
-    register: Asking,
-    versions: Versions,
-    joining: Option<oneshot::Sender<JoinedBy>>,
-    pub(super) shared: Option<Arc<Shared>>,
-    pub(super) waiting: Vec<Order>,
-    pub(super) table: Arc<Table>,
-    pub(super) members: BTreeMap<MemberId, Known>,
+    pub(super) links_state: Arc<ClusterLinks>,
+    pub(super) published: Arc<ClusterWatches>,
+    register: RegisterClient,
+    versions: VersionWaiters,
+    joining: Option<oneshot::Sender<JoinResult>>,
+    pub(super) shared: Option<Arc<RuntimeShared>>,
+    pub(super) waiting: Vec<ArbiterCommand>,
+    pub(super) table: Arc<RoutingTable>,
+    pub(super) members: BTreeMap<MemberId, RemoteMember>,
     /// The members that gossip sees alive. The value is false for a suspected one.
     pub(super) alive: BTreeMap<MemberId, bool>,
     pub(super) gathering: BTreeSet<Slot>,
     pub(super) quiescing: BTreeSet<Slot>,
     /// The reports of the arbiters.
-    pub(super) hand_overs: HandOvers,
+    pub(super) handovers: HandoverProgress,
     /// Links that wait until the arbiters have started.
-    links: Vec<(MemberId, Arc<Channel>, Target)>,
+    links: Vec<(MemberId, Arc<LinkChannel>, LinkTarget)>,
     /// If this member leaves: how long it waits at most for others to receive its last frames.
     leaving: Option<u64>,
     link_budget: LinkBudget,
     pub(super) is_changed: bool,
     /// The number of refused connections, by reason.
-    pub(super) strangers: BTreeMap<&'static str, u64>,
+    pub(super) refused_connections: BTreeMap<&'static str, u64>,
     warned: BTreeMap<&'static str, u64>,
 }
 
 /// The parts of a core.
-pub(super) struct Parts {
+pub(super) struct ClusterCoreParts {
     pub(super) info: MemberInfo,
     pub(super) cluster: Box<str>,
     pub(super) keys: GossipKeys,
     pub(super) socket: Rc<UdpSocket>,
-    pub(super) ways: Arc<Ways>,
-    pub(super) published: Arc<Published>,
-    pub(super) register: Asking,
-    pub(super) joining: oneshot::Sender<JoinedBy>,
+    pub(super) links_state: Arc<ClusterLinks>,
+    pub(super) published: Arc<ClusterWatches>,
+    pub(super) register: RegisterClient,
+    pub(super) joining: oneshot::Sender<JoinResult>,
 }
 
 /// A number computed from the cluster's name.
@@ -87,84 +88,85 @@ pub(super) fn cluster_number(cluster: &str) -> u64 {
     digest.first_chunk().map_or(0, |number| u64::from_be_bytes(*number))
 }
 
-impl Core {
-    pub(super) fn new(parts: Parts) -> Self {
-        let Parts { info, cluster, keys, socket, ways, published, register, joining } = parts;
+impl ClusterCore {
+    pub(super) fn new(parts: ClusterCoreParts) -> Self {
+        let ClusterCoreParts { info, cluster, keys, socket, links_state, published, register, joining } =
+            parts;
         Self {
             me: None,
-            steward: Steward::new(info.clone()),
+            coordinator: SlotCoordinator::new(info.clone()),
             info,
             cluster_number: cluster_number(&cluster),
             cluster,
             gossip: None,
             keys: Some(keys),
             socket,
-            ways,
+            links_state,
             published,
             register,
-            versions: Versions::default(),
+            versions: VersionWaiters::default(),
             joining: Some(joining),
             shared: None,
             waiting: Vec::new(),
-            table: Arc::new(Table::empty()),
+            table: Arc::new(RoutingTable::empty()),
             members: BTreeMap::new(),
             alive: BTreeMap::new(),
             gathering: BTreeSet::new(),
             quiescing: BTreeSet::new(),
-            hand_overs: HandOvers::new(0),
+            handovers: HandoverProgress::new(0),
             link_budget: LinkBudget::default(),
             links: Vec::new(),
             leaving: None,
             is_changed: false,
-            strangers: BTreeMap::new(),
+            refused_connections: BTreeMap::new(),
             warned: BTreeMap::new(),
         }
     }
 
-    pub(super) fn tls(&self) -> Tls {
-        self.ways.tls()
+    pub(super) fn tls(&self) -> ClusterTls {
+        self.links_state.tls()
     }
 
     /// Handles an input from another thread.
-    pub(super) fn take(&mut self, now: u64, input: Input) {
+    pub(super) fn handle_input(&mut self, now: u64, input: ClusterInput) {
         match input {
-            Input::Answered(question, reply) => {
-                self.versions.answered(&reply);
-                self.steward.answered(now, question, reply);
+            ClusterInput::Reply(request, reply) => {
+                self.versions.on_reply(&reply);
+                self.coordinator.on_reply(now, request, reply);
             }
-            Input::Version(caller) => {
+            ClusterInput::Version(caller) => {
                 self.versions.wait(caller);
                 if let Some(me) = self.me {
                     // The steward reads the leases at once.
-                    self.steward.hint(now, Hint::Suspected(me));
+                    self.coordinator.on_hint(now, GossipHint::Suspected(me));
                 }
             }
-            Input::Report(Report::Quiet(slot)) => self.steward.quiet(now, slot),
-            Input::Report(Report::HandedOver { arbiter, version }) => {
-                self.handed_over(now, arbiter, version);
+            ClusterInput::Report(ArbiterReport::Quiesced(slot)) => self.coordinator.on_quiesced(now, slot),
+            ClusterInput::Report(ArbiterReport::HandedOver { arbiter, version }) => {
+                self.on_handed_over(now, arbiter, version);
             }
-            Input::Happened(member, happened) => self.happened(now, member, happened),
-            Input::Unreached(member, error) => self.unreached(now, member, &error),
-            Input::Told(member, message, weight) => {
-                self.told(now, member, &message);
+            ClusterInput::LinkEvents(member, happened) => self.handle_link_events(now, member, happened),
+            ClusterInput::ConnectFailed(member, error) => self.on_connect_failed(now, member, &error),
+            ClusterInput::Message(member, message, weight) => {
+                self.handle_peer_message(now, member, &message);
                 if let Some(known) = self.members.get(&member) {
-                    known.channel.handed_on(vec![weight]);
+                    known.channel.release_credit(vec![weight]);
                 }
             }
-            Input::Newer(version) => self.steward.hint(now, Hint::Version(version)),
-            Input::Run(shared) => self.run(shared),
-            Input::Drain => self.steward.drain(now),
-            Input::Leave => {
-                self.leaving.get_or_insert(now + PARTING_MS);
+            ClusterInput::NewerTable(version) => self.coordinator.on_hint(now, GossipHint::Version(version)),
+            ClusterInput::Run(shared) => self.on_runtime_started(shared),
+            ClusterInput::Drain => self.coordinator.drain(now),
+            ClusterInput::Leave => {
+                self.leaving.get_or_insert(now + LEAVE_TIMEOUT_MS);
                 self.is_changed = true;
             }
-            Input::Abandon => self.end(Ending::Left),
-            Input::Keys(keys) => match &mut self.gossip {
+            ClusterInput::Abandon => self.end(MembershipEnd::Left),
+            ClusterInput::Keys(keys) => match &mut self.gossip {
                 Some(gossip) => gossip.set_keys(keys),
                 None => self.keys = Some(keys),
             },
-            Input::Tls(tls) => self.ways.set_tls(*tls),
-            Input::Status(answer) => {
+            ClusterInput::Tls(tls) => self.links_state.set_tls(*tls),
+            ClusterInput::Status(answer) => {
                 let _ = answer.send(self.status());
             }
         }
@@ -172,68 +174,69 @@ impl Core {
 
     /// Leaves the cluster, if that was requested. It waits until the others have received all frames, or the time for
     /// that is over.
-    fn consider_leaving(&mut self, now: u64) {
-        let waits = |known: &Known| known.is_linked && known.channel.waiting().0 > 0;
+    fn leave_if_ready(&mut self, now: u64) {
+        let waits =
+            |remote_member: &RemoteMember| remote_member.is_linked && remote_member.channel.waiting().0 > 0;
         let may_leave = |until| now >= until || !self.members.values().any(waits);
         if self.leaving.is_some_and(may_leave) {
             self.leaving = None;
-            self.steward.leave(now);
+            self.coordinator.leave(now);
             self.gossip(|gossip, now, out| gossip.leave(now, out));
         }
     }
 
     pub(super) fn tick(&mut self, now: u64) {
-        self.steward.tick(now);
-        if self.gossip.as_ref().is_some_and(|gossip| gossip.due() <= super::clock::now()) {
-            self.gossip(|gossip, now, out| gossip.time(now, out));
+        self.coordinator.tick(now);
+        if self.gossip.as_ref().is_some_and(|gossip| gossip.next_deadline() <= super::clock::now()) {
+            self.gossip(|gossip, now, out| gossip.handle_timeout(now, out));
         }
     }
 
     /// The time until something is due.
     pub(super) fn next_deadline(&self) -> Duration {
-        let leaving = self.leaving.map(|until| until.min(now_ms() + PARTING_LOOK_MS));
-        let deadlines = self.steward.next_deadline().into_iter().chain(leaving);
+        let leaving = self.leaving.map(|until| until.min(now_ms() + LEAVE_POLL_INTERVAL_MS));
+        let deadlines = self.coordinator.next_deadline().into_iter().chain(leaving);
         let deadlines = deadlines.map(Duration::from_millis);
-        let next = deadlines.chain(self.gossip.as_ref().map(Gossip::due)).min();
+        let next = deadlines.chain(self.gossip.as_ref().map(Gossip::next_deadline)).min();
         next.map_or(Duration::from_secs(1), |next| next.saturating_sub(now()))
     }
 
     /// Carries out the steward's actions.
-    pub(super) fn settle(&mut self) {
-        self.consider_leaving(now_ms());
-        while let Some(action) = self.steward.poll() {
+    pub(super) fn run_actions(&mut self) {
+        self.leave_if_ready(now_ms());
+        while let Some(action) = self.coordinator.poll() {
             self.is_changed = true;
-            self.carry_out(action);
+            self.execute(action);
         }
-        if !self.steward.may_release(now_ms()) {
-            self.ways.end_lease();
+        if !self.coordinator.may_release(now_ms()) {
+            self.links_state.end_lease();
         }
     }
 
-    fn carry_out(&mut self, action: Action) {
+    fn execute(&mut self, action: CoordinatorAction) {
         match action {
-            Action::Ask(request) => {
-                self.versions.ask(&request);
+            CoordinatorAction::Request(request) => {
+                self.versions.on_request(&request);
                 // The register's threads do not end before this one.
-                let _ = self.register.to(&request).send(request);
+                let _ = self.register.sender_for(&request).send(request);
             }
-            Action::Joined(me) => self.joined(me),
-            Action::Lease { until } => {
-                if self.ways.extend(until) {
-                    self.order(Order::Released);
+            CoordinatorAction::Joined(me) => self.on_joined(me),
+            CoordinatorAction::Lease { until } => {
+                if self.links_state.extend_lease(until) {
+                    self.send_command(ArbiterCommand::LeaseRenewed);
                 }
             }
-            Action::Connect(member, info) => self.connect(member, info),
-            Action::Install(table) => self.install(table),
-            Action::Gone(member) => self.gone(member),
-            Action::Unreachable(member) => {
+            CoordinatorAction::Connect(member, info) => self.connect(member, info),
+            CoordinatorAction::Install(table) => self.install(table),
+            CoordinatorAction::MemberRemoved(member) => self.on_member_removed(member),
+            CoordinatorAction::Unreachable(member) => {
                 tracing::warn!(
                     member = member.0,
                     "cannot reach a member; ended the local sessions of its accounts"
                 );
-                self.order(Order::Unreachable(member));
+                self.send_command(ArbiterCommand::Unreachable(member));
             }
-            Action::Gathered { slots, missed } => {
+            CoordinatorAction::Gathered { slots, missed } => {
                 if !missed.is_empty() {
                     tracing::warn!(
                         slots = slots.len(),
@@ -242,22 +245,22 @@ impl Core {
                     );
                 }
                 self.gathering.retain(|slot| !slots.contains(slot));
-                self.order(Order::Gathered(slots));
+                self.send_command(ArbiterCommand::Gathered(slots));
             }
-            Action::Quiesce(slots) => {
+            CoordinatorAction::Quiesce(slots) => {
                 self.quiescing.extend(slots.iter().copied());
-                self.order(Order::Quiesce(slots));
+                self.send_command(ArbiterCommand::Quiesce(slots));
             }
-            Action::Tell(member, message) => self.tell(member, message),
-            Action::Drained => {
+            CoordinatorAction::Send(member, message) => self.send_peer_message(member, message),
+            CoordinatorAction::Drained => {
                 tracing::info!("this member has handed over all its slots");
                 self.published.drained.send_replace(true);
             }
-            Action::Ended(ending) => self.end(ending),
+            CoordinatorAction::Ended(ending) => self.end(ending),
         }
     }
 
-    fn joined(&mut self, me: MemberId) {
+    fn on_joined(&mut self, me: MemberId) {
         tracing::info!(member = me.0, name = %self.info.name, "joined the cluster");
         self.me = Some(me);
         let mut seed = [0; 32];
@@ -270,23 +273,23 @@ impl Core {
     }
 
     fn connect(&mut self, member: MemberId, info: MemberInfo) {
-        let (Some(me), Some(version)) = (self.me, Version::common(info.wire)) else { return };
+        let (Some(me), Some(version)) = (self.me, WireVersion::common(info.wire_versions)) else { return };
         tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a member");
         let (now, name) = (now_ms(), self.info.name.clone());
         let settings = LinkSettings { cluster: self.cluster_number, me, name, peer: member };
-        let link = Link::new(now, settings, self.table.version()).within(&self.link_budget);
-        let channel = Arc::new(Channel::new(link, version));
+        let link = Link::new(now, settings, self.table.version()).with_budget(&self.link_budget);
+        let channel = Arc::new(LinkChannel::new(link, version));
         match server_name(&info.name) {
             Ok(name) => {
-                let target = Target { address: info.link, name };
+                let target = LinkTarget { address: info.link, name };
                 self.links.push((member, Arc::clone(&channel), target));
             }
             Err(error) => {
                 tracing::error!(member = member.0, %error, "cannot connect to a member: its name is not valid")
             }
         }
-        self.ways.add(member, Arc::clone(&channel));
-        self.members.insert(member, Known::new(info, channel));
+        self.links_state.add(member, Arc::clone(&channel));
+        self.members.insert(member, RemoteMember::new(info, channel));
         self.start_links();
     }
 
@@ -294,18 +297,19 @@ impl Core {
     pub(super) fn start_links(&mut self) {
         let Some(shared) = &self.shared else { return };
         for (member, channel, target) in self.links.drain(..) {
-            let (ways, watch) = (Arc::clone(&self.ways), Watch(Arc::clone(&self.published)));
+            let (links_state, panic_guard) =
+                (Arc::clone(&self.links_state), PanicGuard(Arc::clone(&self.published)));
             let ours = Arc::clone(shared);
-            shared.place_on(member.0, move || {
+            shared.spawn_on(member.0, move || {
                 tokio::task::spawn_local(async move {
-                    let _watch = watch;
-                    links::run(ours, ways, member, channel, target).await;
+                    let _watch = panic_guard;
+                    links::run(ours, links_state, member, channel, target).await;
                 });
             });
         }
     }
 
-    fn install(&mut self, table: Arc<Table>) {
+    fn install(&mut self, table: Arc<RoutingTable>) {
         let before = std::mem::replace(&mut self.table, Arc::clone(&table));
         for slot in Slot::all() {
             let (was, is) = (before.owner(slot), table.owner(slot));
@@ -317,8 +321,8 @@ impl Core {
                 }
             }
         }
-        self.gossip(|gossip, now, _| gossip.table(&table, now));
-        self.order(Order::Install(Arc::clone(&table)));
+        self.gossip(|gossip, now, _| gossip.set_table(&table, now));
+        self.send_command(ArbiterCommand::Install(Arc::clone(&table)));
         for known in self.members.values() {
             known.channel.set_table(table.version());
         }
@@ -327,31 +331,31 @@ impl Core {
             && joining.send((me, table)).is_err()
         {
             // The caller has stopped waiting to join, so this member leaves again.
-            self.steward.leave(now_ms());
+            self.coordinator.leave(now_ms());
         }
     }
 
-    fn gone(&mut self, member: MemberId) {
+    fn on_member_removed(&mut self, member: MemberId) {
         let Some(known) = self.members.remove(&member) else { return };
         tracing::info!(member = member.0, name = %known.info.name, "a member left the cluster");
-        self.ways.remove(member);
+        self.links_state.remove(member);
         let items = rerouted(self.table.version(), known.channel.close());
-        self.order(Order::Rerouted(member, items));
-        self.order(Order::Gone(member));
+        self.send_command(ArbiterCommand::Rerouted(member, items));
+        self.send_command(ArbiterCommand::MemberRemoved(member));
     }
 
-    pub(super) fn tell(&mut self, member: MemberId, message: PeerMessage) {
+    pub(super) fn send_peer_message(&mut self, member: MemberId, message: PeerMessage) {
         if let Some(known) = self.members.get(&member) {
-            known.channel.tell(message);
+            known.channel.send_peer_message(message);
         }
     }
 
-    fn end(&mut self, ending: Ending) {
-        self.ways.end_lease();
+    fn end(&mut self, membership_end: MembershipEnd) {
+        self.links_state.end_lease();
         for known in self.members.values() {
             known.channel.close();
         }
-        self.published.end(ending);
+        self.published.end(membership_end);
     }
 
     /// Runs `f` on gossip, and carries out its outputs.
@@ -362,21 +366,21 @@ impl Core {
         self.is_changed = true;
         for output in outputs {
             match output {
-                GossipOutput::Send { to, datagram } => self.send(to, &datagram),
+                GossipOutput::Send { to, datagram } => self.send_datagram(to, &datagram),
                 // A member that receives datagrams may have no link for hours. Gossip sends it a message every few
                 // seconds, so these must not pile up.
-                GossipOutput::Tell(member, message) => {
+                GossipOutput::SendOnLink(member, message) => {
                     if self.members.get(&member).is_some_and(|known| known.is_linked) {
-                        self.tell(member, message);
+                        self.send_peer_message(member, message);
                     }
                 }
-                GossipOutput::Event(event) => self.heard(event),
+                GossipOutput::Event(event) => self.handle_gossip_event(event),
             }
         }
     }
 
     /// Sends a datagram. Gossip can handle the loss of datagrams.
-    fn send(&self, to: SocketAddr, datagram: &[u8]) {
+    fn send_datagram(&self, to: SocketAddr, datagram: &[u8]) {
         if let Err(error) = self.socket.try_send_to(datagram, to) {
             tracing::debug!(%to, %error, "a datagram was not sent");
         }
@@ -387,7 +391,7 @@ impl Core {
         let next = self.warned.entry(kind).or_default();
         let may = now >= *next;
         if may {
-            *next = now + WARNING_MS;
+            *next = now + WARNING_INTERVAL_MS;
         }
         may
     }

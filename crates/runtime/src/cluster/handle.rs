@@ -1,36 +1,36 @@
 //! The cluster's thread as the rest of the process sees it: orders to it, and news from it.
 
-use super::links::{Happened, Tls, TlsError, TlsMaterial};
+use super::links::{ClusterCertificates, ClusterTls, ClusterTlsError, LinkEvents};
 use super::status::ClusterStatus;
-use crate::members::Peers;
-use crate::start::{Membership, Shared};
+use crate::members::MemberTransport;
+use crate::start::{ClusterMembership, RuntimeShared};
 use std::io;
 use std::sync::Arc;
-use stentor_cluster::arbiter::Report;
-use stentor_cluster::link::Weight;
-use stentor_cluster::{Ending, GossipKeys, PeerMessage, Question};
-use stentor_engine::{MemberId, RegisterReply, Table};
+use stentor_cluster::arbiter::ArbiterReport;
+use stentor_cluster::link::CreditCost;
+use stentor_cluster::{GossipKeys, MembershipEnd, PeerMessage, RegisterRequestKind};
+use stentor_engine::{MemberId, RegistryResponse, RoutingTable};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 
 /// An input to the cluster's thread.
-pub(super) enum Input {
-    Answered(Question, RegisterReply),
-    Report(Report),
+pub(super) enum ClusterInput {
+    Reply(RegisterRequestKind, RegistryResponse),
+    Report(ArbiterReport),
     /// Events of the link with this member, in order.
-    Happened(MemberId, Happened),
+    LinkEvents(MemberId, LinkEvents),
     /// A connection to that member could not be opened.
-    Unreached(MemberId, io::Error),
+    ConnectFailed(MemberId, io::Error),
     /// A member's message about the cluster. Its weight must be returned to the link.
-    Told(MemberId, PeerMessage, Weight),
+    Message(MemberId, PeerMessage, CreditCost),
     /// Another member uses this version of the table, which is not installed here.
-    Newer(u64),
-    Run(Arc<Shared>),
+    NewerTable(u64),
+    Run(Arc<RuntimeShared>),
     Drain,
     Leave,
     Abandon,
     Keys(GossipKeys),
-    Tls(Box<Tls>),
+    Tls(Box<ClusterTls>),
     Status(oneshot::Sender<ClusterStatus>),
     /// Asks the store for the version of its table.
     Version(oneshot::Sender<u64>),
@@ -38,18 +38,18 @@ pub(super) enum Input {
 
 /// The news from the cluster's thread, for all that subscribe.
 #[derive(Debug)]
-pub(super) struct Published {
-    pub(super) table: watch::Sender<Arc<Table>>,
+pub(super) struct ClusterWatches {
+    pub(super) table: watch::Sender<Arc<RoutingTable>>,
     pub(super) drained: watch::Sender<bool>,
-    ended: watch::Sender<Option<Ending>>,
+    ended: watch::Sender<Option<MembershipEnd>>,
     /// True once the cluster's threads have ended.
     pub(super) stopped: watch::Sender<bool>,
 }
 
-impl Published {
+impl ClusterWatches {
     pub(super) fn new() -> Self {
         Self {
-            table: watch::Sender::new(Arc::new(Table::empty())),
+            table: watch::Sender::new(Arc::new(RoutingTable::empty())),
             drained: watch::Sender::new(false),
             ended: watch::Sender::new(None),
             stopped: watch::Sender::new(false),
@@ -57,19 +57,19 @@ impl Published {
     }
 
     /// Publishes the end of the membership. Only the first reason counts.
-    pub(super) fn end(&self, ending: Ending) {
+    pub(super) fn end(&self, membership_end: MembershipEnd) {
         self.ended.send_if_modified(|ended| {
             let is_first = ended.is_none();
             if is_first {
-                *ended = Some(ending);
+                *ended = Some(membership_end);
             }
             is_first
         });
     }
 
-    pub(super) async fn ended(&self) -> Ending {
+    pub(super) async fn ended(&self) -> MembershipEnd {
         match self.ended.subscribe().wait_for(Option::is_some).await.map(|ended| ended.clone()) {
-            Ok(Some(ending)) => ending,
+            Ok(Some(membership_end)) => membership_end,
             // The channel cannot close, because its sender is in `self`.
             _ => std::future::pending().await,
         }
@@ -80,13 +80,13 @@ impl Published {
 #[derive(Clone, Debug)]
 pub struct ClusterHandle {
     pub(super) name: Box<str>,
-    pub(super) inputs: UnboundedSender<Input>,
-    pub(super) published: Arc<Published>,
+    pub(super) inputs: UnboundedSender<ClusterInput>,
+    pub(super) published: Arc<ClusterWatches>,
 }
 
 impl ClusterHandle {
     /// The routing table that this member uses.
-    pub fn table(&self) -> Arc<Table> {
+    pub fn table(&self) -> Arc<RoutingTable> {
         Arc::clone(&self.published.table.borrow())
     }
 
@@ -97,12 +97,12 @@ impl ClusterHandle {
 
     /// A table that has every member that joined before this call. It waits for the store. `None` after the end of the
     /// membership.
-    pub async fn fresh_table(&self) -> Option<Arc<Table>> {
+    pub async fn fresh_table(&self) -> Option<Arc<RoutingTable>> {
         let (answer, answered) = oneshot::channel();
-        self.inputs.send(Input::Version(answer)).ok()?;
+        self.inputs.send(ClusterInput::Version(answer)).ok()?;
         let table = async {
             let version = answered.await.ok()?;
-            let mut tables = self.tables();
+            let mut tables = self.watch_table();
             tables.wait_for(|table| table.version() >= version).await.ok().map(|table| Arc::clone(&table))
         };
         tokio::select! {
@@ -112,14 +112,14 @@ impl ClusterHandle {
     }
 
     /// The current table, and each later one.
-    pub fn tables(&self) -> watch::Receiver<Arc<Table>> {
+    pub fn watch_table(&self) -> watch::Receiver<Arc<RoutingTable>> {
         self.published.table.subscribe()
     }
 
     /// The cluster as this member sees it. `None` after the end of the membership.
     pub async fn status(&self) -> Option<ClusterStatus> {
         let (answer, answered) = oneshot::channel();
-        self.inputs.send(Input::Status(answer)).ok()?;
+        self.inputs.send(ClusterInput::Status(answer)).ok()?;
         tokio::select! {
             status = answered => status.ok(),
             _ = self.published.ended() => None,
@@ -128,12 +128,12 @@ impl ClusterHandle {
 
     /// Starts to give all slots away. [`ClusterHandle::drained`] resolves when none is left.
     pub fn drain(&self) {
-        let _ = self.inputs.send(Input::Drain);
+        let _ = self.inputs.send(ClusterInput::Drain);
     }
 
     /// Resolves when this member has no slots left, and others send no more events to their entities. It also
     /// resolves if no other member can take the slots. Then end the sessions
-    /// ([`crate::Administration::end_sessions`]), and call [`ClusterHandle::leave`].
+    /// ([`crate::RuntimeHandle::end_sessions`]), and call [`ClusterHandle::leave`].
     pub async fn drained(&self) {
         let waited = self.published.drained.subscribe().wait_for(|is_drained| *is_drained).await.map(|_| ());
         if waited.is_err() {
@@ -145,18 +145,18 @@ impl ClusterHandle {
     /// time for the others to acknowledge all frames. After that no effect leaves any more. [`ClusterHandle::ended`]
     /// resolves once the store has recorded it.
     pub fn leave(&self) {
-        let _ = self.inputs.send(Input::Leave);
+        let _ = self.inputs.send(ClusterInput::Leave);
     }
 
     /// Ends at once without notifying anybody, as if the process were killed. The others fence this member some
     /// seconds later. Use it if there is no time for [`ClusterHandle::leave`], which needs the store.
     pub fn abandon(&self) {
-        let _ = self.inputs.send(Input::Abandon);
+        let _ = self.inputs.send(ClusterInput::Abandon);
     }
 
-    /// Resolves when this process is no longer a member of the cluster. After [`Ending::Fenced`] it must restart, and
+    /// Resolves when this process is no longer a member of the cluster. After [`MembershipEnd::Fenced`] it must restart, and
     /// none of its effects may leave.
-    pub async fn ended(&self) -> Ending {
+    pub async fn ended(&self) -> MembershipEnd {
         self.published.ended().await
     }
 
@@ -171,44 +171,44 @@ impl ClusterHandle {
 
     /// Replaces the keys of gossip.
     pub fn set_gossip_keys(&self, keys: GossipKeys) {
-        let _ = self.inputs.send(Input::Keys(keys));
+        let _ = self.inputs.send(ClusterInput::Keys(keys));
     }
 
     /// Replaces the certificates, for all later connections.
     ///
     /// # Errors
-    /// See [`TlsError`]. The old certificates stay in use.
-    pub fn set_tls(&self, material: TlsMaterial) -> Result<(), TlsError> {
-        let tls = Tls::new(&self.name, material)?;
-        let _ = self.inputs.send(Input::Tls(Box::new(tls)));
+    /// See [`ClusterTlsError`]. The old certificates stay in use.
+    pub fn set_tls(&self, material: ClusterCertificates) -> Result<(), ClusterTlsError> {
+        let tls = ClusterTls::new(&self.name, material)?;
+        let _ = self.inputs.send(ClusterInput::Tls(Box::new(tls)));
         Ok(())
     }
 }
 
-/// A member that has joined. Continue in this order: open the store's lane for [`Joined::member`], start the runtime
-/// with [`Joined::membership`], then call [`Joined::run`]. Until then, events wait.
-pub struct Joined {
+/// A member that has joined. Continue in this order: open the store's lane for [`JoinedMember::member`], start the runtime
+/// with [`JoinedMember::membership`], then call [`JoinedMember::run`]. Until then, events wait.
+pub struct JoinedMember {
     pub(super) member: MemberId,
-    pub(super) table: Arc<Table>,
-    pub(super) peers: Arc<dyn Peers>,
+    pub(super) table: Arc<RoutingTable>,
+    pub(super) peers: Arc<dyn MemberTransport>,
     pub(super) handle: ClusterHandle,
 }
 
-impl Joined {
+impl JoinedMember {
     /// The member's id.
     pub fn member(&self) -> MemberId {
         self.member
     }
 
     /// The first table that contains the member.
-    pub fn table(&self) -> &Arc<Table> {
+    pub fn table(&self) -> &Arc<RoutingTable> {
         &self.table
     }
 
     /// The arguments for the start of the runtime. The table has no slots yet. So slots that this member already owns
-    /// are gathered like all others, once [`Joined::run`] has installed the first table.
-    pub fn membership(&self) -> Membership {
-        Membership::member(self.member, Arc::new(Table::empty()), Arc::clone(&self.peers))
+    /// are gathered like all others, once [`JoinedMember::run`] has installed the first table.
+    pub fn membership(&self) -> ClusterMembership {
+        ClusterMembership::member(self.member, Arc::new(RoutingTable::empty()), Arc::clone(&self.peers))
     }
 
     /// A handle for the rest of the process.
@@ -217,8 +217,8 @@ impl Joined {
     }
 
     /// The runtime has started. It gets the table, and all events that have waited.
-    pub fn run(self, shared: Arc<Shared>) -> ClusterHandle {
-        let _ = self.handle.inputs.send(Input::Run(shared));
+    pub fn run(self, shared: Arc<RuntimeShared>) -> ClusterHandle {
+        let _ = self.handle.inputs.send(ClusterInput::Run(shared));
         self.handle
     }
 }

@@ -10,12 +10,12 @@
 //! A connection is trusted only after it has shown a certificate of the cluster's authority, for the name in its
 //! greeting.
 
-mod alarm;
 mod arbiters;
 mod cell;
 mod clock;
 mod config;
 mod core;
+mod deadline_timer;
 mod handle;
 mod incoming;
 pub mod limits;
@@ -25,110 +25,114 @@ mod register;
 mod status;
 mod versions;
 
-pub use config::{ClusterConfig, Endpoint};
-pub use handle::{ClusterHandle, Joined};
-pub use links::{TlsError, TlsMaterial};
-pub use status::{ClusterStatus, Liveness, MemberStatus};
+pub use config::{ClusterConfig, ClusterEndpoint};
+pub use handle::{ClusterHandle, JoinedMember};
+pub use links::{ClusterCertificates, ClusterTlsError};
+pub use status::{ClusterStatus, MemberLiveness, MemberStatus};
 
-use self::core::{Core, JoinedBy, Parts};
+use self::core::{ClusterCore, ClusterCoreParts, JoinResult};
 use bytes::BytesMut;
-use cell::{Cell, Watch};
-use handle::{Input, Published};
-use limits::{DATAGRAMS, INPUTS};
-use links::{Door, Tls};
-use peers::Ways;
-use register::Asking;
+use cell::{ClusterCell, PanicGuard};
+use handle::{ClusterInput, ClusterWatches};
+use limits::{DATAGRAM_BATCH_MAX, INPUT_BATCH_MAX};
+use links::{ClusterTls, LinkAcceptor};
+use peers::ClusterLinks;
+use register::RegisterClient;
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use stentor_cluster::limits::GOSSIP_DATAGRAM_BYTES_MAX;
-use stentor_cluster::{Ending, GossipKeys};
+use stentor_cluster::{GossipKeys, MembershipEnd};
 use stentor_engine::{FormatLevel, MemberInfo};
-use stentor_store::Register;
+use stentor_store::ClusterRegister;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
 /// Why a process did not become a member.
 #[derive(Debug, thiserror::Error)]
-pub enum JoinError {
+pub enum ClusterJoinError {
     /// A port cannot be opened.
     #[error("the cluster's address {0} cannot be bound: {1}")]
     Bind(SocketAddr, io::Error),
     /// The certificates cannot be used.
     #[error(transparent)]
-    Tls(#[from] TlsError),
+    Tls(#[from] ClusterTlsError),
     /// The system could not start a thread.
     #[error("the cluster's threads do not start: {0}")]
-    Thread(io::Error),
+    ClusterThread(io::Error),
     /// The cluster refused this process, or the process left before it had joined.
     #[error(transparent)]
-    Ended(#[from] EndingError),
+    Ended(#[from] MembershipEndedError),
 }
 
-/// An [`Ending`] as an error.
+/// An [`MembershipEnd`] as an error.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct EndingError(pub Ending);
+pub struct MembershipEndedError(pub MembershipEnd);
 
 /// The entry point for joining a cluster.
 #[derive(Debug)]
-pub struct Cluster;
+pub struct ClusterJoiner;
 
-impl Cluster {
+impl ClusterJoiner {
     /// Joins the cluster. Resolves once the register has added this process, and a table that contains it has
     /// arrived. This waits for the store, and for the lease of a dead member with the same name. If the future is
     /// dropped, the process leaves again.
     ///
     /// # Errors
-    /// See [`JoinError`].
-    pub async fn join(config: ClusterConfig, register: Box<dyn Register>) -> Result<Joined, JoinError> {
-        let tls = Tls::new(&config.name, config.tls)?;
+    /// See [`ClusterJoinError`].
+    pub async fn join(
+        config: ClusterConfig,
+        register: Box<dyn ClusterRegister>,
+    ) -> Result<JoinedMember, ClusterJoinError> {
+        let tls = ClusterTls::new(&config.name, config.tls)?;
         let (listener, link) = listener(config.link)?;
         let (socket, gossip) = socket(config.gossip)?;
         let (inputs, input) = unbounded_channel();
-        let ways = Arc::new(Ways::new(tls, inputs.clone()));
-        let published = Arc::new(Published::new());
-        let (ask, registering) = register::start(register, inputs.clone()).map_err(JoinError::Thread)?;
+        let links_state = Arc::new(ClusterLinks::new(tls, inputs.clone()));
+        let watches = Arc::new(ClusterWatches::new());
+        let (ask, register_threads) =
+            register::start(register, inputs.clone()).map_err(ClusterJoinError::ClusterThread)?;
         let (joining, joined) = oneshot::channel();
         let info = MemberInfo {
             name: config.name.clone(),
             link,
             gossip,
             weight: config.weight,
-            wire: config.wire,
-            settings: config.settings,
-            levels: FormatLevel::READ,
+            wire_versions: config.wire,
+            settings_digest: config.settings,
+            levels: FormatLevel::READABLE,
         };
-        let thread = Thread {
+        let thread = ClusterThread {
             info,
             cluster: config.cluster,
             keys: config.keys,
             listener,
             socket,
             input,
-            ways: Arc::clone(&ways),
-            published: Arc::clone(&published),
+            links_state: Arc::clone(&links_state),
+            published: Arc::clone(&watches),
             register: ask,
-            registering,
+            register_threads,
             joining,
         };
         let builder = Builder::new().name("stentor-cluster".to_owned());
-        builder.spawn(move || thread.run()).map_err(JoinError::Thread)?;
-        let handle = ClusterHandle { name: config.name, inputs, published };
+        builder.spawn(move || thread.run()).map_err(ClusterJoinError::ClusterThread)?;
+        let handle = ClusterHandle { name: config.name, inputs, published: watches };
         tokio::select! {
             biased;
-            Ok((member, table)) = joined => Ok(Joined { member, table, peers: ways, handle }),
-            ending = handle.ended() => Err(EndingError(ending).into()),
+            Ok((member, table)) = joined => Ok(JoinedMember { member, table, peers: links_state, handle }),
+            ending = handle.ended() => Err(MembershipEndedError(ending).into()),
         }
     }
 }
 
 /// Opens the port for links. Returns also the address for other members.
-fn listener(endpoint: Endpoint) -> Result<(TcpListener, SocketAddr), JoinError> {
-    let failed = |error| JoinError::Bind(endpoint.bind, error);
+fn listener(endpoint: ClusterEndpoint) -> Result<(TcpListener, SocketAddr), ClusterJoinError> {
+    let failed = |error| ClusterJoinError::Bind(endpoint.bind, error);
     let listener = TcpListener::bind(endpoint.bind).map_err(failed)?;
     listener.set_nonblocking(true).map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
@@ -136,8 +140,8 @@ fn listener(endpoint: Endpoint) -> Result<(TcpListener, SocketAddr), JoinError> 
 }
 
 /// The same for gossip.
-fn socket(endpoint: Endpoint) -> Result<(UdpSocket, SocketAddr), JoinError> {
-    let failed = |error| JoinError::Bind(endpoint.bind, error);
+fn socket(endpoint: ClusterEndpoint) -> Result<(UdpSocket, SocketAddr), ClusterJoinError> {
+    let failed = |error| ClusterJoinError::Bind(endpoint.bind, error);
     let socket = UdpSocket::bind(endpoint.bind).map_err(failed)?;
     socket.set_nonblocking(true).map_err(failed)?;
     let bound = socket.local_addr().map_err(failed)?;
@@ -145,34 +149,34 @@ fn socket(endpoint: Endpoint) -> Result<(UdpSocket, SocketAddr), JoinError> {
 }
 
 /// The parts that the cluster's thread starts with.
-struct Thread {
+struct ClusterThread {
     info: MemberInfo,
     cluster: Box<str>,
     keys: GossipKeys,
     listener: TcpListener,
     socket: UdpSocket,
-    input: UnboundedReceiver<Input>,
-    ways: Arc<Ways>,
-    published: Arc<Published>,
-    register: Asking,
-    registering: Vec<JoinHandle<()>>,
-    joining: oneshot::Sender<JoinedBy>,
+    input: UnboundedReceiver<ClusterInput>,
+    links_state: Arc<ClusterLinks>,
+    published: Arc<ClusterWatches>,
+    register: RegisterClient,
+    register_threads: Vec<JoinHandle<()>>,
+    joining: oneshot::Sender<JoinResult>,
 }
 
-impl Thread {
+impl ClusterThread {
     fn run(self) {
-        let (published, ways) = (Arc::clone(&self.published), Arc::clone(&self.ways));
-        let _watch = Watch(Arc::clone(&published));
+        let (published, links_state) = (Arc::clone(&self.published), Arc::clone(&self.links_state));
+        let _watch = PanicGuard(Arc::clone(&published));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let registering = match runtime {
             Ok(runtime) => runtime.block_on(LocalSet::new().run_until(self.drive())),
             Err(error) => {
                 tracing::error!(%error, "could not start the cluster thread");
-                published.end(Ending::Left);
+                published.end(MembershipEnd::Left);
                 return;
             }
         };
-        ways.end();
+        links_state.end();
         // The senders of questions were dropped, so the register's threads end.
         for thread in registering {
             // The threads have no result. They only send their answers.
@@ -183,49 +187,50 @@ impl Thread {
 
     /// Runs until the membership ends. Only the register's threads may still run then.
     async fn drive(self) -> Vec<JoinHandle<()>> {
-        let Self { info, cluster, keys, listener, socket, input, ways, published, .. } = self;
-        let (register, registering, joining) = (self.register, self.registering, self.joining);
+        let Self { info, cluster, keys, listener, socket, input, links_state, published, .. } = self;
+        let (register, register_threads, joining) = (self.register, self.register_threads, self.joining);
         let sockets = tokio::net::TcpListener::from_std(listener)
             .and_then(|listener| Ok((listener, Rc::new(tokio::net::UdpSocket::from_std(socket)?))));
         let (listener, socket) = match sockets {
             Ok(sockets) => sockets,
             Err(error) => {
                 tracing::error!(%error, "could not use the cluster's sockets");
-                published.end(Ending::Left);
-                return registering;
+                published.end(MembershipEnd::Left);
+                return register_threads;
             }
         };
         let ended = Arc::clone(&published);
         let datagrams = Rc::clone(&socket);
-        let parts = Parts { info, cluster, keys, socket, ways, published, register, joining };
-        let core = Cell::new(Core::new(parts));
-        core.spawn(take_inputs(core.clone(), input));
-        core.spawn(take_datagrams(core.clone(), datagrams));
-        core.spawn(Door::new(core.clone()).listen(listener));
-        core.spawn(core.clone().keep_time());
-        let ending = ended.ended().await;
-        tracing::info!(why = %ending, "this process is no longer a member of the cluster");
-        registering
+        let parts =
+            ClusterCoreParts { info, cluster, keys, socket, links_state, published, register, joining };
+        let core = ClusterCell::new(ClusterCore::new(parts));
+        core.spawn(receive_inputs(core.clone(), input));
+        core.spawn(receive_datagrams(core.clone(), datagrams));
+        core.spawn(LinkAcceptor::new(core.clone()).listen(listener));
+        core.spawn(core.clone().run_timers());
+        let membership_end = ended.ended().await;
+        tracing::info!(why = %membership_end, "this process is no longer a member of the cluster");
+        register_threads
     }
 }
 
-async fn take_inputs(core: Cell, mut input: UnboundedReceiver<Input>) {
+async fn receive_inputs(core: ClusterCell, mut input: UnboundedReceiver<ClusterInput>) {
     let mut inputs = Vec::new();
-    while input.recv_many(&mut inputs, INPUTS).await > 0 {
-        core.with(|core, now| inputs.drain(..).for_each(|input| core.take(now, input)));
+    while input.recv_many(&mut inputs, INPUT_BATCH_MAX).await > 0 {
+        core.with(|core, now| inputs.drain(..).for_each(|input| core.handle_input(now, input)));
     }
 }
 
-async fn take_datagrams(core: Cell, socket: Rc<tokio::net::UdpSocket>) {
+async fn receive_datagrams(core: ClusterCell, socket: Rc<tokio::net::UdpSocket>) {
     let mut datagram = BytesMut::zeroed(2 * GOSSIP_DATAGRAM_BYTES_MAX);
     loop {
         if socket.readable().await.is_err() {
             return;
         }
-        for _ in 0..DATAGRAMS {
+        for _ in 0..DATAGRAM_BATCH_MAX {
             // An error can belong to a datagram that was sent earlier and not received.
             let Ok((bytes, _)) = socket.try_recv_from(&mut datagram) else { break };
-            core.with(|core, _| core.datagram(datagram.get(..bytes).unwrap_or_default()));
+            core.with(|core, _| core.handle_datagram(datagram.get(..bytes).unwrap_or_default()));
         }
         tokio::task::yield_now().await;
     }

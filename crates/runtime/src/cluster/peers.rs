@@ -1,33 +1,33 @@
 //! The cluster as the arbiters see it: the links to other members, and the lease.
 
-use super::Input;
+use super::ClusterInput;
 use super::clock::now_ms;
-use super::links::{Channel, Tls};
-use crate::members::Peers;
-use crate::start::Shared;
+use super::links::{ClusterTls, LinkChannel};
+use crate::members::MemberTransport;
+use crate::start::RuntimeShared;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use stentor_cluster::arbiter::{Report, ToMember, rerouted};
+use stentor_cluster::arbiter::{ArbiterReport, ToMember, rerouted};
 use stentor_engine::MemberId;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// State that the cluster's thread changes and the arbiters read.
-pub(super) struct Ways {
-    channels: RwLock<BTreeMap<MemberId, Arc<Channel>>>,
+pub(super) struct ClusterLinks {
+    channels: RwLock<BTreeMap<MemberId, Arc<LinkChannel>>>,
     /// Effects may leave until this time.
     lease: AtomicU64,
     /// The version of the installed table.
     version: AtomicU64,
-    shared: RwLock<Weak<Shared>>,
+    shared: RwLock<Weak<RuntimeShared>>,
     /// The certificates for the next connections.
-    tls: Mutex<Tls>,
-    inputs: UnboundedSender<Input>,
+    tls: Mutex<ClusterTls>,
+    inputs: UnboundedSender<ClusterInput>,
 }
 
-impl Ways {
-    pub(super) fn new(tls: Tls, inputs: UnboundedSender<Input>) -> Self {
+impl ClusterLinks {
+    pub(super) fn new(tls: ClusterTls, inputs: UnboundedSender<ClusterInput>) -> Self {
         Self {
             channels: RwLock::default(),
             lease: AtomicU64::new(0),
@@ -38,7 +38,7 @@ impl Ways {
         }
     }
 
-    pub(super) fn add(&self, member: MemberId, channel: Arc<Channel>) {
+    pub(super) fn add(&self, member: MemberId, channel: Arc<LinkChannel>) {
         self.channels.write().insert(member, channel);
     }
 
@@ -46,18 +46,18 @@ impl Ways {
         self.channels.write().remove(&member);
     }
 
-    pub(super) fn run(&self, shared: &Arc<Shared>) {
+    pub(super) fn set_runtime(&self, shared: &Arc<RuntimeShared>) {
         *self.shared.write() = Arc::downgrade(shared);
     }
 
-    pub(super) fn installed(&self, version: u64) {
+    pub(super) fn set_version(&self, version: u64) {
         self.version.store(version, Ordering::SeqCst);
     }
 
     /// Extends the lease. Returns whether the old one may have run out, so that effects may be waiting. An arbiter
     /// reads the clock first and the lease second (`may_release`), and this does the reverse. So it notices every
     /// arbiter that saw the old lease as over.
-    pub(super) fn extend(&self, until: u64) -> bool {
+    pub(super) fn extend_lease(&self, until: u64) -> bool {
         let before = self.lease.swap(until, Ordering::SeqCst);
         now_ms() >= before
     }
@@ -74,7 +74,7 @@ impl Ways {
     }
 
     /// Sends an input to the cluster's thread. It is dropped if the thread has ended.
-    pub(super) fn tell(&self, input: Input) {
+    pub(super) fn send_input(&self, input: ClusterInput) {
         let _ = self.inputs.send(input);
     }
 
@@ -84,11 +84,11 @@ impl Ways {
         self.version.load(Ordering::SeqCst)
     }
 
-    pub(super) fn tls(&self) -> Tls {
+    pub(super) fn tls(&self) -> ClusterTls {
         self.tls.lock().clone()
     }
 
-    pub(super) fn set_tls(&self, tls: Tls) {
+    pub(super) fn set_tls(&self, tls: ClusterTls) {
         *self.tls.lock() = tls;
     }
 
@@ -100,18 +100,18 @@ impl Ways {
         }
     }
 
-    fn channel(&self, member: MemberId) -> Option<Arc<Channel>> {
+    fn channel(&self, member: MemberId) -> Option<Arc<LinkChannel>> {
         self.channels.read().get(&member).cloned()
     }
 
     /// Messages for a member that was removed. Their sender used an older table, so events are routed again by the
     /// current one. If there is no newer table, the messages are returned.
-    fn nowhere(&self, version: u64, items: Vec<ToMember>, member: MemberId) -> Vec<ToMember> {
+    fn reroute(&self, version: u64, items: Vec<ToMember>, member: MemberId) -> Vec<ToMember> {
         let installed = self.version();
         let shared = self.shared.read().upgrade();
         match shared {
             Some(shared) if version < installed => {
-                shared.from_member(member, rerouted(installed, items));
+                shared.dispatch_from_member(member, rerouted(installed, items));
                 Vec::new()
             }
             _ => items,
@@ -119,19 +119,19 @@ impl Ways {
     }
 }
 
-impl Peers for Ways {
+impl MemberTransport for ClusterLinks {
     fn send(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
-        let Some(channel) = self.channel(member) else { return self.nowhere(version, items, member) };
-        channel.send(version, items).unwrap_or_else(|items| self.nowhere(version, items, member))
+        let Some(channel) = self.channel(member) else { return self.reroute(version, items, member) };
+        channel.send(version, items).unwrap_or_else(|items| self.reroute(version, items, member))
     }
 
-    fn has_crowded_link(&self) -> bool {
+    fn has_congested_link(&self) -> bool {
         let channels = self.channels.read();
-        channels.values().any(|channel| channel.is_crowded())
+        channels.values().any(|channel| channel.is_congested())
     }
 
-    fn report(&self, report: Report) {
-        self.tell(Input::Report(report));
+    fn report(&self, report: ArbiterReport) {
+        self.send_input(ClusterInput::Report(report));
     }
 
     fn may_release(&self) -> bool {

@@ -1,33 +1,33 @@
 //! The threads that ask the register. Only these threads wait for the store.
 
-use super::Input;
-use crate::Rarely;
+use super::ClusterInput;
+use crate::LogThrottle;
 use parking_lot::Mutex;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
-use stentor_cluster::Question;
-use stentor_engine::{RegisterReply, RegisterRequest};
-use stentor_store::Register;
+use stentor_cluster::RegisterRequestKind;
+use stentor_engine::{RegistryRequest, RegistryResponse};
+use stentor_store::ClusterRegister;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// The senders of questions to the register's threads.
-pub(super) struct Asking {
-    renew: mpsc::Sender<RegisterRequest>,
-    others: mpsc::Sender<RegisterRequest>,
+pub(super) struct RegisterClient {
+    renew: mpsc::Sender<RegistryRequest>,
+    others: mpsc::Sender<RegistryRequest>,
 }
 
-impl Asking {
+impl RegisterClient {
     /// One thread gets all questions.
-    pub(super) fn new(all: mpsc::Sender<RegisterRequest>) -> Self {
+    pub(super) fn new(all: mpsc::Sender<RegistryRequest>) -> Self {
         Self { renew: all.clone(), others: all }
     }
 
     /// The sender for this question.
-    pub(super) fn to(&self, request: &RegisterRequest) -> &mpsc::Sender<RegisterRequest> {
-        if matches!(request, RegisterRequest::Renew(_)) { &self.renew } else { &self.others }
+    pub(super) fn sender_for(&self, request: &RegistryRequest) -> &mpsc::Sender<RegistryRequest> {
+        if matches!(request, RegistryRequest::Renew(_)) { &self.renew } else { &self.others }
     }
 }
 
@@ -37,39 +37,44 @@ impl Asking {
 /// The lease is renewed on a thread of its own. A change of the table may have to wait for a long batch. With a slow
 /// store, each question takes a part of the time for which the lease is valid.
 pub(super) fn start(
-    register: Box<dyn Register>,
-    inputs: UnboundedSender<Input>,
-) -> io::Result<(Asking, Vec<JoinHandle<()>>)> {
-    let (renewing, warnings) = (register.beside(), Arc::default());
-    let (all, thread) = answer("stentor-register", register, inputs.clone(), Arc::clone(&warnings))?;
-    let (mut asking, mut threads) = (Asking::new(all), vec![thread]);
+    register: Box<dyn ClusterRegister>,
+    inputs: UnboundedSender<ClusterInput>,
+) -> io::Result<(RegisterClient, Vec<JoinHandle<()>>)> {
+    let (renewing, warnings) = (register.try_clone(), Arc::default());
+    let (all, thread) = spawn_worker("stentor-register", register, inputs.clone(), Arc::clone(&warnings))?;
+    let (mut client, mut threads) = (RegisterClient::new(all), vec![thread]);
     if let Some(renewing) = renewing {
-        let (renew, thread) = answer("stentor-lease", renewing, inputs, warnings)?;
-        asking.renew = renew;
+        let (renew, thread) = spawn_worker("stentor-lease", renewing, inputs, warnings)?;
+        client.renew = renew;
         threads.push(thread);
     }
-    Ok((asking, threads))
+    Ok((client, threads))
 }
 
 /// Starts a thread that sends the questions to the register one after another. The threads share `warnings`, because
 /// they fail together.
-fn answer(
+fn spawn_worker(
     name: &str,
-    mut register: Box<dyn Register>,
-    inputs: UnboundedSender<Input>,
-    warnings: Arc<Mutex<Rarely>>,
-) -> io::Result<(mpsc::Sender<RegisterRequest>, JoinHandle<()>)> {
-    let (ask, asked) = mpsc::channel::<RegisterRequest>();
+    mut register: Box<dyn ClusterRegister>,
+    inputs: UnboundedSender<ClusterInput>,
+    warnings: Arc<Mutex<LogThrottle>>,
+) -> io::Result<(mpsc::Sender<RegistryRequest>, JoinHandle<()>)> {
+    let (ask, asked) = mpsc::channel::<RegistryRequest>();
     let run = move || {
         for request in asked {
-            let answer = catch_unwind(AssertUnwindSafe(|| register.ask(&request)));
-            let reply = answer.unwrap_or_else(|_| RegisterReply::Failed("the register panicked".to_owned()));
-            if let RegisterReply::Failed(why) = &reply
-                && let Some(unsaid) = warnings.lock().happened(Instant::now())
+            let spawn_worker = catch_unwind(AssertUnwindSafe(|| register.request(&request)));
+            let reply =
+                spawn_worker.unwrap_or_else(|_| RegistryResponse::Failed("the register panicked".to_owned()));
+            if let RegistryResponse::Failed(why) = &reply
+                && let Some(suppressed) = warnings.lock().check(Instant::now())
             {
-                tracing::warn!(why, unsaid, "the store did not answer a request of the cluster thread");
+                tracing::warn!(
+                    why,
+                    unsaid = suppressed,
+                    "the store did not answer a request of the cluster thread"
+                );
             }
-            if inputs.send(Input::Answered(Question::from(&request), reply)).is_err() {
+            if inputs.send(ClusterInput::Reply(RegisterRequestKind::from(&request), reply)).is_err() {
                 return;
             }
         }
@@ -86,17 +91,17 @@ mod tests {
     use stentor_engine::MemberId;
 
     /// A register whose table is locked by somebody else.
-    struct Locked(Option<Receiver<()>>);
+    struct LockedRegister(Option<Receiver<()>>);
 
-    impl Register for Locked {
-        fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
-            if let (RegisterRequest::Table, Some(unlocked)) = (request, &self.0) {
+    impl ClusterRegister for LockedRegister {
+        fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
+            if let (RegistryRequest::Table, Some(unlocked)) = (request, &self.0) {
                 let _ = unlocked.recv_timeout(Duration::from_secs(10));
             }
-            RegisterReply::Fenced
+            RegistryResponse::Fenced
         }
 
-        fn beside(&self) -> Option<Box<dyn Register>> {
+        fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
             Some(Box::new(Self(None)))
         }
     }
@@ -105,13 +110,13 @@ mod tests {
     fn a_lease_is_renewed_while_another_question_waits() {
         let (unlock, unlocked) = mpsc::channel();
         let (inputs, mut input) = tokio::sync::mpsc::unbounded_channel();
-        let (asking, threads) = start(Box::new(Locked(Some(unlocked))), inputs).expect("threads");
-        for request in [RegisterRequest::Table, RegisterRequest::Renew(MemberId(1))] {
-            asking.to(&request).send(request).expect("it runs");
+        let (asking, threads) = start(Box::new(LockedRegister(Some(unlocked))), inputs).expect("threads");
+        for request in [RegistryRequest::Table, RegistryRequest::Renew(MemberId(1))] {
+            asking.sender_for(&request).send(request).expect("it runs");
         }
-        assert!(matches!(input.blocking_recv(), Some(Input::Answered(Question::Renew, _))));
+        assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Renew, _))));
         unlock.send(()).expect("it waits");
-        assert!(matches!(input.blocking_recv(), Some(Input::Answered(Question::Table, _))));
+        assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Table, _))));
         drop(asking);
         threads.into_iter().for_each(|thread| thread.join().expect("it ends"));
     }

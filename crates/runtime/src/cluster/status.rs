@@ -1,10 +1,10 @@
 //! The state of a member and its cluster, for administrators.
 
-use super::core::Core;
+use super::core::ClusterCore;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use stentor_cluster::Refusal;
+use stentor_cluster::GossipError;
 
 /// The cluster as one member sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -32,7 +32,7 @@ pub struct ClusterStatus {
 /// A member's state in gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Liveness {
+pub enum MemberLiveness {
     /// It answers.
     Alive,
     /// It did not answer recently.
@@ -61,7 +61,7 @@ pub struct MemberStatus {
     /// True if there is a link with the member. Always true for the member itself.
     pub is_linked: bool,
     /// Its state in gossip.
-    pub liveness: Liveness,
+    pub liveness: MemberLiveness,
     /// Frames that it has not acknowledged.
     pub waiting_frames: usize,
     /// The bytes of these frames.
@@ -72,19 +72,19 @@ pub struct MemberStatus {
     pub malformed_frames: u64,
 }
 
-fn kind(refusal: Refusal) -> &'static str {
-    match refusal {
-        Refusal::Malformed => "malformed",
-        Refusal::Version => "version",
-        Refusal::Key => "key",
-        Refusal::Forged => "forged",
-        Refusal::Replayed => "replayed",
-        Refusal::Stranger => "stranger",
-        Refusal::Unexpected => "unexpected",
+fn kind(gossip_error: GossipError) -> &'static str {
+    match gossip_error {
+        GossipError::Malformed => "malformed",
+        GossipError::Version => "version",
+        GossipError::Key => "key",
+        GossipError::Forged => "forged",
+        GossipError::Replayed => "replayed",
+        GossipError::UnknownSender => "stranger",
+        GossipError::Unexpected => "unexpected",
     }
 }
 
-impl Core {
+impl ClusterCore {
     pub(super) fn status(&self) -> ClusterStatus {
         let mut slots: BTreeMap<_, usize> = BTreeMap::new();
         for slot in stentor_engine::Slot::all() {
@@ -95,12 +95,12 @@ impl Core {
         let members = self.table.members().iter().map(|(id, member)| {
             let (known, is_me) = (self.members.get(id), Some(*id) == self.me);
             let (waiting_frames, waiting_bytes) = known.map_or((0, 0), |known| known.channel.waiting());
-            let (held_frames, malformed_frames) = known.map_or((0, 0), |known| known.channel.arrived());
+            let (held_frames, malformed_frames) = known.map_or((0, 0), |known| known.channel.receive_stats());
             let liveness = match self.alive.get(id) {
-                _ if is_me => Liveness::Alive,
-                Some(true) => Liveness::Alive,
-                Some(false) => Liveness::Suspected,
-                None => Liveness::Unknown,
+                _ if is_me => MemberLiveness::Alive,
+                Some(true) => MemberLiveness::Alive,
+                Some(false) => MemberLiveness::Suspected,
+                None => MemberLiveness::Unknown,
             };
             MemberStatus {
                 member: id.0,
@@ -118,16 +118,16 @@ impl Core {
                 malformed_frames,
             }
         });
-        let refusals = self.gossip.iter().flat_map(|gossip| gossip.refusals());
+        let refusals = self.gossip.iter().flat_map(|gossip| gossip.rejections());
         ClusterStatus {
             member: self.me.map(|me| me.0),
             name: self.info.name.clone(),
-            lease_ms: self.ways.lease_left(),
+            lease_ms: self.links_state.lease_left(),
             version: self.table.version(),
             gathering: self.gathering.len(),
             quiescing: self.quiescing.len(),
             members: members.collect(),
-            refused_connections: self.strangers.clone(),
+            refused_connections: self.refused_connections.clone(),
             refused_gossip: refusals.map(|(refusal, count)| (kind(*refusal), *count)).collect(),
         }
     }

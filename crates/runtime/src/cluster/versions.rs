@@ -1,35 +1,35 @@
 //! Callers that wait for the version of the store's table. Only a question that is put after a call can answer it.
 
-use stentor_engine::{RegisterReply, RegisterRequest};
+use stentor_engine::{RegistryRequest, RegistryResponse};
 use tokio::sync::oneshot;
 
 /// See the module. The answers come with the leases, which the steward reads one question at a time.
 #[derive(Default)]
-pub(super) struct Versions {
+pub(super) struct VersionWaiters {
     /// Those that wait for the next question.
     waiting: Vec<oneshot::Sender<u64>>,
     /// Those that wait for the question under way. If that fails, the next one answers them.
-    asked: Vec<oneshot::Sender<u64>>,
+    in_flight: Vec<oneshot::Sender<u64>>,
 }
 
-impl Versions {
+impl VersionWaiters {
     pub(super) fn wait(&mut self, caller: oneshot::Sender<u64>) {
         self.waiting.retain(|caller| !caller.is_closed());
-        self.asked.retain(|caller| !caller.is_closed());
+        self.in_flight.retain(|caller| !caller.is_closed());
         self.waiting.push(caller);
     }
 
     /// The steward puts a question.
-    pub(super) fn ask(&mut self, request: &RegisterRequest) {
-        if *request == RegisterRequest::Leases {
-            self.asked.append(&mut self.waiting);
+    pub(super) fn on_request(&mut self, request: &RegistryRequest) {
+        if *request == RegistryRequest::Leases {
+            self.in_flight.append(&mut self.waiting);
         }
     }
 
     /// The store has answered a question.
-    pub(super) fn answered(&mut self, reply: &RegisterReply) {
-        if let RegisterReply::Leases { version, .. } = reply {
-            for caller in self.asked.drain(..) {
+    pub(super) fn on_reply(&mut self, reply: &RegistryResponse) {
+        if let RegistryResponse::Leases { version, .. } = reply {
+            for caller in self.in_flight.drain(..) {
                 // The caller may have stopped waiting.
                 let _ = caller.send(*version);
             }
@@ -43,16 +43,16 @@ mod tests {
 
     #[test]
     fn earlier_question_answers_no_caller() {
-        let leases = |version| RegisterReply::Leases { version, counters: Vec::new() };
-        let (mut versions, (caller, mut answer)) = (Versions::default(), oneshot::channel());
-        versions.ask(&RegisterRequest::Leases);
-        versions.wait(caller);
-        versions.answered(&leases(1));
-        versions.ask(&RegisterRequest::Leases);
-        versions.answered(&RegisterReply::Failed(String::new()));
+        let leases = |version| RegistryResponse::Leases { version, counters: Vec::new() };
+        let (mut waiters, (caller, mut answer)) = (VersionWaiters::default(), oneshot::channel());
+        waiters.on_request(&RegistryRequest::Leases);
+        waiters.wait(caller);
+        waiters.on_reply(&leases(1));
+        waiters.on_request(&RegistryRequest::Leases);
+        waiters.on_reply(&RegistryResponse::Failed(String::new()));
         assert!(answer.try_recv().is_err());
-        versions.ask(&RegisterRequest::Leases);
-        versions.answered(&leases(2));
+        waiters.on_request(&RegistryRequest::Leases);
+        waiters.on_reply(&leases(2));
         assert_eq!(answer.try_recv(), Ok(2));
     }
 }

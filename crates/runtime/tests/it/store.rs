@@ -4,115 +4,134 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use stentor_engine::LogId;
-use stentor_engine::{Batch, Command, CommitError, Key, Query, Reply, Rows};
-use stentor_entities::{Archive, Host, Hosts, Profile, UserLimits};
-use stentor_runtime::limits::{ENTITY_IDLE, VACANT_MAX};
-use stentor_runtime::{Derive, Membership, Runtime};
-use stentor_store::{Backend, Failure, Fault, MemoryBackend, OwnedRow, Owner, Reader, Refusal, Row, Store};
+use stentor_engine::{
+    CommandReply, CommitError, EntityCommand, EntityKey, QueryResult, StoreQuery, WriteBatch,
+};
+use stentor_entities::{ArchiveRetention, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_runtime::limits::{ENTITY_IDLE_TIMEOUT, VACANT_MAX};
+use stentor_runtime::{ClusterMembership, KeyDeriver, Runtime};
+use stentor_store::{
+    MemoryBackend, OwnedRow, RejectedOwner, RowOwner, Store, StoreBackend, StoreError, StoreFailure,
+    StoreReader, StoredRow,
+};
 use stentor_xmpp::BareJid;
 
 /// A disk that fails at the commit with this number, and at every later one.
-struct Failing {
+struct FailingBackend {
     inner: MemoryBackend,
     commits: u32,
     fails_at: u32,
 }
 
-impl Backend for Failing {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+impl StoreBackend for FailingBackend {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         self.commits += 1;
         if self.commits < self.fails_at {
             return self.inner.commit(batch);
         }
-        let refuse = |owner: &Key| (owner.clone(), CommitError::Store("EIO".to_owned()));
+        let refuse = |owner: &EntityKey| (owner.clone(), CommitError::Store("EIO".to_owned()));
         batch.sets.iter().map(|set| refuse(&set.owner)).collect()
     }
 
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         self.inner.reader()
     }
 
-    fn failure(&self) -> Option<Failure> {
-        (self.commits >= self.fails_at).then(|| Failure::Broken("EIO".to_owned()))
+    fn failure(&self) -> Option<StoreFailure> {
+        (self.commits >= self.fails_at).then(|| StoreFailure::Broken("EIO".to_owned()))
     }
 
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         self.inner.restore(rows)
     }
 }
 
 async fn runtime(fails_at: u32) -> Runtime {
-    over(Box::new(Failing { inner: MemoryBackend::new(), commits: 0, fails_at }), Archive::Off).await
+    runtime_with(
+        Box::new(FailingBackend { inner: MemoryBackend::new(), commits: 0, fails_at }),
+        ArchiveRetention::Off,
+    )
+    .await
 }
 
-async fn over(backend: Box<dyn Backend>, archive: Archive) -> Runtime {
-    let host = Host::new("a.example", Profile { archive, ..Profile::default() });
+async fn runtime_with(backend: Box<dyn StoreBackend>, archive: ArchiveRetention) -> Runtime {
+    let host = VirtualHost::new("a.example", HostProfile { archive, ..HostProfile::default() });
     let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
-    let store = Store::over(backend);
+    let store = Store::from_backend(backend);
     let store = store.expect("the threads start");
-    let derive: Derive = Arc::new(|_| None);
-    Runtime::start(3, Membership::alone(), hosts, store, derive).await.expect("it starts")
+    let key_deriver: KeyDeriver = Arc::new(|_| None);
+    Runtime::start(3, ClusterMembership::standalone(), hosts, store, key_deriver).await.expect("it starts")
 }
 
-fn user(name: &str) -> Key {
-    Key::User(BareJid::parse(&format!("{name}@a.example")).expect("a JID"))
+fn user(name: &str) -> EntityKey {
+    EntityKey::User(BareJid::parse(&format!("{name}@a.example")).expect("a JID"))
 }
 
-fn create() -> Command {
-    Command::CreateAccount(Bytes::from_static(b"{\"v\":1}"))
+fn create() -> EntityCommand {
+    EntityCommand::CreateAccount(Bytes::from_static(b"{\"v\":1}"))
 }
 
 #[actix_rt::test]
 async fn account_exists_once_it_is_stored() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.administration();
-    assert_eq!(administration.ask(user("alice"), create()).await, Some(Reply::Done));
-    assert_eq!(administration.ask(user("alice"), create()).await, Some(Reply::Exists));
-    assert_eq!(administration.ask(user("bob"), Command::Sessions).await, Some(Reply::NotFound));
-    assert_eq!(administration.ask(user("alice"), Command::RemoveAccount).await, Some(Reply::Done));
-    assert_eq!(administration.ask(user("alice"), Command::Describe).await, Some(Reply::NotFound));
+    let administration = runtime.handle();
+    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
+    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Exists));
+    assert_eq!(
+        administration.request(user("bob"), EntityCommand::ListSessions).await,
+        Some(CommandReply::NotFound)
+    );
+    assert_eq!(
+        administration.request(user("alice"), EntityCommand::RemoveAccount).await,
+        Some(CommandReply::Done)
+    );
+    assert_eq!(
+        administration.request(user("alice"), EntityCommand::Describe).await,
+        Some(CommandReply::NotFound)
+    );
     runtime.stop().await;
 }
 
 #[actix_rt::test]
 async fn failed_store_confirms_nothing_and_is_reported() {
     let runtime = runtime(2).await;
-    let administration = runtime.administration();
-    assert_eq!(administration.ask(user("alice"), create()).await, Some(Reply::Done));
-    let refused = administration.ask(user("bob"), create());
+    let administration = runtime.handle();
+    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
+    let refused = administration.request(user("bob"), create());
     tokio::pin!(refused);
     // The answer may be that the command failed, but never that it succeeded. The failure of the store is reported in
     // any case.
     let why = tokio::select! {
         reply = &mut refused => {
-            assert_eq!(reply, Some(Reply::Failed));
+            assert_eq!(reply, Some(CommandReply::Failed));
             runtime.store_failed().await
         }
         why = runtime.store_failed() => why,
     };
-    assert_eq!(why, Failure::Broken("EIO".to_owned()));
+    assert_eq!(why, StoreFailure::Broken("EIO".to_owned()));
 }
 
 /// A log entry of a user who was sending a message when the process ended.
-const ON_ITS_WAY: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='1' way='out'>\
+const IN_FLIGHT: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='1' way='out'>\
     <message from='alice@a.example/x' to='bob@a.example' type='chat'><body>hi</body></message></log:entry>";
 
 #[actix_rt::test]
 async fn unsent_message_leaves_after_a_restart() {
-    let row = |name: &str, row: Row| OwnedRow { owner: Owner::from(&user(name)), row };
+    let row = |name: &str, row: StoredRow| OwnedRow { owner: RowOwner::from(&user(name)), row };
     let account = |name: &str| {
         let (collection, key) = ("account".into(), "credentials".into());
-        row(name, Row::Record { collection, key, version: 1, value: Bytes::from_static(b"{\"v\":1}") })
+        row(name, StoredRow::Record { collection, key, version: 1, value: Bytes::from_static(b"{\"v\":1}") })
     };
-    let entry = Row::Entry { id: LogId(7), contact: None, value: ON_ITS_WAY.into() };
+    let entry = StoredRow::Entry { id: LogId(7), contact: None, value: IN_FLIGHT.into() };
     let mut backend = MemoryBackend::new();
-    let rows = vec![account("alice"), row("alice", entry), row("alice", Row::Tail(LogId(7))), account("bob")];
+    let rows =
+        vec![account("alice"), row("alice", entry), row("alice", StoredRow::Tail(LogId(7))), account("bob")];
     backend.restore(rows).expect("an empty store takes rows");
-    let runtime = over(Box::new(backend), Archive::Off).await;
-    let administration = runtime.administration();
+    let runtime = runtime_with(Box::new(backend), ArchiveRetention::Off).await;
+    let administration = runtime.handle();
     // A user answers after it has handled earlier events. Bob's message may still be under way to him.
-    let delivered = Some(Reply::Account { contacts: 0, waiting: 1 });
-    while administration.ask(user("bob"), Command::Describe).await != delivered {
+    let delivered = Some(CommandReply::Account { contacts: 0, waiting: 1 });
+    while administration.request(user("bob"), EntityCommand::Describe).await != delivered {
         tokio::task::yield_now().await;
     }
     runtime.stop().await;
@@ -124,7 +143,7 @@ const OLD: &str = "<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client
 
 /// The rows of an account whose only message has this id. Nothing waits, and nothing has to be sent.
 fn idle(name: &str, id: LogId) -> Vec<OwnedRow> {
-    let record = |collection: &str, key: &str, value: String| Row::Record {
+    let record = |collection: &str, key: &str, value: String| StoredRow::Record {
         collection: collection.into(),
         key: key.into(),
         version: 1,
@@ -134,10 +153,10 @@ fn idle(name: &str, id: LogId) -> Vec<OwnedRow> {
         record("account", "credentials", "{\"v\":1}".to_owned()),
         record("log", "open", format!("{{\"v\":1,\"runs\":[[{},{}]]}}", id.0 + 1, LogId::END.0)),
         record("log", "quiet", "{\"v\":1}".to_owned()),
-        Row::Entry { id, contact: Some("bob@a.example".into()), value: OLD.into() },
-        Row::Tail(id),
+        StoredRow::Entry { id, contact: Some("bob@a.example".into()), value: OLD.into() },
+        StoredRow::Tail(id),
     ];
-    rows.map(|row| OwnedRow { owner: Owner::from(&user(name)), row }).into()
+    rows.map(|row| OwnedRow { owner: RowOwner::from(&user(name)), row }).into()
 }
 
 /// The setting changes between the starts. The accounts with newer messages are never loaded, however many there are.
@@ -148,21 +167,21 @@ async fn only_accounts_with_old_messages_are_loaded() {
     for others in [10, 1_000] {
         let mut backend = MemoryBackend::new();
         let others = (0..others).flat_map(|number| idle(&format!("user{number}"), days_ago(2)));
-        let rows = others.chain(idle("alice", days_ago(40))).chain(idle("bob", days_ago(20)));
-        backend.restore(rows.collect()).expect("an empty store takes rows");
+        let query_result = others.chain(idle("alice", days_ago(40))).chain(idle("bob", days_ago(20)));
+        backend.restore(query_result.collect()).expect("an empty store takes rows");
         let reader = backend.reader();
         for (days, due) in [(30, "alice"), (10, "bob")] {
-            let runtime = over(Box::new(backend.clone()), Archive::Days(days)).await;
+            let runtime = runtime_with(Box::new(backend.clone()), ArchiveRetention::Days(days)).await;
             // The steps of the job `retention`.
             let day = (now / 86_400_000) as u32 - days;
-            let list = stentor_store::List::Before { domain: "a.example".into(), day };
-            for mark in runtime.administration().marks(list, None, 9).await.expect("the list") {
-                let key = Key::from_parts(mark.owner.kind, &mark.owner.address).expect("a key");
-                runtime.administration().ask(key, Command::Expire).await;
+            let list = stentor_store::OwnerList::Before { domain: "a.example".into(), day };
+            for mark in runtime.handle().index_entries(list, None, 9).await.expect("the list") {
+                let key = EntityKey::from_parts(mark.owner.kind, &mark.owner.address).expect("a key");
+                runtime.handle().request(key, EntityCommand::Expire).await;
             }
-            let all = [Query::LogAfter { after: LogId(0), limit: 9 }];
-            assert_eq!(reader.query(&user(due), &all), [Rows::Log(Vec::new())]);
-            assert_eq!(runtime.administration().loaded(None, 9).await, [user(due).jid().clone()]);
+            let all = [StoreQuery::LogAfter { after: LogId(0), limit: 9 }];
+            assert_eq!(reader.query(&user(due), &all), [QueryResult::Log(Vec::new())]);
+            assert_eq!(runtime.handle().loaded_users(None, 9).await, [user(due).jid().clone()]);
             runtime.stop().await;
         }
     }
@@ -171,17 +190,17 @@ async fn only_accounts_with_old_messages_are_loaded() {
 #[actix_rt::test]
 async fn loaded_users_are_listed_in_order() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.administration();
+    let administration = runtime.handle();
     let mut expected = Vec::new();
     for n in 0..30 {
         let user = user(&format!("user{n}"));
-        assert_eq!(administration.ask(user.clone(), create()).await, Some(Reply::Done));
+        assert_eq!(administration.request(user.clone(), create()).await, Some(CommandReply::Done));
         expected.push(user.jid().clone());
     }
     expected.sort();
     let (mut found, mut after) = (Vec::new(), None);
     loop {
-        let page = administration.loaded(after, 7).await;
+        let page = administration.loaded_users(after, 7).await;
         let is_last = page.len() < 7;
         after = page.last().cloned();
         found.extend(page);
@@ -190,7 +209,7 @@ async fn loaded_users_are_listed_in_order() {
         }
     }
     assert_eq!(found, expected);
-    assert_eq!(administration.ask_members(Bytes::new()).await, [], "there are no others");
+    assert_eq!(administration.request_all_members(Bytes::new()).await, [], "there are no others");
     runtime.stop().await;
 }
 
@@ -198,19 +217,19 @@ async fn loaded_users_are_listed_in_order() {
 #[actix_rt::test]
 async fn missing_users_do_not_stay_loaded() {
     let runtime = runtime(u32::MAX).await;
-    let administration = runtime.administration();
-    assert_eq!(administration.ask(user("alice"), create()).await, Some(Reply::Done));
+    let administration = runtime.handle();
+    assert_eq!(administration.request(user("alice"), create()).await, Some(CommandReply::Done));
     for n in 0..4 * VACANT_MAX {
-        let asked = administration.ask(user(&n.to_string()), Command::Sessions).await;
-        assert_eq!(asked, Some(Reply::NotFound));
+        let asked = administration.request(user(&n.to_string()), EntityCommand::ListSessions).await;
+        assert_eq!(asked, Some(CommandReply::NotFound));
     }
     let (entities, ..) = administration.count().await;
     assert!(entities <= 1 + 3 * VACANT_MAX, "{entities} users are loaded");
     // A user that was unloaded at once can be loaded again.
-    assert_eq!(administration.ask(user("0"), create()).await, Some(Reply::Done));
+    assert_eq!(administration.request(user("0"), create()).await, Some(CommandReply::Done));
     let begun = Instant::now();
     while administration.count().await.0 > 2 {
-        assert!(begun.elapsed() < ENTITY_IDLE / 2, "they stay");
+        assert!(begun.elapsed() < ENTITY_IDLE_TIMEOUT / 2, "they stay");
         tokio::task::yield_now().await;
     }
     runtime.stop().await;

@@ -5,26 +5,26 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use stentor_admin::cli::add_commands;
-use stentor_admin::inputs::Domain;
+use stentor_admin::inputs::DomainInput;
 
-use super::proxy::Proxy;
+use super::proxy::ReverseProxy;
 
 /// Stentor, an XMPP server that does not lose messages.
 #[derive(Debug, Parser)]
 #[command(name = "stentor", version, arg_required_else_help = true, after_help = AFTER_HELP)]
-pub struct Arguments {
+pub struct CliArguments {
     /// The options of all commands.
     #[command(flatten)]
-    pub options: Options,
+    pub options: GlobalOptions,
 
     /// What to do.
     #[command(subcommand)]
-    pub command: Command,
+    pub command: LocalCommand,
 }
 
 /// The whole command line: these commands, and those of the operations.
 pub(super) fn program() -> clap::Command {
-    let program = add_commands(Arguments::command());
+    let program = add_commands(CliArguments::command());
     let line = |name: &&str| {
         let about = program.find_subcommand(name).and_then(clap::Command::get_about);
         format!("  {name:13} {}\n", about.map(ToString::to_string).unwrap_or_default())
@@ -32,14 +32,14 @@ pub(super) fn program() -> clap::Command {
     let part = |(heading, names): &(&str, &[&str])| {
         format!("{heading}:\n{}\n", names.iter().map(line).collect::<String>())
     };
-    let parts: String = PARTS.iter().map(part).collect();
+    let parts: String = HELP_SECTIONS.iter().map(part).collect();
     program.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{parts}Options:\n{{options}}{{after-help}}"
     ))
 }
 
 /// The commands, as the help lists them.
-pub(super) const PARTS: &[(&str, &[&str])] = &[
+pub(super) const HELP_SECTIONS: &[(&str, &[&str])] = &[
     (
         "The server",
         &[
@@ -60,7 +60,7 @@ pub(super) const PARTS: &[(&str, &[&str])] = &[
 /// The options of all commands.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Options of all commands")]
-pub struct Options {
+pub struct GlobalOptions {
     /// The configuration file [env: STENTOR_CONFIG] [default: ./stentor.toml, then /etc/stentor/stentor.toml]
     // clap does not read the variable. Otherwise usage errors would show the option as required if it is set, and an
     // empty variable would count as a value.
@@ -72,7 +72,7 @@ pub struct Options {
     pub json: bool,
 }
 
-impl Options {
+impl GlobalOptions {
     /// The configuration file, where one is named.
     pub fn config(&self) -> Option<PathBuf> {
         let variable = || std::env::var_os("STENTOR_CONFIG").filter(|value| !value.is_empty());
@@ -95,7 +95,7 @@ Exit codes:
 
 /// The commands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub enum LocalCommand {
     /// Run the server until it is stopped
     ///
     /// SIGHUP reloads the configuration. SIGTERM and Ctrl-C stop the server.
@@ -151,7 +151,7 @@ pub enum Command {
     /// The server's own configuration must name the proxy: `proxies` under `[web]`.
     ProxyConfig {
         /// The reverse proxy
-        proxy: Proxy,
+        proxy: ReverseProxy,
     },
     /// Print a script that completes this program's commands in a shell
     ///
@@ -210,7 +210,7 @@ pub enum ScriptCommand {
     /// Call a hook of a script, and print its verdict and its effects
     ///
     /// It needs no running server, and changes nothing. Juliet writes to Romeo, or is in the room ball.
-    Try(super::script::TryArguments),
+    Try(super::script::ScriptTryArguments),
 }
 
 /// `stentor store`
@@ -269,5 +269,5 @@ fn member(text: &str) -> Result<String, String> {
 }
 
 fn domain(text: &str) -> Result<String, String> {
-    text.parse().map(|Domain(domain)| domain)
+    text.parse().map(|DomainInput(domain)| domain)
 }

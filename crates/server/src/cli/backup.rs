@@ -5,21 +5,21 @@ use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stentor_admin::cli::{Failure, FailureKind, Output};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_admin::operations::backup::{Backup, Stream, write_backup};
-use stentor_admin::operations::store::{Check, CheckReport};
+use stentor_admin::operations::store::{Check, StoreCheckReport};
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_store::Store;
 
 use super::ConfigSource;
-use super::progress::{Counted, Progress};
-use super::store::{Origin, by_store, origin};
+use super::progress::{ByteProgress, CountingIo};
+use super::store::{StoreAccess, store_access, with_store};
 
 /// Writes a backup to `path`, which must not exist. `-` is the standard output.
-pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result<(), Failure> {
-    let mut origin = origin(source, output)?;
-    if let Origin::Server(terminal) = &mut origin {
+pub(super) fn run(source: &ConfigSource, path: &Path, output: &CliOutput) -> Result<(), CliError> {
+    let mut origin = store_access(source, output)?;
+    if let StoreAccess::Server(terminal) = &mut origin {
         warn_of_damage(output, |check| terminal.call(check));
     }
     if path == Path::new("-") {
@@ -30,58 +30,59 @@ pub(super) fn run(source: &ConfigSource, path: &Path, output: &Output) -> Result
     let backup = Backup { path: std::path::absolute(path)? };
     let size = || backup.path.metadata().map_or(0, |file| file.len());
     let report = with_progress(output, &size, || match origin {
-        Origin::Server(mut terminal) => terminal.call(&backup),
-        Origin::Store(config) => {
-            by_checked_store(&config, output, |store| Ok(write_backup(store, backup.path.clone())?))
+        StoreAccess::Server(mut terminal) => terminal.call(&backup),
+        StoreAccess::Store(config) => {
+            with_checked_store(&config, output, |store| Ok(write_backup(store, backup.path.clone())?))
         }
     })?;
-    output.print(&report, |report| backup.lines(report))
+    output.print(&report, |report| backup.format_output(report))
 }
 
 /// Shows the progress only on a terminal, because cron mails whatever a nightly backup prints.
-fn with_progress<T>(output: &Output, bytes: &(dyn Fn() -> u64 + Sync), work: impl FnOnce() -> T) -> T {
-    let progress = Progress { verb: "written", bytes, total: None };
+fn with_progress<T>(output: &CliOutput, bytes: &(dyn Fn() -> u64 + Sync), work: impl FnOnce() -> T) -> T {
+    let progress = ByteProgress { verb: "written", bytes, total: None };
     if io::stderr().is_terminal() { progress.show(output, work) } else { work() }
 }
 
 /// Has damaged blocks set aside, so that the backup can read all others, and warns of each loss. If that fails, the backup
 /// is still tried: the server may be of a version without this check.
-fn warn_of_damage(output: &Output, check: impl FnOnce(&Check) -> Result<CheckReport, Failure>) {
+fn warn_of_damage(output: &CliOutput, check: impl FnOnce(&Check) -> Result<StoreCheckReport, CliError>) {
     for damage in check(&Check { files_only: true }).into_iter().flat_map(|report| report.damage) {
-        output.warning(&damage, None);
+        output.print_warning(&damage, None);
     }
 }
 
 /// Opens the store for a backup.
-fn by_checked_store<T>(
+fn with_checked_store<T>(
     config: &Config,
-    output: &Output,
-    write: impl FnOnce(&Store) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    by_store(config, |store| {
+    output: &CliOutput,
+    write: impl FnOnce(&Store) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    with_store(config, |store| {
         warn_of_damage(output, |check| Ok(check.run_on(store)?));
         write(store)
     })
 }
 
 /// Writes a backup to the standard output. It is a failure if the reader does not take all of it.
-fn print(origin: Origin, count: &AtomicU64, output: &Output) -> Result<(), Failure> {
-    let mut out = Counted(io::stdout().lock(), count);
+fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Result<(), CliError> {
+    let mut out = CountingIo(io::stdout().lock(), count);
     if out.0.is_terminal() {
         let message =
             "a backup has secrets, and is not written to a terminal: pipe it to a program, or name a file";
-        return Err(Failure::of(FailureKind::Usage, message));
+        return Err(CliError::with_kind(CliErrorKind::Usage, message));
     }
-    let incomplete =
-        |why: &dyn Display| Failure::new(ControlErrorKind::Fault, format!("the backup is incomplete: {why}"));
-    match origin {
-        Origin::Store(config) => by_checked_store(&config, output, |store| {
+    let incomplete = |why: &dyn Display| {
+        CliError::new(ControlErrorKind::Fault, format!("the backup is incomplete: {why}"))
+    };
+    match store_access {
+        StoreAccess::Store(config) => with_checked_store(&config, output, |store| {
             store.export(&mut out).map(drop).map_err(|error| incomplete(&error))
         }),
-        Origin::Server(terminal) => {
+        StoreAccess::Server(terminal) => {
             let mut client = terminal.connect()?;
-            client.ask(&Stream::ABOUT, serde_json::json!({}), &|_| {})?;
-            copy(client.into_rest()?, out).map_err(|error| incomplete(&error))
+            client.call(&Stream::METADATA, serde_json::json!({}), &|_| {})?;
+            copy(client.into_reader()?, out).map_err(|error| incomplete(&error))
         }
     }
 }

@@ -6,15 +6,15 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, Output};
-use stentor_config::{Config, Listener, StoreEngine, settings_digest};
-use stentor_store::postgres::{Connections, Durability};
+use stentor_admin::cli::{CliError, CliOutput};
+use stentor_config::{Config, ListenerInfo, StoreEngine, settings_digest};
+use stentor_store::postgres::{ConnectionBudget, DurabilitySettings};
 
 use super::source::ConfigSource;
 use crate::wiring;
 
 /// Prints every mistake of the configuration. It fails if one of them prevents a start.
-pub(super) fn run(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let file = source.path()?;
     check_as_server_user(source, &file, output);
     let loaded = source.check()?;
@@ -55,20 +55,20 @@ fn unchecked(error: &str) -> Vec<String> {
 }
 
 /// A risk is no failure, and neither is a database that does not answer: a server starts in both cases.
-fn warn(risks: &[String], output: &Output) {
-    risks.iter().for_each(|risk| output.warning(&format!("database: {risk}"), None));
+fn warn(risks: &[String], output: &CliOutput) {
+    risks.iter().for_each(|risk| output.print_warning(&format!("database: {risk}"), None));
 }
 
 /// `stentor check database`. Unlike `stentor check`, it fails if the database does not answer.
-pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let config = source.read()?.config;
     if config.store.embedded().is_some() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ControlErrorKind::Refused,
             "this server uses no database: store.engine is neither \"postgres\" nor \"mongodb\"",
         ));
     }
-    let unavailable = |error: String| Failure::new(ControlErrorKind::Unavailable, format!("store: {error}"));
+    let unavailable = |error: String| CliError::new(ControlErrorKind::Unavailable, format!("store: {error}"));
     if config.store.engine == StoreEngine::MongoDb {
         let risks = risks(&config).map_err(unavailable)?;
         warn(&risks, output);
@@ -77,23 +77,27 @@ pub(super) fn database(source: &ConfigSource, output: &Output) -> Result<(), Fai
     }
     let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
     let member = config.cluster.as_ref().map(|member| member.name.as_str());
-    let connections = Connections::of(&database, member).map_err(|error| unavailable(error.to_string()))?;
-    let durability = Durability::of(&database);
-    warn(&durability.as_ref().map_or_else(|error| unchecked(&error.to_string()), Durability::risks), output);
-    if !connections.are_enough() {
-        return Err(Failure::new(ControlErrorKind::Refused, connections.to_string()));
+    let budget =
+        ConnectionBudget::query(&database, member).map_err(|error| unavailable(error.to_string()))?;
+    let durability = DurabilitySettings::query(&database);
+    warn(
+        &durability.as_ref().map_or_else(|error| unchecked(&error.to_string()), DurabilitySettings::risks),
+        output,
+    );
+    if !budget.is_sufficient() {
+        return Err(CliError::new(ControlErrorKind::Refused, budget.to_string()));
     }
-    let Connections { each, servers, allowed, .. } = connections;
-    let data = serde_json::json!({ "servers": servers, "each": each, "needed": connections.needed(), "allowed": allowed });
-    let standbys = durability.as_ref().ok().and_then(Durability::synchronous_standbys).map(|names| {
+    let ConnectionBudget { per_server, servers, allowed, .. } = budget;
+    let data = serde_json::json!({ "servers": servers, "each": per_server, "needed": budget.needed(), "allowed": allowed });
+    let standbys = durability.as_ref().ok().and_then(DurabilitySettings::synchronous_standbys).map(|names| {
         format!("commits wait for a standby ({names}); only a standby that they wait for may take over")
     });
-    output.print(&data, |_| [connections.to_string()].into_iter().chain(standbys).collect())
+    output.print(&data, |_| [budget.to_string()].into_iter().chain(standbys).collect())
 }
 
 /// Says what is open, and to whom.
-fn describe(listener: &Listener) -> String {
-    let Listener { setting, peers, addresses } = listener;
+fn describe(listener: &ListenerInfo) -> String {
+    let ListenerInfo { setting, peers, addresses } = listener;
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let whom = if listener.is_public() { "open to other machines" } else { "only for this machine" };
     format!("port for {peers}: {}, {whom} ({setting})", addresses.join(" and "))
@@ -101,7 +105,7 @@ fn describe(listener: &Listener) -> String {
 
 /// Root can read files that the server's own user cannot. So root runs the command again as that user, who owns the data
 /// folder. This function returns if that is not necessary or not possible.
-fn check_as_server_user(source: &ConfigSource, file: &Path, output: &Output) {
+fn check_as_server_user(source: &ConfigSource, file: &Path, output: &CliOutput) {
     if !rustix::process::geteuid().is_root() {
         return;
     }

@@ -12,9 +12,9 @@ use rcgen::{
     GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, NameConstraints, SigningKey,
 };
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, Output};
+use stentor_admin::cli::{CliError, CliOutput};
 use stentor_config::limits::PEM_BYTES_MAX;
-use stentor_config::{MEMBER_DOMAIN, is_of_authority};
+use stentor_config::{MEMBER_DOMAIN, is_signed_by_ca};
 use x509_parser::asn1_rs::Tag;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -23,40 +23,40 @@ use zeroize::Zeroizing;
 use super::files::{self, CLOCK_TOLERANCE, VALIDITY, write};
 
 /// The subject of a new authority.
-const AUTHORITY: &str = "stentor-cluster authority";
+const CA_SUBJECT: &str = "stentor-cluster authority";
 
 /// Creates an authority, a gossip key, and a certificate for each member.
-pub(super) fn init(folder: &Path, members: &[String], output: &Output) -> Result<(), Failure> {
+pub(super) fn init(folder: &Path, members: &[String], output: &CliOutput) -> Result<(), CliError> {
     let mut names = HashSet::new();
     if let Some(name) = members.iter().find(|name| !names.insert(*name)) {
         let message = format!("{name} is named twice; each member needs its own name");
-        return Err(Failure::new(ControlErrorKind::Refused, message));
+        return Err(CliError::new(ControlErrorKind::Refused, message));
     }
-    let authority = ["crt", "key"].map(|ending| authority_file(folder, ending));
+    let authority = ["crt", "key"].map(|ending| ca_file(folder, ending));
     let gossip = folder.join("gossip.keys");
     let of_members = members.iter().flat_map(|name| member_files(folder, name));
     let written: Vec<_> = authority.iter().cloned().chain([gossip.clone()]).chain(of_members).collect();
-    files::refuse_existing(written.iter(), "name another folder")?;
+    files::ensure_absent(written.iter(), "name another folder")?;
     files::create_private_folder(folder)?;
     let key = new_key()?;
-    let params = authority_params()?;
-    let signed = params.self_signed(&key).map_err(|error| refused(&error))?;
+    let params = ca_params()?;
+    let sign_member_certificate = params.self_signed(&key).map_err(|error| to_failure(&error))?;
     let [certificate_file, key_file] = authority;
-    write(&certificate_file, 0o644, signed.pem().as_bytes())?;
+    write(&certificate_file, 0o644, sign_member_certificate.pem().as_bytes())?;
     write(&key_file, 0o600, key.serialize_pem().as_bytes())?;
     write(&gossip, 0o600, gossip_line()?.as_bytes())?;
     let issuer = Issuer::new(params, key);
     for name in members {
         issue(folder, name, &issuer)?;
     }
-    told(
+    print_written(
         &written,
         output,
         &[
             "Copy authority.crt, gossip.keys, and the member's own .crt and .key to each member.".to_owned(),
             format!(
                 "Keep {} secret, and on no member: it can create certificates for more members.",
-                authority_file(folder, "key").display()
+                ca_file(folder, "key").display()
             ),
             "For an example of a member's configuration, see /usr/share/doc/stentor/cluster.toml (or \
              config/cluster.toml in the sources)."
@@ -71,32 +71,32 @@ pub(super) fn certificate(
     authority: &Path,
     folder: &Path,
     may_replace: bool,
-    output: &Output,
-) -> Result<(), Failure> {
+    output: &CliOutput,
+) -> Result<(), CliError> {
     let written = member_files(folder, name);
     if !may_replace {
-        files::refuse_existing(written.iter(), "name another member, or add --replace")?;
+        files::ensure_absent(written.iter(), "name another member, or add --replace")?;
     }
-    let (signed, own_key) = signed_by_authority_in(authority, name)?;
+    let (sign_member_certificate, own_key) = sign_with_ca_in(authority, name)?;
     files::create_private_folder(folder)?;
     for file in written.iter().filter(|file| may_replace && file.symlink_metadata().is_ok()) {
         std::fs::remove_file(file).map_err(|error| files::failure(file, &error))?;
     }
-    write_member(folder, name, &signed, &own_key)?;
-    told(&written, output, &[])
+    write_member(folder, name, &sign_member_certificate, &own_key)?;
+    print_written(&written, output, &[])
 }
 
 /// A member's certificate and its key. While a cluster changes its authority, `authority.crt` has several, and the key
 /// decides which one signs.
-fn signed_by_authority_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<String>), Failure> {
-    let (certificate_file, key_file) = (authority_file(folder, "crt"), authority_file(folder, "key"));
+fn sign_with_ca_in(folder: &Path, name: &str) -> Result<(String, Zeroizing<String>), CliError> {
+    let (certificate_file, key_file) = (ca_file(folder, "crt"), ca_file(folder, "key"));
     let missing = |path: &Path, error: &std::io::Error| {
         let hint = "`stentor cluster init` creates an authority";
-        Failure::new(ControlErrorKind::of(error), format!("{}: {error}; {hint}", path.display()))
+        CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}; {hint}", path.display()))
     };
     let text = |path: &Path| stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| missing(path, &error));
     let unusable = |path: &Path, error: &dyn Display| {
-        Failure::new(ControlErrorKind::Refused, format!("{} {error}", path.display()))
+        CliError::new(ControlErrorKind::Refused, format!("{} {error}", path.display()))
     };
     let pem = text(&certificate_file)?.bytes;
     let authorities =
@@ -106,8 +106,8 @@ fn signed_by_authority_in(folder: &Path, name: &str) -> Result<(String, Zeroizin
     let key = KeyPair::try_from(&key)
         .map_err(|error| unusable(&key_file, &format!("has no PKCS #8 key to sign with: {error}")))?;
     for params in authorities.iter().filter_map(|authority| issuer_params(authority)) {
-        let (certificate, own_key) = signed(name, &Issuer::new(params, &key))?;
-        if is_of_authority(certificate.as_bytes(), &pem, &member_name(name), SystemTime::now()) {
+        let (certificate, own_key) = sign_member_certificate(name, &Issuer::new(params, &key))?;
+        if is_signed_by_ca(certificate.as_bytes(), &pem, &member_name(name), SystemTime::now()) {
             return Ok((certificate, own_key));
         }
     }
@@ -144,22 +144,22 @@ fn issuer_params(authority: &[u8]) -> Option<CertificateParams> {
 }
 
 /// Creates a gossip key.
-pub(super) fn key(file: Option<&Path>, output: &Output) -> Result<(), Failure> {
+pub(super) fn key(file: Option<&Path>, output: &CliOutput) -> Result<(), CliError> {
     let line = gossip_line()?;
     let Some(file) = file else {
         let key = line.trim_end().to_owned();
         return output.print(&serde_json::json!({ "key": key }), |_| vec![key]);
     };
     let written = [file.to_owned()];
-    files::refuse_existing(
+    files::ensure_absent(
         written.iter(),
         "name another file; to add a key to this one, append the output of the command without --file",
     )?;
     write(file, 0o600, line.as_bytes())?;
-    told(&written, output, &[])
+    print_written(&written, output, &[])
 }
 
-fn told(written: &[PathBuf], output: &Output, more: &[String]) -> Result<(), Failure> {
+fn print_written(written: &[PathBuf], output: &CliOutput, more: &[String]) -> Result<(), CliError> {
     let files: Vec<_> = written.iter().map(|path| path.display().to_string()).collect();
     output.print(&serde_json::json!({ "written": files }), |_| {
         let lines = files.iter().map(|file| format!("written: {file}"));
@@ -167,7 +167,7 @@ fn told(written: &[PathBuf], output: &Output, more: &[String]) -> Result<(), Fai
     })
 }
 
-fn authority_file(folder: &Path, ending: &str) -> PathBuf {
+fn ca_file(folder: &Path, ending: &str) -> PathBuf {
     folder.join(format!("authority.{ending}"))
 }
 
@@ -179,16 +179,16 @@ fn member_name(name: &str) -> String {
     format!("{name}.{MEMBER_DOMAIN}")
 }
 
-fn refused(error: &dyn Display) -> Failure {
-    Failure::new(ControlErrorKind::Refused, format!("no certificate: {error}"))
+fn to_failure(error: &dyn Display) -> CliError {
+    CliError::new(ControlErrorKind::Refused, format!("no certificate: {error}"))
 }
 
-fn new_key() -> Result<KeyPair, Failure> {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| refused(&error))
+fn new_key() -> Result<KeyPair, CliError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| to_failure(&error))
 }
 
-fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, Failure> {
-    let mut params = CertificateParams::new(names).map_err(|error| refused(&error))?;
+fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, CliError> {
+    let mut params = CertificateParams::new(names).map_err(|error| to_failure(&error))?;
     let now = SystemTime::now();
     params.not_before = (now - CLOCK_TOLERANCE).into();
     params.not_after = (now + VALIDITY).into();
@@ -198,8 +198,8 @@ fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, Failur
 }
 
 /// The authority can only sign certificates of members, even if its key is stolen.
-fn authority_params() -> Result<CertificateParams, Failure> {
-    let mut params = params(Vec::new(), AUTHORITY)?;
+fn ca_params() -> Result<CertificateParams, CliError> {
+    let mut params = params(Vec::new(), CA_SUBJECT)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params.name_constraints = Some(NameConstraints {
@@ -209,19 +209,22 @@ fn authority_params() -> Result<CertificateParams, Failure> {
     Ok(params)
 }
 
-fn issue(folder: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> Result<(), Failure> {
-    let (certificate, key) = signed(name, issuer)?;
+fn issue(folder: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> Result<(), CliError> {
+    let (certificate, key) = sign_member_certificate(name, issuer)?;
     write_member(folder, name, &certificate, &key)
 }
 
-fn write_member(folder: &Path, name: &str, certificate: &str, key: &str) -> Result<(), Failure> {
+fn write_member(folder: &Path, name: &str, certificate: &str, key: &str) -> Result<(), CliError> {
     let [certificate_file, key_file] = member_files(folder, name);
     write(&certificate_file, 0o644, certificate.as_bytes())?;
     write(&key_file, 0o600, key.as_bytes())
 }
 
 /// A member's certificate and its key, both as PEM. The certificate is valid for both ends of a link.
-fn signed(name: &str, issuer: &Issuer<'_, impl SigningKey>) -> Result<(String, Zeroizing<String>), Failure> {
+fn sign_member_certificate(
+    name: &str,
+    issuer: &Issuer<'_, impl SigningKey>,
+) -> Result<(String, Zeroizing<String>), CliError> {
     let name = member_name(name);
     let mut params = params(vec![name.clone()], &name)?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -229,15 +232,15 @@ fn signed(name: &str, issuer: &Issuer<'_, impl SigningKey>) -> Result<(String, Z
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     let key = new_key()?;
-    let certificate = params.signed_by(&key, issuer).map_err(|error| refused(&error))?;
+    let certificate = params.signed_by(&key, issuer).map_err(|error| to_failure(&error))?;
     Ok((certificate.pem(), Zeroizing::new(key.serialize_pem())))
 }
 
 /// A line with a gossip key, for the file of keys.
-pub(super) fn gossip_line() -> Result<Zeroizing<String>, Failure> {
+pub(super) fn gossip_line() -> Result<Zeroizing<String>, CliError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = getrandom::fill(&mut *key);
-    filled.map_err(|error| Failure::new(ControlErrorKind::Fault, format!("no key: {error}")))?;
+    filled.map_err(|error| CliError::new(ControlErrorKind::Fault, format!("no key: {error}")))?;
     Ok(Zeroizing::new(STANDARD.encode(*key) + "\n"))
 }
 
@@ -248,7 +251,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use stentor_config::read_gossip_keys;
 
-    const QUIET: Output = Output { is_json: true };
+    const QUIET: CliOutput = CliOutput { is_json: true };
 
     fn names(names: &[&str]) -> Vec<String> {
         names.iter().map(|name| (*name).to_owned()).collect()
@@ -264,7 +267,7 @@ mod tests {
         let authority = read("authority.crt");
         for name in ["a", "b", "c"] {
             let certificate = read(&format!("{name}.crt"));
-            let is_of = |name: &str| is_of_authority(&certificate, &authority, name, SystemTime::now());
+            let is_of = |name: &str| is_signed_by_ca(&certificate, &authority, name, SystemTime::now());
             assert!(is_of(&member_name(name)), "{name}");
             assert!(!is_of("other.stentor-cluster"), "{name}");
             let mode =
@@ -311,7 +314,7 @@ mod tests {
         let old = fs::read_to_string(authority.join("authority.crt")).expect("it is there");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let subject = DnValue::PrintableString(AUTHORITY.try_into().expect("printable"));
+        let subject = DnValue::PrintableString(CA_SUBJECT.try_into().expect("printable"));
         params.distinguished_name.push(DnType::CommonName, subject);
         params.distinguished_name.push(DnType::OrganizationName, "Küche");
         let key = KeyPair::generate_for(&rcgen::PKCS_ED25519).expect("a key");
@@ -321,7 +324,7 @@ mod tests {
 
         certificate("a", &authority, &member, false, &QUIET).expect("made");
         let made = fs::read(member.join("a.crt")).expect("it is there");
-        assert!(is_of_authority(&made, new.as_bytes(), "a.stentor-cluster", SystemTime::now()));
+        assert!(is_signed_by_ca(&made, new.as_bytes(), "a.stentor-cluster", SystemTime::now()));
         assert!(!authority.join("a.crt").exists());
     }
 

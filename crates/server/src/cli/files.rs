@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::Failure;
+use stentor_admin::cli::CliError;
 
 /// How long a certificate from these commands is valid. People trust it by its fingerprint or its file, and would
 /// have to do so again with each new one.
@@ -18,31 +18,31 @@ pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_secs(86_400);
 
 /// Fails if one of the files exists. This comes before anything is written, since half of the files would be in the
 /// way of the next attempt. `hint` names an alternative.
-pub(super) fn refuse_existing<'a>(
+pub(super) fn ensure_absent<'a>(
     files: impl Iterator<Item = &'a PathBuf>,
     hint: &str,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let existing: Vec<_> = files.filter(|file| file.symlink_metadata().is_ok()).collect();
     if existing.is_empty() {
         return Ok(());
     }
     let mut lines: Vec<_> = existing.iter().map(|file| format!("{}: exists", file.display())).collect();
     lines.push(format!("existing files are not overwritten: move them away, or {hint}"));
-    Err(Failure::new(ControlErrorKind::Conflict, lines.join("\n")))
+    Err(CliError::new(ControlErrorKind::Conflict, lines.join("\n")))
 }
 
 /// Why a file could not be used.
-pub(super) fn failure(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(ControlErrorKind::of(error), format!("{}: {error}", path.display()))
+pub(super) fn failure(path: &Path, error: &std::io::Error) -> CliError {
+    CliError::new(ControlErrorKind::from_io_error(error), format!("{}: {error}", path.display()))
 }
 
 /// Creates a folder that only its owner may enter. An existing one is not changed.
-pub(super) fn create_private_folder(path: &Path) -> Result<(), Failure> {
+pub(super) fn create_private_folder(path: &Path) -> Result<(), CliError> {
     stentor_files::create_folder(path, 0o700).map_err(|error| failure(path, &error))
 }
 
 /// Writes a new file. It is on disk when this returns.
-pub(super) fn write(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
+pub(super) fn write(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), CliError> {
     let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
     let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     written.and_then(|()| stentor_files::sync_name(path)).map_err(|error| failure(path, &error))

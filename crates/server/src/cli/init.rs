@@ -7,11 +7,11 @@ use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose,
 };
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, FailureKind, Output};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_config::limits::SOCKET_PATH_BYTES_MAX;
 
 use super::arguments::InitArguments;
-use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, failure, refuse_existing, write};
+use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, ensure_absent, failure, write};
 
 /// The commented example, from which every configuration is made.
 const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");
@@ -23,8 +23,12 @@ const EXAMPLE_DOMAIN: &str = "localhost";
 const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1""#;
 
 /// Writes all files, and never overwrites an existing one.
-pub(super) fn run(arguments: &InitArguments, config: Option<&Path>, output: &Output) -> Result<(), Failure> {
-    let (folder, config) = place(arguments.folder.as_deref(), config)?;
+pub(super) fn run(
+    arguments: &InitArguments,
+    config: Option<&Path>,
+    output: &CliOutput,
+) -> Result<(), CliError> {
+    let (folder, config) = output_paths(arguments.folder.as_deref(), config)?;
     let folder = folder.as_path();
     let socket = folder.join("data/control.sock");
     if socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
@@ -33,7 +37,7 @@ pub(super) fn run(arguments: &InitArguments, config: Option<&Path>, output: &Out
              shorter path, or change to that folder first",
             socket.display()
         );
-        return Err(Failure::new(ControlErrorKind::Refused, message));
+        return Err(CliError::new(ControlErrorKind::Refused, message));
     }
     let mut domains = arguments.domains.clone();
     domains.dedup();
@@ -41,7 +45,7 @@ pub(super) fn run(arguments: &InitArguments, config: Option<&Path>, output: &Out
         .iter()
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
-    refuse_existing(std::iter::once(&config).chain(&certificates), "name another folder with --folder")?;
+    ensure_absent(std::iter::once(&config).chain(&certificates), "name another folder with --folder")?;
     stentor_files::create_folder(folder, 0o777).map_err(|error| failure(folder, &error))?;
     write(&config, 0o644, configuration(&domains).as_bytes())?;
     for private in [folder.join("data"), folder.join("certificates")] {
@@ -81,7 +85,7 @@ fn quoted(path: &Path) -> String {
 
 /// The folder to write to, and the path of the configuration in it. Paths in the configuration are relative to that
 /// folder.
-fn place(folder: Option<&Path>, config: Option<&Path>) -> Result<(PathBuf, PathBuf), Failure> {
+fn output_paths(folder: Option<&Path>, config: Option<&Path>) -> Result<(PathBuf, PathBuf), CliError> {
     let Some(config) = config else {
         let folder = folder.unwrap_or(Path::new("."));
         return Ok((folder.to_owned(), folder.join("stentor.toml")));
@@ -96,7 +100,7 @@ fn place(folder: Option<&Path>, config: Option<&Path>) -> Result<(PathBuf, PathB
             config.display(),
             folder.display()
         );
-        return Err(Failure::of(FailureKind::Usage, message));
+        return Err(CliError::with_kind(CliErrorKind::Usage, message));
     }
     Ok((beside.to_owned(), config.to_owned()))
 }
@@ -122,9 +126,9 @@ fn configuration(domains: &[String]) -> String {
 }
 
 /// A certificate for `domain` and its ECDSA P-256 key, both as PEM.
-fn self_signed(domain: &str) -> Result<(String, String), Failure> {
+fn self_signed(domain: &str) -> Result<(String, String), CliError> {
     let refused = |error: &dyn std::fmt::Display| {
-        Failure::new(ControlErrorKind::Refused, format!("no certificate for {domain}: {error}"))
+        CliError::new(ControlErrorKind::Refused, format!("no certificate for {domain}: {error}"))
     };
     // RFC 5280 7.3: names in certificates are ASCII. An IP address is not converted.
     let name = idna::domain_to_ascii(domain).unwrap_or_else(|_| domain.trim_matches(['[', ']']).to_owned());

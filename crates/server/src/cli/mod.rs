@@ -24,100 +24,100 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches};
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Chosen, Failure, FailureKind, Output, Terminal, write};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession, ParsedCommand, write};
 use tracing::Level;
 
-pub use arguments::{Arguments, Command};
+pub use arguments::{CliArguments, LocalCommand};
 pub use source::ConfigSource;
 
 use crate::wiring::{self, ServeError};
 use crate::{process, serve};
-use arguments::{CheckCommand, ClusterCommand, Options, ScriptCommand, StoreCommand, program};
+use arguments::{CheckCommand, ClusterCommand, GlobalOptions, ScriptCommand, StoreCommand, program};
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    let parsed = program().try_get_matches().and_then(|it| Ok((Options::from_arg_matches(&it)?, it)));
+    let parsed = program().try_get_matches().and_then(|it| Ok((GlobalOptions::from_arg_matches(&it)?, it)));
     let (options, matches) = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return not_understood(&error),
+        Err(error) => return handle_usage_error(&error),
     };
-    let output = Output { is_json: options.json };
+    let output = CliOutput { is_json: options.json };
     match run(&options, &matches, &output) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => output.failure(&failure),
+        Err(failure) => output.print_error(&failure),
     }
 }
 
 /// Handles a command line that cannot be understood. It also prints the texts of `--help` and `--version`, which are
 /// never JSON.
-fn not_understood(error: &clap::Error) -> ExitCode {
+fn handle_usage_error(error: &clap::Error) -> ExitCode {
     // Arguments after `--` are no options.
     let is_json = std::env::args_os().take_while(|word| word != "--").any(|word| word == "--json");
     if !is_json || !error.use_stderr() {
         error.exit();
     }
-    Output { is_json }.failure(&usage_failure(error))
+    CliOutput { is_json }.print_error(&usage_failure(error))
 }
 
-fn usage_failure(error: &clap::Error) -> Failure {
+fn usage_failure(error: &clap::Error) -> CliError {
     let missing = [ErrorKind::MissingSubcommand, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand];
     if missing.contains(&error.kind()) {
-        return Failure::of(FailureKind::Usage, "no command is named; --help lists them");
+        return CliError::with_kind(CliErrorKind::Usage, "no command is named; --help lists them");
     }
     let text = error.render().to_string();
     let is_told = |paragraph: &&str| !paragraph.starts_with("For more information");
     let paragraphs: Vec<_> = text.split("\n\n").map(str::trim).filter(is_told).collect();
     let message = paragraphs.join("\n");
-    Failure::of(FailureKind::Usage, message.trim_start_matches("error: "))
+    CliError::with_kind(CliErrorKind::Usage, message.trim_start_matches("error: "))
 }
 
-fn run(options: &Options, matches: &ArgMatches, output: &Output) -> Result<(), Failure> {
+fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Result<(), CliError> {
     let config = options.config();
     let source = ConfigSource::new(config.clone());
-    if let Some(chosen) = Chosen::find(matches) {
-        return chosen.run(&mut Terminal::new(source.socket(output)?, *output));
+    if let Some(parsed_command) = ParsedCommand::find(matches) {
+        return parsed_command.run(&mut CliSession::new(source.socket(output)?, *output));
     }
-    match Command::from_arg_matches(matches).map_err(|error| usage_failure(&error))? {
-        Command::Serve => run_server(source, output),
-        Command::Init(init) => init::run(&init, config.as_deref(), output),
-        Command::Setup(arguments) => setup::run(&arguments, &source, output),
-        Command::Check { what: None } => check::run(&source, output),
-        Command::Check { what: Some(CheckCommand::Database) } => check::database(&source, output),
-        Command::Cluster(command) => run_cluster(command, output),
-        Command::Backup { path } => backup::run(&source, &path, output),
-        Command::Restore { path } => restore::run(&source.read()?.config, &path, output),
-        Command::Store(StoreCommand::Check) => store::check(&source, output),
-        Command::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
-        Command::Import(import) => {
-            transfer::import(&import, &mut Terminal::new(source.socket(output)?, *output))
+    match LocalCommand::from_arg_matches(matches).map_err(|error| usage_failure(&error))? {
+        LocalCommand::Serve => run_server(source, output),
+        LocalCommand::Init(init) => init::run(&init, config.as_deref(), output),
+        LocalCommand::Setup(arguments) => setup::run(&arguments, &source, output),
+        LocalCommand::Check { what: None } => check::run(&source, output),
+        LocalCommand::Check { what: Some(CheckCommand::Database) } => check::database(&source, output),
+        LocalCommand::Cluster(command) => run_cluster(command, output),
+        LocalCommand::Backup { path } => backup::run(&source, &path, output),
+        LocalCommand::Restore { path } => restore::run(&source.read()?.config, &path, output),
+        LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),
+        LocalCommand::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
+        LocalCommand::Import(import) => {
+            transfer::import(&import, &mut CliSession::new(source.socket(output)?, *output))
         }
-        Command::Export(export) => {
-            transfer::export(&export, &mut Terminal::new(source.socket(output)?, *output))
+        LocalCommand::Export(export) => {
+            transfer::export(&export, &mut CliSession::new(source.socket(output)?, *output))
         }
-        Command::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
-        Command::Completions { shell } => {
+        LocalCommand::ProxyConfig { proxy } => proxy::run(&source.read()?, proxy, output),
+        LocalCommand::Completions { shell } => {
             // It panics if it cannot write, so it writes into memory.
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut program(), "stentor", &mut script);
             write([&*script].into_iter())
         }
-        Command::Manual { folder } => manual::run(&folder, output),
-        Command::Version => version::run(output),
+        LocalCommand::Manual { folder } => manual::run(&folder, output),
+        LocalCommand::Version => version::run(output),
     }
 }
 
-fn run_server(source: ConfigSource, output: &Output) -> Result<(), Failure> {
+fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let loaded = source.load()?;
     let logs = process::start_logging(&loaded.config.log);
-    let logs = logs.map_err(|error| Failure::new(ControlErrorKind::Fault, error.to_string()))?;
+    let logs = logs.map_err(|error| CliError::new(ControlErrorKind::Fault, error.to_string()))?;
     loaded.warnings.log();
     let system = actix_rt::System::new();
     let ended = system.block_on(serve::serve(loaded.config, source, logs));
-    if let Err(ServeError::Anew(reason)) = &ended {
+    if let Err(ServeError::RestartRequired(reason)) = &ended {
         tracing::warn!(reason, "restarting the server");
-        let error = wiring::begin_anew();
+        let error = wiring::reexec();
         let message = format!("this process cannot be replaced by a new one: {error}");
-        return Err(Failure::new(ControlErrorKind::Fault, message));
+        return Err(CliError::new(ControlErrorKind::Fault, message));
     }
     let Err(error) = ended else {
         // Everything that was accepted is written, or the user did not want to wait for it. A normal return would
@@ -127,10 +127,10 @@ fn run_server(source: ConfigSource, output: &Output) -> Result<(), Failure> {
     // The log has the error, so it is not printed a second time.
     tracing::error!(%error, "the server has to stop");
     let is_told = tracing::enabled!(Level::ERROR) && !output.is_json;
-    Err(Failure::new(error.kind(), if is_told { String::new() } else { error.to_string() }))
+    Err(CliError::new(error.kind(), if is_told { String::new() } else { error.to_string() }))
 }
 
-fn run_cluster(command: ClusterCommand, output: &Output) -> Result<(), Failure> {
+fn run_cluster(command: ClusterCommand, output: &CliOutput) -> Result<(), CliError> {
     match command {
         ClusterCommand::Init { folder, members } => cluster::init(&folder, &members, output),
         ClusterCommand::Certificate { name, authority, folder, replace } => {

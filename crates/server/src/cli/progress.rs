@@ -5,26 +5,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use stentor_admin::cli::Output;
+use stentor_admin::cli::CliOutput;
 
 /// The time before the first line, and between two lines.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The bytes that a command has read or written.
-pub(super) struct Progress<'a> {
+pub(super) struct ByteProgress<'a> {
     /// The verb for the message, such as "written".
     pub(super) verb: &'a str,
     pub(super) bytes: &'a (dyn Fn() -> u64 + Sync),
     pub(super) total: Option<u64>,
 }
 
-impl Progress<'_> {
+impl ByteProgress<'_> {
     /// Shows the progress while `work` runs.
-    pub(super) fn show<T>(&self, output: &Output, work: impl FnOnce() -> T) -> T {
-        self.every(INTERVAL, |line| output.progress(line), work)
+    pub(super) fn show<T>(&self, output: &CliOutput, work: impl FnOnce() -> T) -> T {
+        self.show_every(INTERVAL, |line| output.print_progress(line), work)
     }
 
-    fn every<T>(&self, interval: Duration, show: impl Fn(&str) + Send, work: impl FnOnce() -> T) -> T {
+    fn show_every<T>(&self, interval: Duration, show: impl Fn(&str) + Send, work: impl FnOnce() -> T) -> T {
         std::thread::scope(|scope| {
             let (_working, ended) = sync_channel::<()>(0);
             let tick = move || {
@@ -49,21 +49,21 @@ impl Progress<'_> {
 }
 
 /// A reader or writer that counts its bytes.
-pub(super) struct Counted<'a, T>(pub(super) T, pub(super) &'a AtomicU64);
+pub(super) struct CountingIo<'a, T>(pub(super) T, pub(super) &'a AtomicU64);
 
-impl<T> Counted<'_, T> {
+impl<T> CountingIo<'_, T> {
     fn add(&self, bytes: usize) {
         self.1.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 }
 
-impl<T: Read> Read for Counted<'_, T> {
+impl<T: Read> Read for CountingIo<'_, T> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         self.0.read(to).inspect(|read| self.add(*read))
     }
 }
 
-impl<T: Write> Write for Counted<'_, T> {
+impl<T: Write> Write for CountingIo<'_, T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes).inspect(|written| self.add(*written))
     }
@@ -81,10 +81,13 @@ mod tests {
     fn progress_is_shown_while_the_work_runs() {
         for (total, expected) in [(None, "3 MB read"), (Some(12_000_000), "3 of 12 MB read (25 %)")] {
             let (count, (shown, lines)) = (AtomicU64::new(0), std::sync::mpsc::channel());
-            io::copy(&mut Counted(io::repeat(0).take(3_000_000), &count), &mut io::sink()).unwrap();
-            let progress = Progress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
+            io::copy(&mut CountingIo(io::repeat(0).take(3_000_000), &count), &mut io::sink()).unwrap();
+            let progress = ByteProgress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
             let show = |line: &str| shown.send(line.to_owned()).unwrap();
-            assert_eq!(progress.every(Duration::from_millis(1), show, || lines.recv().unwrap()), expected);
+            assert_eq!(
+                progress.show_every(Duration::from_millis(1), show, || lines.recv().unwrap()),
+                expected
+            );
         }
     }
 }

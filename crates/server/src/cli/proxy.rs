@@ -6,13 +6,13 @@ use std::path::Path;
 
 use clap::ValueEnum;
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, Output};
-use stentor_config::{Config, HostConfig, Loaded, parse_verbatim_url};
+use stentor_admin::cli::{CliError, CliOutput};
+use stentor_config::{Config, HostConfig, LoadedConfig, parse_verbatim_url};
 use url::Url;
 
 /// A program that stands before the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Proxy {
+pub enum ReverseProxy {
     /// For a file in /etc/nginx/conf.d
     Nginx,
     /// For the Caddyfile
@@ -22,16 +22,16 @@ pub enum Proxy {
 }
 
 /// Prints it.
-pub(super) fn run(loaded: &Loaded, proxy: Proxy, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(loaded: &LoadedConfig, proxy: ReverseProxy, output: &CliOutput) -> Result<(), CliError> {
     let config = &loaded.config;
     for warning in loaded.warnings.list().iter().filter(|warning| warning.setting.starts_with("web.")) {
-        output.warning(&format!("{} {}", warning.setting, warning.what), None);
+        output.print_warning(&format!("{} {}", warning.setting, warning.message), None);
     }
-    let server = address(config).map_err(|why| Failure::new(ControlErrorKind::Refused, why))?;
+    let server = address(config).map_err(|why| CliError::new(ControlErrorKind::Refused, why))?;
     let text = match proxy {
-        Proxy::Nginx => nginx(config, server),
-        Proxy::Caddy => caddy(config, server),
-        Proxy::Haproxy => haproxy(config, server),
+        ReverseProxy::Nginx => nginx(config, server),
+        ReverseProxy::Caddy => caddy(config, server),
+        ReverseProxy::Haproxy => haproxy(config, server),
     };
     output.print(&serde_json::json!({ "text": text }), |_| text.lines().map(str::to_owned).collect())
 }
@@ -57,7 +57,7 @@ fn address(config: &Config) -> Result<SocketAddr, String> {
 
 /// The addresses to which clients connect: name and port of `public_url`, or of the host. Only the first host has a
 /// `public_url`, since there is one for all.
-fn places(config: &Config) -> Vec<(String, u16, &HostConfig)> {
+fn public_endpoints(config: &Config) -> Vec<(String, u16, &HostConfig)> {
     let Some(url) = public_url(config) else {
         return config.hosts.iter().map(|host| (host.domain.clone(), 443, host)).collect();
     };
@@ -101,7 +101,7 @@ fn nginx(config: &Config, server: SocketAddr) -> String {
              location {HOST_META} {{ proxy_pass http://{server}; }}\n"
         ),
     };
-    for (name, port, host) in places(config) {
+    for (name, port, host) in public_endpoints(config) {
         // Writing to a string cannot fail.
         let _ = write!(
             text,
@@ -132,7 +132,7 @@ fn caddy(config: &Config, server: SocketAddr) -> String {
             "    handle_path {prefix}/* {{\n        reverse_proxy {server}\n    }}\n    reverse_proxy {HOST_META}* {server}\n"
         ),
     };
-    for (name, port, host) in places(config) {
+    for (name, port, host) in public_endpoints(config) {
         let (certificate, key) = (path(&host.certificate), path(&host.key));
         let _ = write!(text, "https://{name}:{port} {{\n    tls {certificate} {key}\n{routes}}}\n");
     }
@@ -140,7 +140,7 @@ fn caddy(config: &Config, server: SocketAddr) -> String {
 }
 
 fn haproxy(config: &Config, server: SocketAddr) -> String {
-    let places = places(config);
+    let places = public_endpoints(config);
     let mut text = "# HAProxy wants each certificate and its key in one file. Run this now, and let certbot's --deploy-hook\n\
                     # run it after stentor-certificate, followed by `systemctl reload haproxy`:\n".to_owned();
     let pem = |host: &HostConfig| format!("{}.pem", path(&host.certificate));

@@ -6,19 +6,19 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, FailureKind, Output};
-use stentor_entities::scripts::{Action, Call, Hook, Returned, Work};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
+use stentor_entities::scripts::{HookCall, HookEffects, HookResult, ScriptAction, ScriptHook};
 use stentor_xmpp::Stanza;
 
 use super::source::ConfigSource;
 
 /// `stentor script try`
 #[derive(Debug, Args)]
-pub struct TryArguments {
+pub struct ScriptTryArguments {
     /// The script's name in the configuration
     name: String,
     /// The hook to call
-    #[arg(value_parser = PossibleValuesParser::new(Hook::NAMED.iter().map(|(name, _)| *name)))]
+    #[arg(value_parser = PossibleValuesParser::new(ScriptHook::NAMED.iter().map(|(name, _)| *name)))]
     hook: String,
     /// The stanza as XML, or just the text of a message. Only sent, received, room_message and request get one
     stanza: Option<String>,
@@ -43,8 +43,8 @@ fn fields(object: Option<&Value>) -> impl Iterator<Item = (String, Value)> + use
 }
 
 /// The stanza of the command line, with the addresses that it lacks.
-fn stanza(given: &str, from: &str, to: &str, hook: Hook) -> Result<Stanza, String> {
-    let kind = if hook == Hook::RoomMessage { "groupchat" } else { "chat" };
+fn stanza(given: &str, from: &str, to: &str, hook: ScriptHook) -> Result<Stanza, String> {
+    let kind = if hook == ScriptHook::RoomMessage { "groupchat" } else { "chat" };
     let mut stanza = match given.trim_start().starts_with('<') {
         true => Stanza::parse(given),
         false => Stanza::parse(&format!(
@@ -59,17 +59,22 @@ fn stanza(given: &str, from: &str, to: &str, hook: Hook) -> Result<Stanza, Strin
 }
 
 /// Runs the hook for Juliet, who writes to Romeo, or is in the room `ball`.
-pub(super) fn run(source: &ConfigSource, arguments: &TryArguments, output: &Output) -> Result<(), Failure> {
-    let (config, usage) = (source.load()?.config, |message: String| Failure::of(FailureKind::Usage, message));
-    let TryArguments { name, with, values, answer, .. } = arguments;
+pub(super) fn run(
+    source: &ConfigSource,
+    arguments: &ScriptTryArguments,
+    output: &CliOutput,
+) -> Result<(), CliError> {
+    let (config, usage) =
+        (source.load()?.config, |message: String| CliError::with_kind(CliErrorKind::Usage, message));
+    let ScriptTryArguments { name, with, values, answer, .. } = arguments;
     let settings = config.scripts.iter().find(|script| script.name == *name);
     let settings = settings.ok_or_else(|| {
-        Failure::new(ControlErrorKind::NotFound, format!("the configuration has no script {name}"))
+        CliError::new(ControlErrorKind::NotFound, format!("the configuration has no script {name}"))
     })?;
-    let script = settings.compile().map_err(|why| Failure::new(ControlErrorKind::Refused, why))?;
-    let hook = script.declared.hooks.iter().copied().find(|hook| hook.name() == arguments.hook);
+    let script = settings.compile().map_err(|why| CliError::new(ControlErrorKind::Refused, why))?;
+    let hook = script.manifest.hooks.iter().copied().find(|hook| hook.name() == arguments.hook);
     let hook = hook.ok_or_else(|| {
-        Failure::new(ControlErrorKind::NotFound, format!("{name} has no function {}", arguments.hook))
+        CliError::new(ControlErrorKind::NotFound, format!("{name} has no function {}", arguments.hook))
     })?;
     let domain = settings
         .domains
@@ -79,9 +84,9 @@ pub(super) fn run(source: &ConfigSource, arguments: &TryArguments, output: &Outp
         .unwrap_or_default();
     let [juliet, romeo, room] = ["juliet@", "romeo@", "ball@rooms."].map(|start| format!("{start}{domain}"));
     let (from, to) = match hook {
-        Hook::Received => (&romeo, &juliet),
-        Hook::RoomMessage => (&juliet, &room),
-        Hook::Request => (&juliet, &juliet),
+        ScriptHook::Received => (&romeo, &juliet),
+        ScriptHook::RoomMessage => (&juliet, &room),
+        ScriptHook::Request => (&juliet, &juliet),
         _ => (&juliet, &romeo),
     };
     let stanza = match (&arguments.stanza, hook.has_stanza()) {
@@ -97,55 +102,60 @@ pub(super) fn run(source: &ConfigSource, arguments: &TryArguments, output: &Outp
         "nickname": "Juliet", "affiliation": "none", "role": "participant", "occupants": 0,
     });
     let about = Arc::new(fields(Some(&usual)).chain(fields(with.as_ref())).collect::<Value>());
-    let (mut asked, mut answers) = (Vec::new(), answer.iter());
+    let (mut asked, mut responses) = (Vec::new(), answer.iter());
     let mut given = Vec::new();
-    let (call, returned) = loop {
+    let (call, hook_result) = loop {
         let mut call =
-            Call::new(&script, hook, stentor_jobs::Context::now(), stanza.clone(), Arc::clone(&about));
-        call.suppose(fields(values.as_ref()));
-        call.answers.clone_from(&given);
-        let (mut call, returned) = call.run();
-        let Some(question) = call.work.question.take() else { break (call, Some(returned)) };
-        asked.push(question.clone());
-        let Some(answer) = answers.next() else { break (Call::new(&script, hook, 0, None, about), None) };
-        given.push((question.service, Ok(answer.clone())));
+            HookCall::new(&script, hook, stentor_jobs::JobContext::now(), stanza.clone(), Arc::clone(&about));
+        call.seed_values(fields(values.as_ref()));
+        call.responses.clone_from(&given);
+        let (mut call, hook_result) = call.run();
+        let Some(query) = call.effects.request.take() else { break (call, Some(hook_result)) };
+        asked.push(query.clone());
+        let Some(answer) = responses.next() else {
+            break (HookCall::new(&script, hook, 0, None, about), None);
+        };
+        given.push((query.service, Ok(answer.clone())));
     };
-    let (verdict, returned, failure) = match returned {
-        None => ("wait", Returned::default(), None),
-        Some(Ok(returned)) => (if returned.refuse.is_some() { "refuse" } else { "allow" }, returned, None),
+    let (verdict, hook_result, cli_error) = match hook_result {
+        None => ("wait", HookResult::default(), None),
+        Some(Ok(hook_result)) => {
+            (if hook_result.refuse.is_some() { "refuse" } else { "allow" }, hook_result, None)
+        }
         Some(Err(why)) => {
-            (if script.allows_on_failure { "allow" } else { "refuse" }, Returned::default(), Some(why))
+            (if script.allows_on_failure { "allow" } else { "refuse" }, HookResult::default(), Some(why))
         }
     };
-    let Call { stanza, is_changed, work, .. } = call;
+    let HookCall { stanza, is_changed, effects: work, .. } = call;
     let changed = stanza
-        .filter(|_| is_changed && failure.is_none())
+        .filter(|_| is_changed && cli_error.is_none())
         .map(|it| String::from_utf8_lossy(&it.to_bytes()).into_owned());
-    let work = if failure.is_some() { Work::default() } else { work };
+    let work = if cli_error.is_some() { HookEffects::default() } else { work };
     let data = json!({
-        "verdict": verdict, "failure": failure, "returned": returned, "stanza": changed, "asked": asked,
-        "kept": Vec::from_iter(work.changes.values()), "actions": work.actions, "log": work.lines, "counters": work.tallies,
+        "verdict": verdict, "failure": cli_error, "returned": hook_result, "stanza": changed, "asked": asked,
+        "kept": Vec::from_iter(work.changes.values()), "actions": work.actions, "log": work.log_lines, "counters": work.counters,
     });
     output.print(&data, |_| {
-        let mut lines: Vec<_> = asked.iter().map(|it| format!("asks {}: {}", it.service, it.body)).collect();
-        lines.push(match (verdict, &returned.refuse) {
+        let mut log_lines: Vec<_> =
+            asked.iter().map(|it| format!("asks {}: {}", it.service, it.body)).collect();
+        log_lines.push(match (verdict, &hook_result.refuse) {
             ("wait", _) => "waits for the answer; give one with --answer".to_owned(),
             (_, Some(text)) => format!("refuses: {text}"),
-            _ if failure.is_some() => format!("fails, and the settings {verdict} then"),
+            _ if cli_error.is_some() => format!("fails, and the settings {verdict} then"),
             _ => "allows".to_owned(),
         });
         let terms =
-            fields(Some(&json!(returned))).filter(|(name, value)| name != "refuse" && !value.is_null());
-        lines.extend(terms.map(|(name, value)| format!("returns the {name} {value}")));
-        lines.extend(changed.iter().map(|stanza| format!("changes the message: {stanza}")));
-        lines.extend(effects(&work, call.now));
-        lines
+            fields(Some(&json!(hook_result))).filter(|(name, value)| name != "refuse" && !value.is_null());
+        log_lines.extend(terms.map(|(name, value)| format!("returns the {name} {value}")));
+        log_lines.extend(changed.iter().map(|stanza| format!("changes the message: {stanza}")));
+        log_lines.extend(effects(&work, call.now));
+        log_lines
     })?;
-    failure.map_or(Ok(()), |why| Err(Failure::new(ControlErrorKind::Refused, why)))
+    cli_error.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
 }
 
-fn effects(work: &Work, now: u64) -> Vec<String> {
-    let kept = work.changes.values().map(|it| {
+fn effects(hook_effects: &HookEffects, now: u64) -> Vec<String> {
+    let kept = hook_effects.changes.values().map(|it| {
         let (name, value, seconds) =
             (&it.name, &it.value, it.until.map(|until| until.saturating_sub(now) / 1_000));
         match seconds {
@@ -157,10 +167,13 @@ fn effects(work: &Work, now: u64) -> Vec<String> {
             None => format!("keeps {name} = {value}"),
         }
     });
-    let actions = work.actions.iter().map(|action| match action {
-        Action::Send { to, text } => format!("sends to {to}: {text}"),
-        Action::Call { operation, input } => format!("calls {operation}: {input}"),
+    let actions = hook_effects.actions.iter().map(|action| match action {
+        ScriptAction::Send { to, text } => format!("sends to {to}: {text}"),
+        ScriptAction::HookCall { operation, input } => format!("calls {operation}: {input}"),
     });
-    let said = work.lines.iter().map(|line| format!("logs: {line}"));
-    kept.chain(actions).chain(said).chain(work.tallies.iter().map(|name| format!("counts {name}"))).collect()
+    let said = hook_effects.log_lines.iter().map(|line| format!("logs: {line}"));
+    kept.chain(actions)
+        .chain(said)
+        .chain(hook_effects.counters.iter().map(|name| format!("counts {name}")))
+        .collect()
 }

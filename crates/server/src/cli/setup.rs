@@ -8,9 +8,9 @@ use std::process::Command;
 use std::time::Instant;
 
 use serde_json::json;
-use stentor_admin::cli::{Failure, Output, Terminal};
+use stentor_admin::cli::{CliError, CliOutput, CliSession};
 use stentor_admin::operations::certificates::{CertificateEntry, Renew, Show};
-use stentor_admin::{Context, ControlErrorKind};
+use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_config::Config;
 use stentor_files::TextReader;
 use toml_edit::{Array, DocumentMut, Item, TomlError, Value};
@@ -18,20 +18,24 @@ use toml_edit::{Array, DocumentMut, Item, TomlError, Value};
 use super::arguments::SetupArguments;
 use super::files::{failure, write};
 use super::{ConfigSource, cluster};
-use crate::limits::{SETUP_PAUSE, SETUP_TIME};
+use crate::limits::{SETUP_POLL_INTERVAL, SETUP_TIMEOUT};
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// The configuration of the package's service.
-const INSTALLED: &str = "/etc/stentor/stentor.toml";
+const INSTALLED_CONFIG: &str = "/etc/stentor/stentor.toml";
 const SECRET: &str = "certificates.secret";
 
-pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(
+    arguments: &SetupArguments,
+    source: &ConfigSource,
+    output: &CliOutput,
+) -> Result<(), CliError> {
     let (path, before, domain) = (source.path()?, source.read()?.config, &arguments.domain);
     let old = File::open(&path)
         .map(TextReader::new)
         .and_then(io::read_to_string)
         .map_err(|error| failure(&path, &error))?;
-    let text = edited(&old, &before, arguments).map_err(refused)?;
+    let text = edit_config(&old, &before, arguments).map_err(to_failure)?;
     let config = Config::parse(&path, &text, &[])?.config;
     if let Some(secret) =
         config.tls.secret_file.as_ref().filter(|it| before.tls.secret_file.is_none() && !it.exists())
@@ -47,20 +51,24 @@ pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Ou
         file.mode() & 0o777,
         (Some(file.uid()), Some(file.gid())),
     )?;
-    if path != Path::new(INSTALLED) || !Path::new("/run/systemd/system").exists() {
+    if path != Path::new(INSTALLED_CONFIG) || !Path::new("/run/systemd/system").exists() {
         let next = "Start the server, or restart it. `stentor certificate list` then shows the order.";
         return output.print(&json!({ "domain": domain }), |_| {
             vec![format!("written: {}", path.display()), next.to_owned()]
         });
     }
     if !Command::new("systemctl").args(["restart", "stentor"]).status()?.success() {
-        return Err(refused(
+        return Err(to_failure(
             "the server does not start; `journalctl -u stentor` says why. Port 80 must be free",
         ));
     }
-    output.progress(&format!("ordering a certificate for {domain}"));
+    output.print_progress(&format!("ordering a certificate for {domain}"));
     let directory = directory_url(&config, arguments);
-    let certificate = wait(&mut Terminal::new(config.control.socket.clone(), *output), domain, directory)?;
+    let certificate = wait_for_certificate(
+        &mut CliSession::new(config.control.socket.clone(), *output),
+        domain,
+        directory,
+    )?;
     output.print(&certificate, |it| {
         vec![
             format!(
@@ -73,12 +81,12 @@ pub(super) fn run(arguments: &SetupArguments, source: &ConfigSource, output: &Ou
     })
 }
 
-fn refused(message: impl Into<String>) -> Failure {
-    Failure::new(ControlErrorKind::Refused, message)
+fn to_failure(message: impl Into<String>) -> CliError {
+    CliError::new(ControlErrorKind::Refused, message)
 }
 
 /// The text of the configuration, with the domain and all that an order needs.
-fn edited(text: &str, config: &Config, arguments: &SetupArguments) -> Result<String, String> {
+fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Result<String, String> {
     let first = config.hosts.first().map_or("", |host| &host.domain);
     if config.cluster.is_some() || first != "localhost" && first != arguments.domain {
         return Err(format!(
@@ -138,7 +146,7 @@ fn replace(
     bytes: &[u8],
     mode: u32,
     (user, group): (Option<u32>, Option<u32>),
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let new = path.with_extension(format!("new-{}", std::process::id()));
     write(&new, 0o600, bytes)?;
     let placed = chown(&new, user, group)
@@ -148,29 +156,33 @@ fn replace(
 }
 
 /// Waits for the end of the order. After an earlier failure, it asks for a new one at once.
-fn wait(terminal: &mut Terminal, domain: &str, directory: &str) -> Result<CertificateEntry, Failure> {
+fn wait_for_certificate(
+    cli_session: &mut CliSession,
+    domain: &str,
+    directory: &str,
+) -> Result<CertificateEntry, CliError> {
     let (show, begun) = (Show { domain: domain.to_owned() }, Instant::now());
-    let failure = |entry: CertificateEntry| {
-        entry.error.filter(|_| entry.next_order > Some(Context::timestamp(Context::now() + 2_000)))
+    let cli_error = |entry: CertificateEntry| {
+        entry.error.filter(|_| entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000)))
     };
-    if failure(terminal.call(&show)?).is_some() {
-        terminal.call(&Renew { domain: domain.to_owned() })?;
+    if cli_error(cli_session.call(&show)?).is_some() {
+        cli_session.call(&Renew { domain: domain.to_owned() })?;
     }
-    while begun.elapsed() < SETUP_TIME {
-        let entry = terminal.call(&show)?;
+    while begun.elapsed() < SETUP_TIMEOUT {
+        let entry = cli_session.call(&show)?;
         if entry.source == "acme" {
             return Ok(entry);
         }
-        if let Some(why) = failure(entry) {
-            return Err(refused(format!(
+        if let Some(why) = cli_error(entry) {
+            return Err(to_failure(format!(
                 "no certificate for {domain}: {why}. This machine must reach {directory}, and that authority must \
                  reach port 80 here by the domain's DNS records. Check both, and try again"
             )));
         }
         #[expect(clippy::disallowed_methods, reason = "a command has no other work")]
-        std::thread::sleep(SETUP_PAUSE);
+        std::thread::sleep(SETUP_POLL_INTERVAL);
     }
-    Err(refused("the order goes on; `stentor certificate list` shows its result"))
+    Err(to_failure("the order goes on; `stentor certificate list` shows its result"))
 }
 
 #[cfg(test)]
@@ -180,12 +192,12 @@ mod tests {
     const PACKAGED: &str = include_str!("../../../../packaging/stentor.toml");
 
     fn parse(text: &str) -> Result<Config, String> {
-        Config::parse(Path::new(INSTALLED), text, &[]).map(|it| it.config).map_err(|it| it.to_string())
+        Config::parse(Path::new(INSTALLED_CONFIG), text, &[]).map(|it| it.config).map_err(|it| it.to_string())
     }
 
     fn set_up(text: &str, domain: &str) -> Result<String, String> {
         let email = Some("admin@example.org".to_owned());
-        edited(
+        edit_config(
             text,
             &parse(text)?,
             &SetupArguments { domain: domain.to_owned(), agree: true, email, directory: None },

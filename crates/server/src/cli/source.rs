@@ -3,35 +3,35 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use stentor_admin::cli::{Failure, FailureKind, Output};
-use stentor_config::{Config, Loaded, MISNAMED_PREFIX};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
+use stentor_config::{Config, LoadedConfig, MISNAMED_PREFIX};
 
 /// The usual places of the configuration, if no other is named.
-const PLACES: [&str; 2] = ["stentor.toml", "/etc/stentor/stentor.toml"];
+const DEFAULT_PATHS: [&str; 2] = ["stentor.toml", "/etc/stentor/stentor.toml"];
 
 /// The file of the configuration, and the environment at the start of the program.
 #[derive(Clone, Debug)]
 pub struct ConfigSource {
-    named: Option<PathBuf>,
+    explicit_path: Option<PathBuf>,
     environment: Vec<(String, String)>,
 }
 
 impl ConfigSource {
     /// Uses the named file, or the first that exists in the usual places.
-    pub fn new(named: Option<PathBuf>) -> Self {
+    pub fn new(explicit_path: Option<PathBuf>) -> Self {
         // Bytes that are not UTF-8 are replaced by a mark. The rule of the setting reports them as a mistake.
         let environment = std::env::vars_os()
             .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
             .filter(|(name, _)| name.starts_with(MISNAMED_PREFIX))
             .collect();
-        Self { named, environment }
+        Self { explicit_path, environment }
     }
 
     /// Reads and checks everything, also the certificates.
     ///
     /// # Errors
     /// There is no file, or its mistakes prevent a start.
-    pub fn load(&self) -> Result<Loaded, Failure> {
+    pub fn load(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::load(&self.path()?, &self.environment, SystemTime::now())?)
     }
 
@@ -39,7 +39,7 @@ impl ConfigSource {
     ///
     /// # Errors
     /// The same.
-    pub(super) fn check(&self) -> Result<Loaded, Failure> {
+    pub(super) fn check(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::check(&self.path()?, &self.environment, SystemTime::now())?)
     }
 
@@ -47,7 +47,7 @@ impl ConfigSource {
     ///
     /// # Errors
     /// There is no file, or it has mistakes.
-    pub fn read(&self) -> Result<Loaded, Failure> {
+    pub fn read(&self) -> Result<LoadedConfig, CliError> {
         Ok(Config::read(&self.path()?, &self.environment)?)
     }
 
@@ -56,12 +56,12 @@ impl ConfigSource {
     ///
     /// # Errors
     /// There is no file.
-    pub(super) fn socket(&self, output: &Output) -> Result<PathBuf, Failure> {
-        let (socket, mistakes) = Config::socket(&self.path()?, &self.environment)?;
-        if mistakes.is_fatal() {
+    pub(super) fn socket(&self, output: &CliOutput) -> Result<PathBuf, CliError> {
+        let (socket, errors) = Config::control_socket_path(&self.path()?, &self.environment)?;
+        if errors.is_fatal() {
             let text =
                 format!("the configuration has mistakes; asking the running server at {}", socket.display());
-            output.warning(&text, Some(&mistakes));
+            output.print_warning(&text, Some(&errors));
         }
         Ok(socket)
     }
@@ -70,13 +70,13 @@ impl ConfigSource {
     ///
     /// # Errors
     /// No file was named, and there is none in the usual places.
-    pub fn path(&self) -> Result<PathBuf, Failure> {
-        let found = || PLACES.iter().map(PathBuf::from).find(|path| path.exists());
-        self.named.clone().or_else(found).ok_or_else(|| {
-            let places = PLACES.join(" and no ");
+    pub fn path(&self) -> Result<PathBuf, CliError> {
+        let found = || DEFAULT_PATHS.iter().map(PathBuf::from).find(|path| path.exists());
+        self.explicit_path.clone().or_else(found).ok_or_else(|| {
+            let places = DEFAULT_PATHS.join(" and no ");
             let message =
                 format!("there is no {places}: write one with `stentor init`, or name one with --config");
-            Failure::of(FailureKind::Configuration, message)
+            CliError::with_kind(CliErrorKind::Configuration, message)
         })
     }
 }

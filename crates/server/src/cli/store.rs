@@ -1,6 +1,6 @@
 //! `stentor store check`, and the way to the store: through the running server, or directly if none runs.
 
-use stentor_admin::cli::{Failure, FailureKind, Output, Terminal};
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
 use stentor_admin::operations::store::Check;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
@@ -9,31 +9,31 @@ use stentor_store::Store;
 use super::{ConfigSource, restore};
 
 /// Who reads the data.
-pub(super) enum Origin {
-    Server(Terminal),
+pub(super) enum StoreAccess {
+    Server(CliSession),
     Store(Box<Config>),
 }
 
 /// Checks the store. Damage is a failure.
-pub(super) fn check(source: &ConfigSource, output: &Output) -> Result<(), Failure> {
+pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let check = Check { files_only: false };
-    let report = match origin(source, output)? {
-        Origin::Server(mut terminal) => terminal.call(&check),
-        Origin::Store(config) => by_store(&config, |store| Ok(check.run_on(store)?)),
+    let report = match store_access(source, output)? {
+        StoreAccess::Server(mut terminal) => terminal.call(&check),
+        StoreAccess::Store(config) => with_store(&config, |store| Ok(check.run_on(store)?)),
     }?;
-    output.print(&report, |report| check.lines(report))?;
+    output.print(&report, |report| check.format_output(report))?;
     let advice = "the store has damage: see \"A damaged disk\" in docs/operate.md";
-    if report.damage.is_empty() { Ok(()) } else { Err(Failure::new(ControlErrorKind::Fault, advice)) }
+    if report.damage.is_empty() { Ok(()) } else { Err(CliError::new(ControlErrorKind::Fault, advice)) }
 }
 
-pub(super) fn origin(source: &ConfigSource, output: &Output) -> Result<Origin, Failure> {
-    let terminal = Terminal::new(source.socket(output)?, *output);
-    match terminal.connect() {
-        Err(failure) if failure.kind == FailureKind::NotRunning => {
+pub(super) fn store_access(source: &ConfigSource, output: &CliOutput) -> Result<StoreAccess, CliError> {
+    let cli_session = CliSession::new(source.socket(output)?, *output);
+    match cli_session.connect() {
+        Err(cli_error) if cli_error.kind == CliErrorKind::NotRunning => {
             let config = source.read()?.config;
-            if has_store(&config) { Ok(Origin::Store(Box::new(config))) } else { Err(failure) }
+            if has_store(&config) { Ok(StoreAccess::Store(Box::new(config))) } else { Err(cli_error) }
         }
-        connected => connected.map(|_| Origin::Server(terminal)),
+        connected => connected.map(|_| StoreAccess::Server(cli_session)),
     }
 }
 
@@ -43,16 +43,16 @@ fn has_store(config: &Config) -> bool {
 }
 
 /// Opens the store for this work.
-pub(super) fn by_store<T>(
+pub(super) fn with_store<T>(
     config: &Config,
-    work: impl FnOnce(&Store) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let store = restore::open_to_read(config)?;
+    work: impl FnOnce(&Store) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let store = restore::open_read_only(config)?;
     let done = work(&store);
     store.close();
     if config.store.embedded().is_some() {
         // If root has opened the store, there may be new files that the server's user cannot open.
-        restore::give_to_owner(&config.store.path, &config.data)?;
+        restore::chown_like(&config.store.path, &config.data)?;
     }
     done
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Command as Clap;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
-use stentor_config::{Config, Severity};
+use stentor_config::{Config, DiagnosticSeverity};
 
 use super::*;
 
@@ -47,13 +47,17 @@ fn help_has_one_vocabulary() {
     let program = program();
     let mut shown: Vec<_> =
         program.get_subcommands().filter(|it| !it.is_hide_set()).map(Clap::get_name).collect();
-    let mut listed: Vec<_> = arguments::PARTS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    let mut listed: Vec<_> =
+        arguments::HELP_SECTIONS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     shown.sort_unstable();
     listed.sort_unstable();
     assert_eq!(shown, listed);
     let help = whole_help();
     let is_old = |word: &&str| ["--host", "he", "his", "him"].contains(&word.to_lowercase().as_str());
-    assert_eq!(help.split(|letter: char| !letter.is_alphabetic() && letter != '-').find(is_old), None);
+    assert_eq!(
+        help.split(|character: char| !character.is_alphabetic() && character != '-').find(is_old),
+        None
+    );
     for example in stentor_admin::cli::EXAMPLES {
         assert!(help.contains(example), "{example}");
         // Every second part is in quotes.
@@ -64,7 +68,7 @@ fn help_has_one_vocabulary() {
         let parsed = program
             .clone()
             .try_get_matches_from(["stentor"].into_iter().chain(words.filter(|it| !it.is_empty())));
-        assert!(Chosen::find(&parsed.expect(example)).is_some(), "{example}");
+        assert!(ParsedCommand::find(&parsed.expect(example)).is_some(), "{example}");
     }
 }
 
@@ -104,7 +108,7 @@ fn the_command_line_is_sound() {
     check("cluster init x --member a.b", Some("a member's name has 1 to 63 lower-case letters"));
     check("cluster certificate authority --authority x", Some("and is not \"authority\""));
     check("init juliet@example.org", Some("a domain contains no @"));
-    let labels = ["a", "ü"].map(|letter| letter.repeat(64) + ".example");
+    let labels = ["a", "ü"].map(|character| character.repeat(64) + ".example");
     labels.iter().for_each(|label| check(&format!("init {label}"), Some("has at most 63 bytes")));
     check(&format!("init {}.example", "a".repeat(63)), None);
     check("init ../../etc", Some("a domain contains no /"));
@@ -120,7 +124,7 @@ fn usage_error_is_reported_like_other_failures() {
     let check = |line: &str, expected: &str| {
         let words = std::iter::once("stentor").chain(line.split_whitespace());
         let failure = usage_failure(&program().try_get_matches_from(words).expect_err("no command"));
-        assert_eq!(failure.kind, FailureKind::Usage);
+        assert_eq!(failure.kind, CliErrorKind::Usage);
         assert_eq!(failure.message, expected, "{line}");
     };
     check("", "no command is named; --help lists them");
@@ -141,19 +145,19 @@ fn initialised(domains: &[&str]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let domains = domains.iter().map(|domain| (*domain).to_owned()).collect();
     let arguments = arguments::InitArguments { domains, folder: Some(folder.path().to_owned()) };
-    init::run(&arguments, None, &Output { is_json: true }).expect("initialised");
+    init::run(&arguments, None, &CliOutput { is_json: true }).expect("initialised");
     folder
 }
 
 fn load(folder: &Path, now: SystemTime) -> Result<Vec<String>, Vec<String>> {
     let file = folder.join("stentor.toml");
     let prefix = format!("{}/", folder.display());
-    let lines = |mistakes: &stentor_config::Mistakes| {
-        mistakes.lines().iter().map(|line| line.replace(&prefix, "")).collect::<Vec<_>>()
+    let lines = |errors: &stentor_config::ConfigDiagnostics| {
+        errors.lines().iter().map(|line| line.replace(&prefix, "")).collect::<Vec<_>>()
     };
     match Config::load(&file, &[], now) {
         Ok(loaded) => Ok(lines(&loaded.warnings)),
-        Err(stentor_config::ConfigError::Mistakes(mistakes)) => Err(lines(&mistakes)),
+        Err(stentor_config::ConfigError::Invalid(errors)) => Err(lines(&errors)),
         Err(error) => panic!("{error}"),
     }
 }
@@ -177,7 +181,7 @@ fn created_configuration_is_valid() {
         domains: vec!["other".to_owned()],
         folder: Some(folder.path().to_owned()),
     };
-    let failure = init::run(&again, None, &Output { is_json: true }).expect_err("nothing is written over");
+    let failure = init::run(&again, None, &CliOutput { is_json: true }).expect_err("nothing is written over");
     assert!(failure.message.contains("stentor.toml"), "{}", failure.message);
 }
 
@@ -290,8 +294,8 @@ fn server_starts_despite_warnings() {
     let folder = initialised(&["example.org"]);
     let later = SystemTime::now() + Duration::from_secs(3_645 * 86_400);
     let loaded = Config::load(&folder.path().join("stentor.toml"), &[], later).expect("it starts");
-    let severities: Vec<_> = loaded.warnings.list().iter().map(|mistake| mistake.severity).collect();
-    assert_eq!(severities, [Severity::Warning]);
+    let severities: Vec<_> = loaded.warnings.list().iter().map(|error| error.severity).collect();
+    assert_eq!(severities, [DiagnosticSeverity::Warning]);
 }
 
 /// RFC 6120 13.7.1.2: a host may also be named as a service (RFC 4985) or as an XMPP address.
@@ -343,7 +347,7 @@ fn cluster_files_are_checked() {
         let text = std::fs::read_to_string(&file).expect("it is there").replace("\n[store]\n", "\n");
         std::fs::write(&file, text + MEMBER).expect("written");
         let members = ["a", "b"].map(str::to_owned).to_vec();
-        cluster::init(&folder.path().join("cluster"), &members, &Output { is_json: true }).expect("made");
+        cluster::init(&folder.path().join("cluster"), &members, &CliOutput { is_json: true }).expect("made");
         private(&folder.path().join("password"), "secret");
         change(&folder.path().join("cluster"));
         let found = load(folder.path(), SystemTime::now());
@@ -371,7 +375,7 @@ fn cluster_files_are_checked() {
     );
     check(
         &|at| {
-            cluster::init(&at.join("x"), &[], &Output { is_json: true }).expect("made");
+            cluster::init(&at.join("x"), &[], &CliOutput { is_json: true }).expect("made");
             rename(&at.join("x/authority.crt"), &at.join("authority.crt"));
         },
         &["cluster.certificate: cluster/a.crt was not issued by the authority in cluster/authority.crt: "],

@@ -1,12 +1,12 @@
 //! `stentor version`
 
 use serde::Serialize;
-use stentor_admin::cli::{Failure, Output};
+use stentor_admin::cli::{CliError, CliOutput};
 use stentor_admin::socket::PROTOCOL_VERSION;
 use stentor_config::{ENGINES, StoreEngine};
 
 #[derive(Serialize)]
-struct Version {
+struct VersionInfo {
     version: &'static str,
     commit: Option<&'static str>,
     engines: Vec<&'static str>,
@@ -18,9 +18,9 @@ struct Version {
     optimised: &'static str,
 }
 
-pub(super) fn run(output: &Output) -> Result<(), Failure> {
+pub(super) fn run(output: &CliOutput) -> Result<(), CliError> {
     let profile = env!("STENTOR_PROFILE");
-    let version = Version {
+    let version = VersionInfo {
         version: env!("CARGO_PKG_VERSION"),
         commit: Some(env!("STENTOR_BUILT_FROM")).filter(|commit| !commit.is_empty()),
         engines: engines(cfg!(feature = "mongodb")),

@@ -3,7 +3,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::memory::memory_bytes;
-use crate::limits::{DESCRIPTORS_KEPT, STREAM_BYTES, STREAMS_MIN};
+use crate::limits::{DESCRIPTORS_RESERVED, STREAM_BYTES, STREAMS_MIN};
 
 /// macOS has no hard limit, but may refuse more than this.
 const OPEN_MAX: u64 = 10_240;
@@ -20,7 +20,7 @@ pub(crate) fn prepare_descriptors(streams_max: u64) {
         }
     }
     let descriptors = getrlimit(Resource::Nofile).current;
-    let room = room(descriptors);
+    let room = available_for_streams(descriptors);
     if room < streams_max {
         tracing::warn!(
             streams_max,
@@ -39,12 +39,12 @@ pub(crate) fn streams_allowed(streams_max: u64) -> u64 {
 
 fn streams(streams_max: u64, memory_bytes: Option<u64>, descriptors: Option<u64>) -> u64 {
     let by_memory = (memory_bytes.unwrap_or(0) / STREAM_BYTES).max(STREAMS_MIN);
-    room(descriptors).min(if streams_max == 0 { by_memory } else { streams_max })
+    available_for_streams(descriptors).min(if streams_max == 0 { by_memory } else { streams_max })
 }
 
 /// The descriptors for streams. If there are very few, half of them are reserved.
-fn room(descriptors: Option<u64>) -> u64 {
-    descriptors.map_or(u64::MAX, |all| all - DESCRIPTORS_KEPT.min(all / 2))
+fn available_for_streams(descriptors: Option<u64>) -> u64 {
+    descriptors.map_or(u64::MAX, |all| all - DESCRIPTORS_RESERVED.min(all / 2))
 }
 
 #[cfg(test)]
@@ -62,16 +62,18 @@ mod tests {
         };
         check(0, 1, 1 << 20, 100_000);
         check(0, 16, 1 << 20, 524_288);
-        check(0, 256, 1 << 20, (1 << 20) - DESCRIPTORS_KEPT);
+        check(0, 256, 1 << 20, (1 << 20) - DESCRIPTORS_RESERVED);
         check(5_000, 256, 1 << 20, 5_000);
         check(900_000, 1, 1 << 20, 900_000);
     }
 
     #[test]
     fn some_descriptors_are_reserved() {
-        let check = |descriptors, expected| assert_eq!(room(descriptors), expected, "{descriptors:?}");
+        let check = |descriptors, expected| {
+            assert_eq!(available_for_streams(descriptors), expected, "{descriptors:?}")
+        };
         check(None, u64::MAX);
-        check(Some(20_000), 20_000 - DESCRIPTORS_KEPT);
+        check(Some(20_000), 20_000 - DESCRIPTORS_RESERVED);
         check(Some(100), 50);
         check(Some(1), 1);
         check(Some(0), 0);

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal};
 
-use stentor_admin::cli::{Escaping, escaped};
+use stentor_admin::cli::{ControlCharEscaper, escaped};
 use stentor_config::{LogConfig, LogFormat};
 use tracing::Subscriber;
 use tracing_subscriber::fmt::MakeWriter;
@@ -17,13 +17,13 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
-use super::warnings::Recent;
+use super::warnings::RecentWarnings;
 
 /// Changes the log of a running server.
 #[derive(Clone, Debug)]
 pub(crate) struct LogControl {
     filter: reload::Handle<EnvFilter, Registry>,
-    pub(crate) recent: Recent,
+    pub(crate) recent_warnings: RecentWarnings,
 }
 
 /// Why the log could not be started or changed.
@@ -34,10 +34,10 @@ pub(crate) enum LogError {
     Filter(#[from] tracing_subscriber::filter::ParseError),
     /// The process has a log already.
     #[error("log: {0}")]
-    Taken(#[from] tracing_subscriber::util::TryInitError),
+    AlreadyStarted(#[from] tracing_subscriber::util::TryInitError),
     /// The log does not exist any more.
     #[error("log: {0}")]
-    Gone(#[from] reload::Error),
+    Closed(#[from] reload::Error),
 }
 
 impl LogControl {
@@ -64,9 +64,9 @@ pub(crate) fn start_logging(config: &LogConfig) -> Result<LogControl, LogError> 
         LogFormat::Json => false,
     };
     let lines = if is_pretty { pretty(is_terminal, io::stderr) } else { json(io::stderr) };
-    let recent = Recent::default();
-    Registry::default().with(filter).with(lines).with(recent.clone()).try_init()?;
-    Ok(LogControl { filter: handle, recent })
+    let recent_warnings = RecentWarnings::default();
+    Registry::default().with(filter).with(lines).with(recent_warnings.clone()).try_init()?;
+    Ok(LogControl { filter: handle, recent_warnings })
 }
 
 fn pretty<S, W>(has_colours: bool, writer: W) -> Box<dyn Layer<S> + Send + Sync>
@@ -75,8 +75,8 @@ where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let fields = debug_fn(|writer, field, value| match field.name() {
-        "message" => write!(Escaping(writer), "{value:?}"),
-        name => write!(Escaping(writer), "{name}={value:?}"),
+        "message" => write!(ControlCharEscaper(writer), "{value:?}"),
+        name => write!(ControlCharEscaper(writer), "{name}={value:?}"),
     });
     let layer = tracing_subscriber::fmt::layer().with_ansi(has_colours).fmt_fields(fields.delimited(" "));
     Box::new(layer.with_writer(writer))
@@ -88,23 +88,23 @@ where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let layer = tracing_subscriber::fmt::layer().json().flatten_event(true);
-    Box::new(layer.with_writer(EscapingLines(writer)))
+    Box::new(layer.with_writer(EscapingMakeWriter(writer)))
 }
 
 /// Escapes the hidden characters that JSON allows in its strings. They do not occur anywhere else in it.
-struct EscapingLines<W>(W);
+struct EscapingMakeWriter<W>(W);
 
-impl<'a, W: MakeWriter<'a>> MakeWriter<'a> for EscapingLines<W> {
-    type Writer = EscapingLine<W::Writer>;
+impl<'a, W: MakeWriter<'a>> MakeWriter<'a> for EscapingMakeWriter<W> {
+    type Writer = EscapingWriter<W::Writer>;
 
     fn make_writer(&'a self) -> Self::Writer {
-        EscapingLine(self.0.make_writer())
+        EscapingWriter(self.0.make_writer())
     }
 }
 
-struct EscapingLine<W>(W);
+struct EscapingWriter<W>(W);
 
-impl<W: io::Write> io::Write for EscapingLine<W> {
+impl<W: io::Write> io::Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // The layer writes one complete line at once. Its end is the only valid control character in it.
         let text = String::from_utf8_lossy(bytes);
@@ -127,9 +127,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Sink(Arc<Mutex<Vec<u8>>>);
+    struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-    impl io::Write for Sink {
+    impl io::Write for LogBuffer {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0.lock().expect("no panic holds it").write(bytes)
         }
@@ -142,10 +142,10 @@ mod tests {
     const HOSTILE: &str = "a@b/\u{1b}[2J\n\u{9b}31m\u{202e}x\t\u{7f}é";
 
     fn logged(is_pretty: bool) -> String {
-        let sink = Sink::default();
+        let log_buffer = LogBuffer::default();
         let writer = {
-            let sink = sink.clone();
-            move || sink.clone()
+            let log_buffer = log_buffer.clone();
+            move || log_buffer.clone()
         };
         let lines = if is_pretty { pretty(false, writer) } else { json(writer) };
         tracing::subscriber::with_default(Registry::default().with(lines), || {
@@ -153,7 +153,7 @@ mod tests {
             let _entered = span.enter();
             tracing::info!(display = %HOSTILE, text = HOSTILE, debug = ?HOSTILE, "{HOSTILE}");
         });
-        let bytes = sink.0.lock().expect("no panic holds it").clone();
+        let bytes = log_buffer.0.lock().expect("no panic holds it").clone();
         String::from_utf8(bytes).expect("UTF-8")
     }
 

@@ -6,10 +6,10 @@ use std::path::Path;
 /// The bytes of the machine's memory, or the lower limit of a container or service (cgroups of version 2). `None` if
 /// the system does not tell.
 pub(super) fn memory_bytes() -> Option<u64> {
-    memory_by(|path| read_to_string(path).ok())
+    memory_limit_from(|path| read_to_string(path).ok())
 }
 
-fn memory_by(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+fn memory_limit_from(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let machine = read(Path::new("/proc/meminfo"))?;
     let total = machine.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
     let total = total.trim().parse::<u64>().ok()?.saturating_mul(1_024);
@@ -30,7 +30,7 @@ mod tests {
             let all = [files, &[("/proc/meminfo", "MemTotal:   8 kB\nMemFree: 1 kB\n")]].concat();
             let read =
                 |path: &Path| all.iter().find(|(name, _)| Path::new(name) == path).map(|it| it.1.to_owned());
-            assert_eq!(memory_by(read), Some(expected), "{files:?}");
+            assert_eq!(memory_limit_from(read), Some(expected), "{files:?}");
         };
         check(&[], 8_192);
         check(&[("/proc/self/cgroup", "0::/\n"), ("/sys/fs/cgroup/memory.max", "4000\n")], 4_000);

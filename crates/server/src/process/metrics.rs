@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
-use stentor_http::{Kind, Metric};
+use stentor_http::{Metric, MetricKind};
 
 const DESCRIPTORS: &str = "/proc/self/fd";
 
@@ -33,7 +33,7 @@ pub(crate) fn metrics(started: Instant) -> Vec<Metric> {
     let cpu =
         Metric::gauge("process_cpu_seconds_total", "CPU time", cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
     let start = Metric::gauge("process_start_time_seconds", "The start, since 1970 UTC", start);
-    gauges.chain([Metric { kind: Kind::Counter, ..cpu }, start]).collect()
+    gauges.chain([Metric { kind: MetricKind::Counter, ..cpu }, start]).collect()
 }
 
 /// Newer kernels give the number as the folder's size, which saves reading a million entries.

@@ -12,5 +12,5 @@ mod warnings;
 pub(crate) use descriptors::{prepare_descriptors, streams_allowed};
 pub(crate) use logging::{LogControl, start_logging};
 pub(crate) use metrics::metrics;
-pub(crate) use shutdown::{Parts, shut_down};
-pub(crate) use systemd::{State, notify};
+pub(crate) use shutdown::{ShutdownHandles, shut_down};
+pub(crate) use systemd::{SystemdState, notify};

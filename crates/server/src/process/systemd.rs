@@ -16,12 +16,12 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 
 /// A state that is reported to the manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State<'a> {
+pub(crate) enum SystemdState<'a> {
     /// The server starts. The text says what it does or waits for.
     Starting(&'a str),
     /// Clients are served.
     Ready(&'a str),
-    /// The configuration is read again. [`State::Reloaded`] follows, even if it was refused.
+    /// The configuration is read again. [`SystemdState::Reloaded`] follows, even if it was refused.
     Reloading,
     /// The reload is over, and the current configuration stays.
     Reloaded,
@@ -29,7 +29,7 @@ pub(crate) enum State<'a> {
     Stopping,
 }
 
-impl State<'_> {
+impl SystemdState<'_> {
     fn lines(self) -> String {
         match self {
             Self::Starting(what) => format!("STATUS={what}"),
@@ -43,7 +43,7 @@ impl State<'_> {
 }
 
 /// Reports a state to the service manager, if there is one. Errors are ignored, since the server works without it.
-pub(crate) fn notify(state: State<'_>) {
+pub(crate) fn notify(state: SystemdState<'_>) {
     let Some(socket) = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, &state.lines()) {
         tracing::warn!(%error, ?socket, "could not notify the service manager");
@@ -84,13 +84,13 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("notify");
         let manager = UnixDatagram::bind(&file).expect("bound");
-        send(file.as_os_str(), &State::Ready("serves example.org").lines()).expect("sent");
+        send(file.as_os_str(), &SystemdState::Ready("serves example.org").lines()).expect("sent");
         assert_eq!(received(&manager), "READY=1\nSTATUS=serves example.org");
 
         let name = format!("stentor-{}", file.display());
         let address = SocketAddr::from_abstract_name(&name).expect("short enough");
         let manager = UnixDatagram::bind_addr(&address).expect("bound");
-        send(OsStr::new(&format!("@{name}")), &State::Reloading.lines()).expect("sent");
+        send(OsStr::new(&format!("@{name}")), &SystemdState::Reloading.lines()).expect("sent");
         let told = received(&manager);
         let time = told.strip_prefix("RELOADING=1\nMONOTONIC_USEC=").expect("a reload with its time");
         assert!(time.parse::<u64>().expect("a number") > 0);

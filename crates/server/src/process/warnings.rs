@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use stentor_admin::operations::process::Warning;
+use stentor_admin::operations::process::LogWarning;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
@@ -15,15 +15,15 @@ use crate::limits::{WARNING_CHARS_MAX, WARNINGS_MAX};
 
 /// A layer of the log. Its clones share the lines.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Recent(Arc<Mutex<VecDeque<Warning>>>);
+pub(crate) struct RecentWarnings(Arc<Mutex<VecDeque<LogWarning>>>);
 
-impl Recent {
-    pub(crate) fn newest_first(&self) -> Vec<Warning> {
+impl RecentWarnings {
+    pub(crate) fn newest_first(&self) -> Vec<LogWarning> {
         self.0.lock().iter().cloned().collect()
     }
 }
 
-impl<S: Subscriber> Layer<S> for Recent {
+impl<S: Subscriber> Layer<S> for RecentWarnings {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let level = *event.metadata().level();
         if level > Level::WARN {
@@ -36,10 +36,10 @@ impl<S: Subscriber> Layer<S> for Recent {
         });
         let [message, details] =
             [message, details.join(" ")].map(|text| text.chars().take(WARNING_CHARS_MAX).collect());
-        let time = stentor_admin::Context::timestamp(stentor_admin::Context::now());
+        let time = stentor_admin::AdminContext::timestamp(stentor_admin::AdminContext::now());
         let mut lines = self.0.lock();
         lines.truncate(WARNINGS_MAX - 1);
-        lines.push_front(Warning { time, is_error: level == Level::ERROR, message, details });
+        lines.push_front(LogWarning { time, is_error: level == Level::ERROR, message, details });
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn only_the_last_warnings_are_kept() {
-        let recent = Recent::default();
+        let recent = RecentWarnings::default();
         tracing::subscriber::with_default(tracing_subscriber::registry().with(recent.clone()), || {
             (0..=WARNINGS_MAX).for_each(|number| tracing::warn!(number, "a warning"));
             tracing::error!(long = "x".repeat(2 * WARNING_CHARS_MAX), "an error");

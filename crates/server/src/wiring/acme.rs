@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stentor_config::Config;
 use stentor_http::limits::BACKLOG;
-use stentor_http::{Challenges, HttpServer, Told};
+use stentor_http::{AcmeChallengeSource, LocalFuture, PlainHttpServer};
 use stentor_jobs::certificates::Keystore;
 
 use super::error::ServeError;
@@ -27,24 +27,24 @@ pub(crate) fn bind_challenge_ports(config: &Config) -> Result<Vec<TcpListener>, 
 }
 
 /// Answers challenges until the result is dropped.
-pub(crate) fn answer_challenges(
+pub(crate) fn serve_challenges(
     listeners: Vec<TcpListener>,
     keystore: &Arc<Keystore>,
-) -> Result<Option<HttpServer>, ServeError> {
+) -> Result<Option<PlainHttpServer>, ServeError> {
     if listeners.is_empty() {
         return Ok(None);
     }
     log_listening(SETTING, &listeners);
-    HttpServer::for_challenges(listeners, Arc::new(Open(Arc::clone(keystore))))
+    PlainHttpServer::for_challenges(listeners, Arc::new(KeystoreChallenges(Arc::clone(keystore))))
         .map(Some)
         .map_err(ServeError::Http)
 }
 
 /// The challenges of the keystore's orders.
-struct Open(Arc<Keystore>);
+struct KeystoreChallenges(Arc<Keystore>);
 
-impl Challenges for Open {
-    fn answer<'a>(&'a self, token: &'a str) -> Told<'a, Option<String>> {
-        Box::pin(self.0.authorization(token))
+impl AcmeChallengeSource for KeystoreChallenges {
+    fn key_authorization<'a>(&'a self, token: &'a str) -> LocalFuture<'a, Option<String>> {
+        Box::pin(self.0.key_authorization(token))
     }
 }

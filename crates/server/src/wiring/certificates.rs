@@ -6,14 +6,14 @@ use std::time::SystemTime;
 use stentor_config::{Config, expiry};
 use stentor_http::Metric;
 use stentor_jobs::certificates::Keystore;
-use stentor_net::Certificates;
+use stentor_net::TlsCertificates;
 
 use super::error::ServeError;
-use super::{Table, federation, load_certificates, settings};
-use crate::running::Connections;
+use super::{LiveDomainTable, federation, load_certificates, settings};
+use crate::running::ConnectionServices;
 
 /// Loads renewed certificates, and warns of others.
-pub(crate) fn check_certificates(config: &Config, connections: &Connections) {
+pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServices) {
     match load(config, connections) {
         Ok(true) => tracing::info!("loaded renewed certificates"),
         Ok(false) => {}
@@ -37,12 +37,13 @@ pub(crate) fn warn_of_certificates(config: &Config, keystore: &Keystore) {
     }
 }
 
-fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> {
-    let Connections { services, federation, jobs, .. } = connections;
+fn load(config: &Config, connections: &ConnectionServices) -> Result<bool, ServeError> {
+    let ConnectionServices { services, federation, jobs, .. } = connections;
     if !is_renewed(config, &services.certificates)? {
         return Ok(false);
     }
-    let renewed = load_certificates(config, &Table(services.administration.clone()), &jobs.keystore)?;
+    let renewed =
+        load_certificates(config, &LiveDomainTable(services.administration.clone()), &jobs.keystore)?;
     let peers = federation.as_ref().map(|_| federation::peer_tls(config, &renewed)).transpose()?;
     services.certificates.replace(renewed);
     if let Some((federation, tls)) = federation.as_ref().zip(peers) {
@@ -52,8 +53,8 @@ fn load(config: &Config, connections: &Connections) -> Result<bool, ServeError> 
 }
 
 /// True if a certificate in the files differs from that in use.
-fn is_renewed(config: &Config, used: &Certificates) -> Result<bool, ServeError> {
-    let used = used.given();
+fn is_renewed(config: &Config, used: &TlsCertificates) -> Result<bool, ServeError> {
+    let used = used.configured();
     let found = settings::certificates(config)?;
     let is_used =
         |domain: &str, leaf: Option<&_>| used.iter().any(|(of, it)| of == domain && Some(it) == leaf);
@@ -63,28 +64,28 @@ fn is_renewed(config: &Config, used: &Certificates) -> Result<bool, ServeError> 
 }
 
 /// Warnings of the files of hosts. Those of a host with a stored certificate are not in use.
-fn warnings(config: &Config, used: &Certificates, is_stored: impl Fn(&str) -> bool) -> Vec<String> {
+fn warnings(config: &Config, used: &TlsCertificates, is_stored: impl Fn(&str) -> bool) -> Vec<String> {
     let now = SystemTime::now();
     let warning = |(domain, leaf)| {
         let host = config.hosts.iter().find(|host| host.domain == domain)?;
         expiry(&host.certificate, &leaf, now)?.1
     };
-    used.given().into_iter().filter(|(domain, _)| !is_stored(domain)).filter_map(warning).collect()
+    used.configured().into_iter().filter(|(domain, _)| !is_stored(domain)).filter_map(warning).collect()
 }
 
 /// The time until the first of these certificates expires, among those that no stored one replaces.
-fn seconds_left(used: &Certificates, is_stored: impl Fn(&str) -> bool) -> Option<i64> {
+fn seconds_left(used: &TlsCertificates, is_stored: impl Fn(&str) -> bool) -> Option<i64> {
     let now = SystemTime::now();
-    let shown = used.given().into_iter().filter(|(domain, _)| !is_stored(domain));
+    let shown = used.configured().into_iter().filter(|(domain, _)| !is_stored(domain));
     shown.filter_map(|(_, leaf)| expiry("".as_ref(), &leaf, now)).map(|(seconds, _)| seconds).min()
 }
 
-pub(crate) fn metrics(used: &Certificates, keystore: &Keystore) -> [Metric; 5] {
+pub(crate) fn metrics(used: &TlsCertificates, keystore: &Keystore) -> [Metric; 5] {
     let stored = keystore.expiring(1).into_iter().map(|(_, seconds)| seconds);
     let first =
         stored.chain(seconds_left(used, |host| keystore.has_certificate(host))).min().unwrap_or_default();
-    let counts = keystore.counts();
-    let files = used.given().into_iter().filter(|(domain, _)| !keystore.has_certificate(domain));
+    let counts = keystore.stats();
+    let files = used.configured().into_iter().filter(|(domain, _)| !keystore.has_certificate(domain));
     let files = files.filter(|(_, leaf)| stentor_config::is_expiring(leaf, SystemTime::now()));
     let expiring = files.count() + keystore.warnings().len();
     [
@@ -112,11 +113,11 @@ mod tests {
     struct NoServices;
 
     impl stentor_net::CertificateSource for NoServices {
-        fn host_of(&self, _: &str) -> Option<Box<str>> {
+        fn host_for_domain(&self, _: &str) -> Option<Box<str>> {
             None
         }
 
-        fn certificate_of(&self, _: &str) -> Option<std::sync::Arc<rustls::sign::CertifiedKey>> {
+        fn certificate_for_host(&self, _: &str) -> Option<std::sync::Arc<rustls::sign::CertifiedKey>> {
             None
         }
     }
@@ -140,11 +141,12 @@ mod tests {
         write(2001);
         let load = || {
             let found = settings::certificates(&config).expect("readable");
-            Certificates::new(found, Box::new(NoServices), settings::oldest_tls(&config)).expect("usable")
+            TlsCertificates::new(found, Box::new(NoServices), settings::oldest_tls(&config)).expect("usable")
         };
         let used = load();
         assert!(!is_renewed(&config, &used).expect("readable"));
-        let is_over = |used: &Certificates| seconds_left(used, |_| false).is_some_and(|seconds| seconds < 0);
+        let is_over =
+            |used: &TlsCertificates| seconds_left(used, |_| false).is_some_and(|seconds| seconds < 0);
         assert!(is_over(&used) && warnings(&config, &used, |_| false).concat().contains("a.crt expired on"));
         assert!(warnings(&config, &used, |_| true).is_empty() && seconds_left(&used, |_| true).is_none());
         write(4_000);

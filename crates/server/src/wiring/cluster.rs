@@ -7,35 +7,36 @@ use std::thread;
 use std::time::Duration;
 
 use stentor_auth::ServerSecret;
-use stentor_cluster::{Ending, GossipKeys};
-use stentor_config::{Config, difference, read_gossip_keys, settings_digest};
-use stentor_runtime::Membership;
+use stentor_cluster::{GossipKeys, MembershipEnd};
+use stentor_config::{Config, describe_difference, read_gossip_keys, settings_digest};
+use stentor_runtime::ClusterMembership;
 use stentor_runtime::cluster::{
-    Cluster, ClusterConfig, ClusterHandle, EndingError, Endpoint, JoinError, Joined, TlsMaterial,
+    ClusterCertificates, ClusterConfig, ClusterEndpoint, ClusterHandle, ClusterJoinError, ClusterJoiner,
+    JoinedMember, MembershipEndedError,
 };
-use stentor_store::{LaneId, Secret, Store};
+use stentor_store::{LaneId, Store, StoreSecret};
 use tokio::sync::oneshot;
 
-use super::database::{DatabaseSettings, database_settings};
-use super::error::{ServeError, Unusable, unusable};
+use super::database::{DatabaseConnector, database_settings};
+use super::error::{ServeError, UnusableFileError, unusable_file};
 use super::ports::listen_hint;
-use super::secret::{offered_secret, secret};
+use super::secret::{proposed_secret, secret};
 use super::settings::{self, identity};
-use crate::limits::{LEASE_CHECK, LEAVE_TIME};
+use crate::limits::{LEASE_CHECK_INTERVAL, LEAVE_TIMEOUT};
 
 /// The base on which the runtime starts.
-pub(crate) struct Ground {
+pub(crate) struct StartupState {
     pub(crate) store: Store,
-    pub(crate) membership: Membership,
+    pub(crate) membership: ClusterMembership,
     /// For a member: the joined cluster, which still needs the runtime.
-    pub(crate) joined: Option<Joined>,
+    pub(crate) joined: Option<JoinedMember>,
     /// The secret that all servers of this store share.
     pub(crate) secret: ServerSecret,
 }
 
-impl Ground {
-    fn new(store: Store, secret: Secret, joined: Option<Joined>) -> Self {
-        let membership = joined.as_ref().map_or_else(Membership::alone, Joined::membership);
+impl StartupState {
+    fn new(store: Store, secret: StoreSecret, joined: Option<JoinedMember>) -> Self {
+        let membership = joined.as_ref().map_or_else(ClusterMembership::standalone, JoinedMember::membership);
         Self {
             store: store.with_secret(Some(secret)),
             membership,
@@ -47,17 +48,17 @@ impl Ground {
 
 /// Opens the store. A member of a cluster joins first. This waits as long as the database does not answer, or a dead
 /// member with this name has a lease.
-pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
+pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, ServeError> {
     if let Some(embedded) = config.store.embedded() {
-        let store = blocking(move || Store::open(&embedded)).await??;
-        return Ok(Ground::new(store, secret(&config.data)?, None));
+        let store = run_blocking(move || Store::open(&embedded)).await??;
+        return Ok(StartupState::new(store, secret(&config.data)?, None));
     }
     let settings = database_settings(config)?;
-    let offered = offered_secret(&config.data)?;
+    let offered = proposed_secret(&config.data)?;
     tracing::info!(url = config.store.url, "opening the store");
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
     let name = config.cluster.as_ref().map(|member| member.name.clone());
-    let opened = blocking(move || {
+    let opened = run_blocking(move || {
         let database = settings.open()?;
         claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
         let secret = database.secret(offered)?;
@@ -67,28 +68,30 @@ pub(crate) async fn ground(config: &Config) -> Result<Ground, ServeError> {
     });
     let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
-        let store = blocking(move || Ok::<_, ServeError>(Store::over(database.alone()?)?)).await??;
-        return Ok(Ground::new(store, secret, None));
+        let store =
+            run_blocking(move || Ok::<_, ServeError>(Store::from_backend(database.standalone_backend()?)?))
+                .await??;
+        return Ok(StartupState::new(store, secret, None));
     };
     let (database, salt) =
-        blocking(move || stentor_jobs::domains::salt(&*database).map(|salt| (database, salt)))
+        run_blocking(move || stentor_jobs::domains::salt(&*database).map(|salt| (database, salt)))
             .await?
             .map_err(ServeError::Lane)?;
     let mut joining = cluster(config, member)?;
     joining.settings ^= salt;
     tracing::info!(name = member.name, cluster = member.id, "joining");
-    let joined = Cluster::join(joining, database.register()).await;
-    let joined = joined.map_err(|error| refused(error, config, salt))?;
+    let joined = ClusterJoiner::join(joining, database.register()).await;
+    let joined = joined.map_err(|error| join_error(error, config, salt))?;
     tracing::info!(member = joined.member().0, "joined");
     let lane = LaneId { member: joined.member(), lane: 0 };
-    let store = blocking(move || {
-        Store::over(database.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
+    let store = run_blocking(move || {
+        Store::from_backend(database.backend(lane).map_err(ServeError::Lane)?).map_err(ServeError::from)
     });
-    Ok(Ground::new(store.await??, secret, Some(joined)))
+    Ok(StartupState::new(store.await??, secret, Some(joined)))
 }
 
 /// Warns if the database could lose acknowledged writes. The server starts nevertheless: the operator may want that.
-fn warn_of_risks(settings: &dyn DatabaseSettings) {
+fn warn_of_risks(settings: &dyn DatabaseConnector) {
     match settings.risks() {
         Ok(risks) => {
             for reason in risks {
@@ -101,18 +104,21 @@ fn warn_of_risks(settings: &dyn DatabaseSettings) {
 
 /// Runs work that waits for the store on a thread of its own, so that signals are still handled. If a signal ends the
 /// start, nobody waits for the thread.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ServeError> {
     let (done, result) = oneshot::channel();
     let thread = thread::Builder::new().name("stentor-start".to_owned());
     let run = move || drop(done.send(work()));
-    thread.spawn(run).map_err(|error| ServeError::Broken(error.to_string()))?;
-    result.await.map_err(|_| ServeError::Broken("its thread panicked".to_owned()))
+    thread.spawn(run).map_err(|error| ServeError::TaskFailed(error.to_string()))?;
+    result.await.map_err(|_| ServeError::TaskFailed("its thread panicked".to_owned()))
 }
 
-fn cluster(config: &Config, member: &stentor_config::ClusterConfig) -> Result<ClusterConfig, Unusable> {
-    let endpoint = |bind: SocketAddr, advertised: Option<SocketAddr>| Endpoint {
+fn cluster(
+    config: &Config,
+    member: &stentor_config::ClusterConfig,
+) -> Result<ClusterConfig, UnusableFileError> {
+    let endpoint = |bind: SocketAddr, advertised: Option<SocketAddr>| ClusterEndpoint {
         bind,
         advertised: advertised.unwrap_or(bind),
     };
@@ -129,24 +135,24 @@ fn cluster(config: &Config, member: &stentor_config::ClusterConfig) -> Result<Cl
     })
 }
 
-pub(crate) fn tls(member: &stentor_config::ClusterConfig) -> Result<TlsMaterial, Unusable> {
+pub(crate) fn tls(member: &stentor_config::ClusterConfig) -> Result<ClusterCertificates, UnusableFileError> {
     let (chain, key) = identity(&member.certificate, &member.key)?;
-    Ok(TlsMaterial { authority: settings::chain(&member.authority)?, chain, key })
+    Ok(ClusterCertificates { ca: settings::chain(&member.authority)?, chain, key })
 }
 
-fn keys(member: &stentor_config::ClusterConfig) -> Result<GossipKeys, Unusable> {
+fn keys(member: &stentor_config::ClusterConfig) -> Result<GossipKeys, UnusableFileError> {
     let path = &member.gossip_keys;
-    let keys = read_gossip_keys(path).map_err(|error| unusable(path, error))?;
-    GossipKeys::new(&keys).ok_or_else(|| unusable(path, "it has no keys, or too many"))
+    let keys = read_gossip_keys(path).map_err(|error| unusable_file(path, error))?;
+    GossipKeys::new(&keys).ok_or_else(|| unusable_file(path, "it has no keys, or too many"))
 }
 
 /// Applies the current certificates and gossip keys from the files of the configuration.
-pub(crate) fn renew_member(
+pub(crate) fn reload_member_keys(
     handle: &ClusterHandle,
     member: &stentor_config::ClusterConfig,
-) -> Result<(), Unusable> {
+) -> Result<(), UnusableFileError> {
     let keys = keys(member)?;
-    handle.set_tls(tls(member)?).map_err(|error| unusable(&member.certificate, error))?;
+    handle.set_tls(tls(member)?).map_err(|error| unusable_file(&member.certificate, error))?;
     handle.set_gossip_keys(keys);
     Ok(())
 }
@@ -157,7 +163,7 @@ pub(crate) async fn drain_member(handle: &ClusterHandle, time: Duration) {
     tokio::select! {
         () = handle.drained() => {}
         _ = handle.ended() => {}
-        () = lease_out(handle) => {
+        () = wait_for_lease_expiry(handle) => {
             tracing::warn!("this member's lease has expired, so it cannot hand over accounts; other members take them over once it has stopped");
         }
         () = tokio::time::sleep(time) => tracing::warn!("could not hand over all accounts in time; other members take over the rest once this one has stopped"),
@@ -165,16 +171,16 @@ pub(crate) async fn drain_member(handle: &ClusterHandle, time: Duration) {
 }
 
 /// Resolves when this member's lease has expired, because the store does not answer. Then no slot can be moved.
-async fn lease_out(handle: &ClusterHandle) {
+async fn wait_for_lease_expiry(handle: &ClusterHandle) {
     while handle.status().await.is_some_and(|status| status.lease_ms > 0) {
-        tokio::time::sleep(LEASE_CHECK).await;
+        tokio::time::sleep(LEASE_CHECK_INTERVAL).await;
     }
 }
 
 /// Removes the member from the cluster, so that nobody has to wait for the end of its lease.
 pub(crate) async fn leave_cluster(handle: &ClusterHandle) {
     handle.leave();
-    if tokio::time::timeout(LEAVE_TIME, handle.ended()).await.is_err() {
+    if tokio::time::timeout(LEAVE_TIMEOUT, handle.ended()).await.is_err() {
         handle.abandon();
         tracing::warn!(
             "the store did not answer; the other members remove this one once its lease has expired"
@@ -183,24 +189,25 @@ pub(crate) async fn leave_cluster(handle: &ClusterHandle) {
 }
 
 /// Advice for a member that could not join.
-pub(crate) fn join_hint(error: &JoinError) -> String {
+pub(crate) fn join_hint(error: &ClusterJoinError) -> String {
     match error {
-        JoinError::Bind(address, why) => listen_hint(*address, why, "cluster.link or cluster.gossip"),
+        ClusterJoinError::Bind(address, why) => listen_hint(*address, why, "cluster.link or cluster.gossip"),
         _ => String::new(),
     }
 }
 
 /// The error of a member that could not join. If a setting differs, it names the setting.
-fn refused(error: JoinError, config: &Config, salt: u64) -> ServeError {
-    let JoinError::Ended(EndingError(Ending::SettingsDiffer { theirs, .. })) = error else {
+fn join_error(error: ClusterJoinError, config: &Config, salt: u64) -> ServeError {
+    let ClusterJoinError::Ended(MembershipEndedError(MembershipEnd::SettingsDiffer { theirs, .. })) = error
+    else {
         return error.into();
     };
-    ServeError::Differs(error, difference(config, theirs ^ salt))
+    ServeError::SettingMismatch(error, describe_difference(config, theirs ^ salt))
 }
 
 /// Replaces this process by one with the same program, arguments and environment. It joins as another incarnation, so
 /// nothing from the old process can leave any more. Returns only if the system refuses.
-pub(crate) fn begin_anew() -> std::io::Error {
+pub(crate) fn reexec() -> std::io::Error {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_else(|| "stentor".into());
     // The program's file may have been replaced or removed since.
@@ -217,7 +224,8 @@ mod tests {
 
     #[test]
     fn taken_cluster_port_is_reported_with_advice() {
-        let error = JoinError::Bind(([10, 0, 0, 1], 5280).into(), std::io::ErrorKind::AddrInUse.into());
+        let error =
+            ClusterJoinError::Bind(([10, 0, 0, 1], 5280).into(), std::io::ErrorKind::AddrInUse.into());
         let told = ServeError::from(error).to_string();
         let expected = "cluster: the cluster's address 10.0.0.1:5280 cannot be bound: address in use. \
                         To find the process that uses the port, run `ss -tulnp 'sport = :5280'` as root. Stop that \
@@ -234,8 +242,10 @@ mod tests {
             Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistakes").config
         };
         let theirs = settings_digest(&config("true"));
-        let ending = Ending::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
-        let told = refused(JoinError::Ended(EndingError(ending)), &config("false"), 0).to_string();
+        let membership_end = MembershipEnd::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
+        let told =
+            join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
+                .to_string();
         let expected = "cluster: the settings that all members must share differ between \"b\" and the member \"a\": \
                         `keep` of the host a.example is false on this member, and true on the others. All members \
                         need the same hosts and `keep`; to compare members, run `stentor check` on each";

@@ -5,28 +5,28 @@ use std::sync::Arc;
 
 use stentor_auth::ComponentSecret;
 use stentor_config::Config;
-use stentor_entities::{Component, Delegation, Delegations, Rights};
-use stentor_net::federation::Components;
-use stentor_net::{AddressLimits, Addresses, Services};
+use stentor_entities::{ComponentConfig, ComponentPrivileges, DelegationTable, NamespaceDelegation};
+use stentor_net::federation::ComponentAcceptor;
+use stentor_net::{AddressLimiter, AddressLimits, SessionServices};
 use stentor_runtime::Runtime;
-use stentor_stream::server::KnownComponent;
+use stentor_stream::server::ComponentCredentials;
 use tokio::task::JoinHandle;
 
-use super::error::{ServeError, Unusable};
-use super::ports::Bound;
+use super::error::{ServeError, UnusableFileError};
+use super::ports::BoundPort;
 use super::settings::secret_line;
 use crate::serve::accept;
 
 /// The components that may connect, as entities know them.
-pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
+pub(crate) fn configured_components(config: &Config) -> BTreeMap<Box<str>, ComponentConfig> {
     let components = &config.components;
-    let component = |domain: &String| Component {
+    let component = |domain: &String| ComponentConfig {
         host: config.host_of_component(domain).into(),
         is_federated: components.federated.contains(domain),
-        rights: match components.rights.get(domain) {
-            Some(rights) => *rights,
-            None if components.privileged.contains(domain) => Rights::BRIDGE,
-            None => Rights::default(),
+        privileges: match components.rights.get(domain) {
+            Some(privileges) => *privileges,
+            None if components.privileged.contains(domain) => ComponentPrivileges::BRIDGE,
+            None => ComponentPrivileges::default(),
         },
         connections_max: components.connections_max_of(domain),
     };
@@ -34,16 +34,17 @@ pub(crate) fn known(config: &Config) -> BTreeMap<Box<str>, Component> {
 }
 
 /// The namespaces whose requests components answer.
-pub(crate) fn delegations(config: &Config) -> Delegations {
+pub(crate) fn delegations(config: &Config) -> DelegationTable {
     let of_component = |(component, namespaces): (&String, &Vec<String>)| {
-        let domains = config.components.connected_with(component);
-        let all = Delegation {
+        let domains = config.components.domains_of_connection(component);
+        let all = NamespaceDelegation {
             namespace: Box::default(),
             host: config.host_of_component(component).into(),
             component: component.as_str().into(),
             domains: domains.map(|domain| domain.as_str().into()).collect(),
         };
-        let of = |namespace: &String| Delegation { namespace: namespace.as_str().into(), ..all.clone() };
+        let of =
+            |namespace: &String| NamespaceDelegation { namespace: namespace.as_str().into(), ..all.clone() };
         namespaces.iter().map(of).collect::<Vec<_>>()
     };
     config.components.delegated.iter().flat_map(of_component).collect()
@@ -51,10 +52,10 @@ pub(crate) fn delegations(config: &Config) -> Delegations {
 
 /// Accepts connections from components.
 pub(crate) fn accept_components(
-    ports: Vec<Bound>,
+    ports: Vec<BoundPort>,
     config: &Config,
     runtime: &Arc<Runtime>,
-    services: &Arc<Services>,
+    services: &Arc<SessionServices>,
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
     let components = components(config, runtime, services)?;
     accept(ports, |listener| {
@@ -66,24 +67,25 @@ pub(crate) fn accept_components(
 fn components(
     config: &Config,
     runtime: &Runtime,
-    services: &Arc<Services>,
-) -> Result<Arc<Components>, Unusable> {
-    let known = config.components.secrets.iter().map(|(domain, path)| {
+    services: &Arc<SessionServices>,
+) -> Result<Arc<ComponentAcceptor>, UnusableFileError> {
+    let configured_components = config.components.secrets.iter().map(|(domain, path)| {
         let secret = secret_line(path)?;
         let names = config.components.names.get(domain).into_iter().flatten();
         let names = names.map(|name| name.as_str().into()).collect();
         let secret = ComponentSecret::new(secret.plain.as_bytes())
-            .or(secret.verbatim.as_deref().map(String::as_bytes));
-        Ok((domain.as_str().into(), KnownComponent { secret, names }))
+            .with_alternative(secret.verbatim.as_deref().map(String::as_bytes));
+        Ok((domain.as_str().into(), ComponentCredentials { secret, names }))
     });
-    let known: BTreeMap<_, _> = known.collect::<Result<_, Unusable>>()?;
+    let configured_components: BTreeMap<_, _> =
+        configured_components.collect::<Result<_, UnusableFileError>>()?;
     for address in config.components.listen.iter().filter(|address| !address.ip().is_loopback()) {
         tracing::warn!(%address, "other machines can reach the port of components, which has no encryption");
     }
-    Ok(Arc::new(Components {
-        known: Arc::new(known),
-        addresses: Arc::new(Addresses::new(AddressLimits::default())),
+    Ok(Arc::new(ComponentAcceptor {
+        known: Arc::new(configured_components),
+        addresses: Arc::new(AddressLimiter::new(AddressLimits::default())),
         services: Arc::clone(services),
-        administration: runtime.administration(),
+        administration: runtime.handle(),
     }))
 }

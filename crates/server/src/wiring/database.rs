@@ -1,54 +1,54 @@
 //! The databases that servers can share, behind one interface.
 
 use stentor_config::{Config, StoreEngine};
-use stentor_store::{Backend, Register, Secret, Shared};
+use stentor_store::{ClusterRegister, SharedStore, StoreBackend, StoreSecret};
 
-use super::error::Unusable;
+use super::error::UnusableFileError;
 
 /// The error of an engine. Its text names the database.
-pub(crate) type DatabaseError = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type BoxedDatabaseError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The address of a database, and how to connect to it. All calls block.
-pub(crate) trait DatabaseSettings: Send {
+pub(crate) trait DatabaseConnector: Send {
     /// Connects, and creates or migrates what the store needs.
-    fn open(&self) -> Result<Box<dyn Database>, DatabaseError>;
+    fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError>;
 
     /// Each way in which the database could lose acknowledged writes. Nothing is changed.
-    fn risks(&self) -> Result<Vec<String>, DatabaseError>;
+    fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError>;
 
     /// Warns if the database allows too few connections, for a single server or for this member.
     fn warn_of_connections(&self, _member: Option<&str>) {}
 }
 
 /// An open database. All calls block.
-pub(crate) trait Database: Shared {
+pub(crate) trait SharedDatabase: SharedStore {
     /// The store of a server without a cluster. It locks out every other such server, and is refused if there are
     /// members.
-    fn alone(&self) -> Result<Box<dyn Backend>, DatabaseError>;
+    fn standalone_backend(&self) -> Result<Box<dyn StoreBackend>, BoxedDatabaseError>;
 
     /// A register for the cluster's thread.
-    fn register(&self) -> Box<dyn Register>;
+    fn register(&self) -> Box<dyn ClusterRegister>;
 
     /// Marks the store as that of this cluster, unless another one has members in it.
-    fn claim(&self, cluster: &str) -> Result<(), DatabaseError>;
+    fn claim(&self, cluster: &str) -> Result<(), BoxedDatabaseError>;
 
     /// The common secret of all servers. The first one offers it.
-    fn secret(&self, offered: [u8; 32]) -> Result<Secret, DatabaseError>;
+    fn secret(&self, offered: [u8; 32]) -> Result<StoreSecret, BoxedDatabaseError>;
 
     /// That secret, if a server has offered one.
-    fn kept_secret(&self) -> Result<Option<Secret>, DatabaseError>;
+    fn stored_secret(&self) -> Result<Option<StoreSecret>, BoxedDatabaseError>;
 
     /// Replaces that secret by the one of a backup.
-    fn replace_secret(&self, secret: Secret) -> Result<(), DatabaseError>;
+    fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError>;
 }
 
 /// The settings of a store that is not embedded.
-pub(crate) fn database_settings(config: &Config) -> Result<Box<dyn DatabaseSettings>, Unusable> {
+pub(crate) fn database_settings(config: &Config) -> Result<Box<dyn DatabaseConnector>, UnusableFileError> {
     match config.store.engine {
         #[cfg(feature = "mongodb")]
         StoreEngine::MongoDb => super::mongodb::settings(config),
         #[cfg(not(feature = "mongodb"))]
-        StoreEngine::MongoDb => Err(super::error::unusable(
+        StoreEngine::MongoDb => Err(super::error::unusable_file(
             "store.engine".as_ref(),
             "this program was compiled without the engine \"mongodb\": install the package, or compile it with \
              --features mongodb",

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::socket::BindError;
-use stentor_cluster::Ending;
+use stentor_admin::socket::ControlBindError;
+use stentor_cluster::MembershipEnd;
 use stentor_engine::FormatLevel;
-use stentor_runtime::cluster::JoinError;
+use stentor_runtime::cluster::ClusterJoinError;
 
 use super::cluster;
-use super::database::DatabaseError;
+use super::database::BoxedDatabaseError;
 use super::ports::listen_hint;
 
 /// Why the server could not start.
@@ -27,31 +27,31 @@ pub(crate) enum ServeError {
     },
     /// The store cannot be opened.
     #[error("store: {0}")]
-    Store(#[from] stentor_store::OpenError),
+    Store(#[from] stentor_store::StoreOpenError),
     /// The shared store cannot be opened.
     #[error("store: {0}")]
-    Database(#[from] DatabaseError),
+    Database(#[from] BoxedDatabaseError),
     /// The store gives this member no connection for writing.
     #[error("store: {0}")]
-    Lane(stentor_store::Fault),
+    Lane(stentor_store::StoreError),
     /// The store's level rose while this server started.
     #[error(
         "store: it has format level {}, and this program reads {}: use a later version of this program",
-        .0, FormatLevel::READ
+        .0, FormatLevel::READABLE
     )]
     Level(FormatLevel),
     /// A part of the start failed on its own thread.
     #[error("the server could not start: {0}")]
-    Broken(String),
+    TaskFailed(String),
     /// The cluster did not accept this member.
     #[error("cluster: {}{}", .0, cluster::join_hint(.0))]
-    Join(#[from] JoinError),
+    Join(#[from] ClusterJoinError),
     /// The same, because a setting differs from that of the other members.
     #[error(
         "cluster: {0}: {1}. All members need the same hosts and `keep`; to compare members, run `stentor check` \
          on each"
     )]
-    Differs(JoinError, String),
+    SettingMismatch(ClusterJoinError, String),
     /// The stored domains cannot be read, or the configuration does not fit them.
     #[error("domains: {0}")]
     Domains(String),
@@ -69,10 +69,10 @@ pub(crate) enum ServeError {
     Provider(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
-    NoMember(Ending),
+    MemberRemoved(MembershipEnd),
     /// The state of this process is outdated. Another process must replace it, open the store, and join again.
     #[error("{0}")]
-    Anew(String),
+    RestartRequired(String),
     /// The store failed while the server ran. It has all acknowledged messages, but accepts no more.
     #[error(
         "the store failed, so the server stops: {0}. Acknowledged messages are kept. Check the disk or the \
@@ -94,16 +94,16 @@ pub(crate) enum ServeError {
     Http(io::Error),
     /// A file that the configuration names, or one of the server's own, cannot be used.
     #[error(transparent)]
-    Unusable(#[from] Unusable),
+    UnusableFile(#[from] UnusableFileError),
     /// TLS cannot be set up.
     #[error(transparent)]
     Tls(#[from] stentor_net::TlsError),
     /// The arbiters did not start.
     #[error(transparent)]
-    Runtime(#[from] stentor_runtime::StartError),
+    Runtime(#[from] stentor_runtime::RuntimeStartError),
     /// The control socket cannot be created.
     #[error(transparent)]
-    Control(#[from] BindError),
+    Control(#[from] ControlBindError),
     /// The system does not deliver signals.
     #[error("signals: {0}")]
     Signals(io::Error),
@@ -113,26 +113,28 @@ impl ServeError {
     /// The kind, for programs.
     pub(crate) fn kind(&self) -> ControlErrorKind {
         match self {
-            Self::Control(BindError::Running { .. }) => ControlErrorKind::Conflict,
+            Self::Control(ControlBindError::Running { .. }) => ControlErrorKind::Conflict,
             Self::Data { source, .. }
             | Self::Listen { source, .. }
-            | Self::Control(BindError::Io { source, .. }) => ControlErrorKind::of(source),
+            | Self::Control(ControlBindError::Io { source, .. }) => ControlErrorKind::from_io_error(source),
             Self::Store(_) | Self::Database(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
             Self::Join(_)
-            | Self::Differs(..)
+            | Self::SettingMismatch(..)
             | Self::Domains(_)
             | Self::Webhook(_)
             | Self::PushApp(_)
             | Self::Keystore(_)
             | Self::Provider(_)
             | Self::Level(_)
-            | Self::NoMember(_)
-            | Self::Anew(_)
-            | Self::Unusable(_)
+            | Self::MemberRemoved(_)
+            | Self::RestartRequired(_)
+            | Self::UnusableFile(_)
             | Self::Tls(_) => ControlErrorKind::Refused,
-            Self::Broken(_) | Self::StoreFailed(_) | Self::Http(_) | Self::Runtime(_) | Self::Signals(_) => {
-                ControlErrorKind::Fault
-            }
+            Self::TaskFailed(_)
+            | Self::StoreFailed(_)
+            | Self::Http(_)
+            | Self::Runtime(_)
+            | Self::Signals(_) => ControlErrorKind::Fault,
         }
     }
 }
@@ -140,11 +142,11 @@ impl ServeError {
 /// Something in the configuration that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {reason}")]
-pub(crate) struct Unusable {
+pub(crate) struct UnusableFileError {
     path: String,
     reason: String,
 }
 
-pub(crate) fn unusable(path: &Path, reason: impl ToString) -> Unusable {
-    Unusable { path: path.display().to_string(), reason: reason.to_string() }
+pub(crate) fn unusable_file(path: &Path, reason: impl ToString) -> UnusableFileError {
+    UnusableFileError { path: path.display().to_string(), reason: reason.to_string() }
 }

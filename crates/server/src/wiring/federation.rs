@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_entities::Rules;
+use stentor_entities::HostRules;
 
 use rustls::RootCertStore;
 use stentor_auth::DialbackSecret;
-use stentor_config::{Config, FederationConfig, Proof};
-use stentor_http::{Kind, Metric};
-use stentor_net::federation::{Dialling, Federation, FederationSettings, PeerTls, Target};
-use stentor_net::{AddressLimits, Addresses, Certificates};
+use stentor_config::{Config, DomainProofPolicy, FederationConfig};
+use stentor_http::{Metric, MetricKind};
+use stentor_net::federation::{
+    FederationDialer, FederationManager, FederationSettings, S2sTarget, S2sTlsConfig,
+};
+use stentor_net::{AddressLimiter, AddressLimits, TlsCertificates};
 use stentor_runtime::Runtime;
-use stentor_stream::server::{OwnDomains, PeerRule, PeerRules, ReceivingSettings};
-use stentor_xml::Limits;
+use stentor_stream::server::{LocalDomains, PeerRule, PeerRules, ReceivingStreamSettings};
+use stentor_xml::XmlLimits;
 
-use super::error::{ServeError, Unusable, unusable};
-use super::served::Table;
+use super::error::{ServeError, UnusableFileError, unusable_file};
+use super::served::LiveDomainTable;
 use super::settings::{chain, oldest_tls};
 
 /// The port of other servers, unless another is configured.
@@ -26,43 +28,43 @@ const PORT: u16 = 5269;
 pub(crate) fn start_federation(
     config: &Config,
     runtime: &Runtime,
-    certificates: &Certificates,
+    certificates: &TlsCertificates,
     secret: DialbackSecret,
-) -> Result<Option<Arc<Federation>>, ServeError> {
+) -> Result<Option<Arc<FederationManager>>, ServeError> {
     if !config.federation.enabled {
         return Ok(None);
     }
-    let addresses = Addresses::new(AddressLimits::default());
-    let federation = Federation::new(
+    let limiter = AddressLimiter::new(AddressLimits::default());
+    let federation = FederationManager::new(
         federation_settings(
             config,
-            Arc::new(Table(runtime.administration())),
-            runtime.administration().hosts().domains.rules(Rules::ALL),
+            Arc::new(LiveDomainTable(runtime.handle())),
+            runtime.handle().hosts().domains.rules(HostRules::ALL),
             secret,
         ),
         peer_tls(config, certificates)?,
-        addresses,
-        runtime.administration(),
+        limiter,
+        runtime.handle(),
     );
     let federation = Arc::new(federation);
-    runtime.shared().dial_by(Arc::new(Dialling(Arc::clone(&federation))));
+    runtime.shared().set_dialer(Arc::new(FederationDialer(Arc::clone(&federation))));
     Ok(Some(federation))
 }
 
 /// The settings that can change at a reload.
 pub(crate) fn federation_settings(
     config: &Config,
-    hosts: Arc<dyn OwnDomains>,
-    stored: Option<&Rules>,
+    hosts: Arc<dyn LocalDomains>,
+    stored: Option<&HostRules>,
     secret: DialbackSecret,
 ) -> FederationSettings {
     let federation = &config.federation;
-    let streams = ReceivingSettings {
+    let streams = ReceivingStreamSettings {
         hosts,
         rules: rules(federation, stored),
         secret,
-        proved_limits: Limits::SERVER,
-        unproved_limits: Limits::BEFORE_AUTHENTICATION,
+        authenticated_limits: XmlLimits::SERVER,
+        unauthenticated_limits: XmlLimits::BEFORE_AUTHENTICATION,
         is_bidirectional: federation.bidirectional,
     };
     let targets =
@@ -75,10 +77,10 @@ pub(crate) fn federation_settings(
     }
 }
 
-fn rules(federation: &FederationConfig, stored: Option<&Rules>) -> PeerRules {
+fn rules(federation: &FederationConfig, stored: Option<&HostRules>) -> PeerRules {
     let others = match federation.proof {
-        Proof::Certificate => PeerRule::Certificate,
-        Proof::Either => PeerRule::Either,
+        DomainProofPolicy::Certificate => PeerRule::Certificate,
+        DomainProofPolicy::Either => PeerRule::Either,
     };
     let lists = [
         (&federation.either, PeerRule::Either),
@@ -95,37 +97,37 @@ fn rules(federation: &FederationConfig, stored: Option<&Rules>) -> PeerRules {
 }
 
 /// Reads `host` or `host:port`. The configuration has checked the text.
-fn target(server: &str) -> Target {
+fn target(server: &str) -> S2sTarget {
     let (host, port) = match server.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().unwrap_or(PORT)),
         _ => (server, PORT),
     };
-    Target { host: host.trim_matches(['[', ']']).into(), port, is_direct: false }
+    S2sTarget { host: host.trim_matches(['[', ']']).into(), port, is_direct: false }
 }
 
 /// This server's certificates, and the authorities for those of others.
-pub(crate) fn peer_tls(config: &Config, certificates: &Certificates) -> Result<PeerTls, ServeError> {
-    Ok(PeerTls::new(certificates, authorities(&config.federation)?, oldest_tls(config))?)
+pub(crate) fn peer_tls(config: &Config, certificates: &TlsCertificates) -> Result<S2sTlsConfig, ServeError> {
+    Ok(S2sTlsConfig::new(certificates, root_certificates(&config.federation)?, oldest_tls(config))?)
 }
 
-fn authorities(federation: &FederationConfig) -> Result<RootCertStore, Unusable> {
-    let mut authorities = RootCertStore::empty();
+fn root_certificates(federation: &FederationConfig) -> Result<RootCertStore, UnusableFileError> {
+    let mut root_certificates = RootCertStore::empty();
     for path in &federation.authorities {
         for authority in chain(path)? {
-            authorities.add(authority).map_err(|error| unusable(path, error))?;
+            root_certificates.add(authority).map_err(|error| unusable_file(path, error))?;
         }
     }
     if federation.authorities.is_empty() {
-        authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        root_certificates.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     }
-    Ok(authorities)
+    Ok(root_certificates)
 }
 
 /// The number of connections with other servers, by state.
-pub(crate) fn metric(federation: Option<&Federation>) -> Metric {
+pub(crate) fn metric(federation: Option<&FederationManager>) -> Metric {
     let mut counts =
         BTreeMap::from(["connecting", "sending", "receiving", "unproved"].map(|state| (state, 0_u32)));
-    for connection in federation.into_iter().flat_map(Federation::connections) {
+    for connection in federation.into_iter().flat_map(FederationManager::connections) {
         let state = match (connection.is_outgoing, connection.by_certificate) {
             (true, None) => "connecting",
             (true, Some(_)) => "sending",
@@ -138,7 +140,7 @@ pub(crate) fn metric(federation: Option<&Federation>) -> Metric {
     Metric {
         name: "stentor_server_connections",
         help: "Connections with other servers",
-        kind: Kind::Gauge,
+        kind: MetricKind::Gauge,
         samples: counts.into_iter().map(sample).collect(),
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use stentor_admin::{Context, Phase};
+use stentor_admin::{AdminContext, ServerPhase};
 use stentor_config::Config;
-use stentor_http::{HttpServer, Kind, Metric, Source, Told};
-use stentor_net::{Proxy, skip_proxy_header};
+use stentor_http::{LocalFuture, Metric, MetricKind, OpsSource, PlainHttpServer};
+use stentor_net::{TrustedProxy, skip_proxy_header};
 use stentor_runtime::cluster::ClusterStatus;
 use stentor_xmpp::BareJid;
 use tokio::net::TcpStream;
@@ -15,17 +15,17 @@ use tokio::net::TcpStream;
 use super::error::ServeError;
 use super::metrics;
 use super::ports::{bind_http, log_listening};
-use crate::limits::READY_TIME;
+use crate::limits::READINESS_TIMEOUT;
 
 const SETTING: &str = "http.listen";
 
 /// HTTP for operators. It runs as long as the process.
-pub(crate) struct Http {
-    server: HttpServer,
-    told: Arc<Teller>,
+pub(crate) struct OpsHttpServer {
+    server: PlainHttpServer,
+    handler: Arc<OpsHttpHandler>,
 }
 
-impl Http {
+impl OpsHttpServer {
     /// Listens on the configured addresses, if there are any. From then on, the server is reported as alive, but not
     /// as ready.
     ///
@@ -36,17 +36,18 @@ impl Http {
             return Ok(None);
         }
         let balancers = config.listen.load_balancers.clone();
-        let told = Arc::new(Teller { started: Instant::now(), balancers, running: OnceLock::new() });
+        let handler =
+            Arc::new(OpsHttpHandler { started: Instant::now(), balancers, running: OnceLock::new() });
         let listeners = bind_http(SETTING, &config.http.listen)?;
         log_listening(SETTING, &listeners);
-        let server = HttpServer::start(listeners, Arc::clone(&told) as Arc<dyn Source>);
-        Ok(Some(Self { server: server.map_err(ServeError::Http)?, told }))
+        let server = PlainHttpServer::start(listeners, Arc::clone(&handler) as Arc<dyn OpsSource>);
+        Ok(Some(Self { server: server.map_err(ServeError::Http)?, handler }))
     }
 
     /// From here on, clients are served.
-    pub(crate) fn tell(&self, running: Running) {
+    pub(crate) fn set_running(&self, ready_state: ReadyState) {
         // This is called once.
-        let _ = self.told.running.set(running);
+        let _ = self.handler.running.set(ready_state);
     }
 
     /// Stops it.
@@ -56,29 +57,32 @@ impl Http {
 }
 
 /// The parts that exist once clients are served.
-pub(crate) struct Running {
-    pub(crate) context: Context,
+pub(crate) struct ReadyState {
+    pub(crate) context: AdminContext,
     /// The account for which the store is asked, as at a login. It need not exist.
-    pub(crate) somebody: BareJid,
+    pub(crate) probe_account: BareJid,
 }
 
-impl Running {
+impl ReadyState {
     /// Checks that a load balancer may send clients here. It must not if the server stops. The same holds for a
     /// member that serves no accounts, or may not send anything.
-    async fn ready(&self) -> Result<(), String> {
+    async fn check_ready(&self) -> Result<(), String> {
         let context = &self.context;
-        if *context.phase.borrow() != Phase::Running {
+        if *context.phase.borrow() != ServerPhase::Running {
             return Err("the server ends".to_owned());
         }
         if let Some(cluster) = &context.cluster {
             let status = cluster.status().await.ok_or("this server is no member any more")?;
-            serves(&status)?;
+            check_serving(&status)?;
         }
-        let asked = tokio::time::timeout(READY_TIME, context.services.credentials.credential(&self.somebody));
+        let asked = tokio::time::timeout(
+            READINESS_TIMEOUT,
+            context.services.credentials.credential(&self.probe_account),
+        );
         match asked.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(why)) => Err(format!("the store cannot be read: {why}")),
-            Err(_) => Err(format!("the store gave no answer in {} seconds", READY_TIME.as_secs())),
+            Err(_) => Err(format!("the store gave no answer in {} seconds", READINESS_TIMEOUT.as_secs())),
         }
     }
 
@@ -103,7 +107,7 @@ impl Running {
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Groups of writes that wait for the store", sets),
             gauge("stentor_store_queries_waiting", "Reads that wait for the store", queries),
-            Metric { kind: Kind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
+            Metric { kind: MetricKind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
         ];
         metrics.extend(metrics::metrics(administration, context.cluster.is_some()));
         metrics.extend(context.providers.metrics());
@@ -115,7 +119,7 @@ impl Running {
         if let Some(cluster) = &context.cluster
             && let Some(status) = cluster.status().await
         {
-            metrics.extend(of_cluster(&status));
+            metrics.extend(cluster_metrics(&status));
         }
         metrics
     }
@@ -127,7 +131,7 @@ fn slots(status: &ClusterStatus) -> usize {
     me.map_or(0, |me| me.slots)
 }
 
-fn serves(status: &ClusterStatus) -> Result<(), &'static str> {
+fn check_serving(status: &ClusterStatus) -> Result<(), &'static str> {
     match (status.lease_ms, slots(status)) {
         (0, _) => Err("this member's lease has run out, so it sends nothing"),
         (_, 0) => Err("this member serves no accounts yet, or has handed them over"),
@@ -135,7 +139,7 @@ fn serves(status: &ClusterStatus) -> Result<(), &'static str> {
     }
 }
 
-fn of_cluster(status: &ClusterStatus) -> Vec<Metric> {
+fn cluster_metrics(status: &ClusterStatus) -> Vec<Metric> {
     let waiting = status.members.iter().map(|member| member.waiting_bytes).sum();
     let unlinked = status.members.iter().filter(|member| !member.is_linked).count();
     let lease = status.lease_ms as f64 / 1_000.0;
@@ -171,28 +175,28 @@ fn gauge(name: &'static str, help: &'static str, value: usize) -> Metric {
 }
 
 /// Answers HTTP requests from the start of the process, with the data that exist so far.
-struct Teller {
+struct OpsHttpHandler {
     started: Instant,
-    balancers: Vec<Proxy>,
-    running: OnceLock<Running>,
+    balancers: Vec<TrustedProxy>,
+    running: OnceLock<ReadyState>,
 }
 
-impl Source for Teller {
+impl OpsSource for OpsHttpHandler {
     /// Some load balancers begin their health checks with a PROXY header too, and others do not.
-    fn greet<'a>(&'a self, socket: &'a mut TcpStream) -> Told<'a, bool> {
+    fn read_preamble<'a>(&'a self, socket: &'a mut TcpStream) -> LocalFuture<'a, bool> {
         Box::pin(skip_proxy_header(socket, &self.balancers))
     }
 
-    fn ready(&self) -> Told<'_, Result<(), String>> {
+    fn ready(&self) -> LocalFuture<'_, Result<(), String>> {
         Box::pin(async {
             match self.running.get() {
-                Some(running) => running.ready().await,
+                Some(running) => running.check_ready().await,
                 None => Err("the server starts".to_owned()),
             }
         })
     }
 
-    fn metrics(&self) -> Told<'_, Vec<Metric>> {
+    fn metrics(&self) -> LocalFuture<'_, Vec<Metric>> {
         Box::pin(async {
             let version = (Some(("version", env!("CARGO_PKG_VERSION").to_owned())), 1.0);
             let ready = usize::from(self.ready().await.is_ok());

@@ -10,100 +10,110 @@ use std::time::{Instant, SystemTime};
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use stentor_config::{Config, ProfileConfig, expiry, read_gossip_keys};
-use stentor_jobs::certificates::{self, Keystore, Settings};
-use stentor_net::{CertificateSource, Certificates, TicketSecret};
+use stentor_jobs::certificates::{self, Keystore, KeystoreSettings};
+use stentor_net::{CertificateSource, TlsCertificates, TlsTicketSecret};
 use stentor_store::Store;
 
-use super::catalog::patiently;
-use super::error::{ServeError, Unusable, unusable};
-use super::served::Table;
+use super::catalog::retry_read;
+use super::error::{ServeError, UnusableFileError, unusable_file};
+use super::served::LiveDomainTable;
 use super::settings::{certificates, identity, oldest_tls};
-use crate::limits::{CERTIFICATE_KEPT, CERTIFICATE_MISSED};
+use crate::limits::{CERTIFICATE_CACHE_TTL, CERTIFICATE_ERROR_TTL};
 
 /// Reads the stored certificates, and the secrets for their keys. This waits as long as the store does not answer.
 pub(crate) async fn read_keystore(
     config: &Config,
     store: &Store,
-) -> Result<(certificates::Table, Settings), ServeError> {
-    let table = patiently("certificates", || certificates::Table::read(store)).await;
+) -> Result<(certificates::KeystoreTable, KeystoreSettings), ServeError> {
+    let table = retry_read("certificates", || certificates::KeystoreTable::read(store)).await;
     let table = table.map_err(ServeError::Keystore)?;
-    let settings = Settings::new(config, &table).map_err(ServeError::Keystore)?;
+    let settings = KeystoreSettings::new(config, &table).map_err(ServeError::Keystore)?;
     Ok((table, settings))
 }
 
 /// Reads the certificates of the hosts in the configuration.
 pub(crate) fn load_certificates(
     config: &Config,
-    table: &Table,
+    table: &LiveDomainTable,
     keystore: &Arc<Keystore>,
-) -> Result<Certificates, ServeError> {
+) -> Result<TlsCertificates, ServeError> {
     let (table, keystore) = (table.clone(), Arc::clone(keystore));
     // The cluster reads this file too, and reports its errors.
     let shared = config.cluster.as_ref().and_then(|member| read_gossip_keys(&member.gossip_keys).ok());
-    let tickets = shared.and_then(|keys| keys.first().map(|key| TicketSecret::new(key)));
-    let source = Keys { table, keystore, tickets, profiles: config.profiles.clone(), read: Mutex::default() };
-    Ok(Certificates::new(certificates(config)?, Box::new(source), oldest_tls(config))?)
+    let tickets = shared.and_then(|provider| provider.first().map(|key| TlsTicketSecret::new(key)));
+    let source = CertificateProvider {
+        table,
+        keystore,
+        tickets,
+        profiles: config.profiles.clone(),
+        cache: Mutex::default(),
+    };
+    Ok(TlsCertificates::new(certificates(config)?, Box::new(source), oldest_tls(config))?)
 }
 
 /// The file of a certificate, and that of its key.
-type Files = (PathBuf, PathBuf);
+type CertificatePaths = (PathBuf, PathBuf);
 
 #[derive(Debug)]
-struct Keys {
-    table: Table,
+struct CertificateProvider {
+    table: LiveDomainTable,
     keystore: Arc<Keystore>,
-    tickets: Option<TicketSecret>,
+    tickets: Option<TlsTicketSecret>,
     profiles: Vec<ProfileConfig>,
     /// Domains with the same files share an entry.
-    read: Mutex<HashMap<Files, Read>>,
+    cache: Mutex<HashMap<CertificatePaths, CachedCertificate>>,
 }
 
 #[derive(Clone, Debug)]
-struct Read {
+struct CachedCertificate {
     /// The last certificate that could be used.
     key: Option<Arc<CertifiedKey>>,
     /// When the files are read again.
-    until: Instant,
+    expires: Instant,
 }
 
-impl Keys {}
+impl CertificateProvider {}
 
-impl CertificateSource for Keys {
-    fn host_of(&self, domain: &str) -> Option<Box<str>> {
+impl CertificateSource for CertificateProvider {
+    fn host_for_domain(&self, domain: &str) -> Option<Box<str>> {
         self.table.reachable_host(domain)
     }
 
-    fn certificate_of(&self, host: &str) -> Option<Arc<CertifiedKey>> {
-        if let Some(stored) = self.keystore.certificate_of(host) {
+    fn certificate_for_host(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        if let Some(stored) = self.keystore.certificate_for(host) {
             return Some(stored);
         }
         let hosts = self.table.hosts();
         let profile = hosts.domains.stored_host(host)?.profile_name()?;
-        let files = self.profiles.iter().find(|it| it.name == profile)?.files(host);
-        let (before, now) = (self.read.lock().get(&files).cloned(), Instant::now());
-        if let Some(read) = before.as_ref().filter(|read| now < read.until) {
-            return read.key.clone();
+        let files = self.profiles.iter().find(|it| it.name == profile)?.certificate_files(host);
+        let (before, now) = (self.cache.lock().get(&files).cloned(), Instant::now());
+        if let Some(cache) = before.as_ref().filter(|cache| now < cache.expires) {
+            return cache.key.clone();
         }
-        let read = match certified(&files.0, &files.1) {
-            Ok(key) => Read { key: Some(Arc::new(key)), until: now + CERTIFICATE_KEPT },
+        let cache = match load_certified_key(&files.0, &files.1) {
+            Ok(key) => CachedCertificate { key: Some(Arc::new(key)), expires: now + CERTIFICATE_CACHE_TTL },
             Err(error) => {
                 tracing::warn!(domain = host, %error, "could not load the certificate of a domain");
-                Read { key: before.and_then(|read| read.key), until: now + CERTIFICATE_MISSED }
+                CachedCertificate {
+                    key: before.and_then(|cache| cache.key),
+                    expires: now + CERTIFICATE_ERROR_TTL,
+                }
             }
         };
-        self.read.lock().insert(files, read.clone());
-        read.key
+        self.cache.lock().insert(files, cache.clone());
+        cache.key
     }
 
-    fn ticket_secret(&self) -> Option<&TicketSecret> {
+    fn ticket_secret(&self) -> Option<&TlsTicketSecret> {
         self.tickets.as_ref()
     }
 }
 
-fn certified(certificate: &Path, key: &Path) -> Result<CertifiedKey, Unusable> {
+fn load_certified_key(certificate: &Path, key: &Path) -> Result<CertifiedKey, UnusableFileError> {
     let (chain, private) = identity(certificate, key)?;
     if let Some(warning) = chain.first().and_then(|leaf| expiry(certificate, leaf, SystemTime::now())?.1) {
         tracing::warn!(%warning, "certificate");
     }
-    CertifiedKey::from_der(chain, private, &ring::default_provider()).map_err(|error| unusable(key, error))
+    CertifiedKey::from_der(chain, private, &ring::default_provider())
+        .map_err(|error| unusable_file(key, error))
 }

@@ -28,23 +28,25 @@ mod uploads;
 mod web;
 mod webhooks;
 
-pub(crate) use acme::{answer_challenges, bind_challenge_ports};
+pub(crate) use acme::{bind_challenge_ports, serve_challenges};
 pub(crate) use admin::{SETTING as ADMIN_SETTING, accept_admin};
 pub(crate) use catalog::{hosts_with, read_catalog, read_level};
 pub(crate) use certificates::{check_certificates, warn_of_certificates};
-pub(crate) use cluster::{Ground, begin_anew, drain_member, ground, leave_cluster, renew_member};
+pub(crate) use cluster::{
+    StartupState, drain_member, leave_cluster, reexec, reload_member_keys, startup_state,
+};
 pub(crate) use components::accept_components;
-pub(crate) use database::{Database, database_settings};
+pub(crate) use database::{SharedDatabase, database_settings};
 pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};
-pub(crate) use http::{Http, Running};
+pub(crate) use http::{OpsHttpServer, ReadyState};
 pub(crate) use keys::{load_certificates, read_keystore};
 pub(crate) use ports::{
-    Bound, PROXY_SETTING, accept_transfers, bind_component_ports, bind_http, bind_peer_ports, bind_ports,
+    BoundPort, PROXY_SETTING, accept_transfers, bind_component_ports, bind_http, bind_peer_ports, bind_ports,
 };
 pub(crate) use postgres::database;
 pub(crate) use scripts::warn_of_level;
 pub(crate) use secret::{replace_secret, secret_in};
-pub(crate) use served::Table;
+pub(crate) use served::LiveDomainTable;
 pub(crate) use settings::{address_limits, derive, hosts, session_limits, stream_settings};
 pub(crate) use web::{accept_web, bind_web_ports};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use stentor_config::{Config, MONGODB_STANZA_BYTES_MAX, StoreTls};
-use stentor_mongodb::{Mongo, MongoConfig};
-use stentor_store::{Backend, Register, Secret};
+use stentor_mongodb::{MongoConfig, MongoStore};
+use stentor_store::{ClusterRegister, StoreBackend, StoreSecret};
 
-use super::database::{Database, DatabaseError, DatabaseSettings};
-use super::error::Unusable;
+use super::database::{BoxedDatabaseError, DatabaseConnector, SharedDatabase};
+use super::error::UnusableFileError;
 use super::settings::secret_line;
 
 const _: () = assert!(
@@ -15,7 +15,7 @@ const _: () = assert!(
     "the largest stanza fits into a log entry"
 );
 
-pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseSettings>, Unusable> {
+pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseConnector>, UnusableFileError> {
     let store = &config.store;
     let password = store.password_file.as_deref().map(secret_line).transpose()?;
     let readings = password.into_iter().flat_map(|line| [Some(line.plain), line.verbatim]).flatten();
@@ -30,38 +30,38 @@ pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseSettings>, Unu
     }))
 }
 
-impl DatabaseSettings for MongoConfig {
-    fn open(&self) -> Result<Box<dyn Database>, DatabaseError> {
-        Ok(Box::new(Mongo::open(self)?))
+impl DatabaseConnector for MongoConfig {
+    fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError> {
+        Ok(Box::new(MongoStore::open(self)?))
     }
 
-    fn risks(&self) -> Result<Vec<String>, DatabaseError> {
+    fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError> {
         Ok(stentor_mongodb::risks(self)?)
     }
 }
 
-impl Database for Mongo {
-    fn alone(&self) -> Result<Box<dyn Backend>, DatabaseError> {
-        Ok(self.alone()?)
+impl SharedDatabase for MongoStore {
+    fn standalone_backend(&self) -> Result<Box<dyn StoreBackend>, BoxedDatabaseError> {
+        Ok(self.open_standalone()?)
     }
 
-    fn register(&self) -> Box<dyn Register> {
+    fn register(&self) -> Box<dyn ClusterRegister> {
         Box::new(self.clone())
     }
 
-    fn claim(&self, cluster: &str) -> Result<(), DatabaseError> {
+    fn claim(&self, cluster: &str) -> Result<(), BoxedDatabaseError> {
         Ok(self.claim(cluster)?)
     }
 
-    fn secret(&self, offered: [u8; 32]) -> Result<Secret, DatabaseError> {
-        Ok(Secret(self.secret(offered)?))
+    fn secret(&self, offered: [u8; 32]) -> Result<StoreSecret, BoxedDatabaseError> {
+        Ok(StoreSecret(self.secret(offered)?))
     }
 
-    fn kept_secret(&self) -> Result<Option<Secret>, DatabaseError> {
-        Ok(self.kept_secret()?)
+    fn stored_secret(&self) -> Result<Option<StoreSecret>, BoxedDatabaseError> {
+        Ok(self.stored_secret()?)
     }
 
-    fn replace_secret(&self, secret: Secret) -> Result<(), DatabaseError> {
+    fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError> {
         Ok(self.replace_secret(secret)?)
     }
 }

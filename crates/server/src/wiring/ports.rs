@@ -7,32 +7,33 @@ use std::sync::Arc;
 use rustix::io::Errno;
 use stentor_config::{Config, FederationConfig, PublicPort};
 use stentor_http::limits::BACKLOG;
-use stentor_jobs::bytestreams::Proxy;
-use stentor_net::{Port, Security};
+use stentor_jobs::bytestreams::BytestreamProxy;
+use stentor_net::{ReservedPort, TlsMode};
 use tokio::task::JoinHandle;
 
 use super::error::ServeError;
 
 /// A bound port, with the setting that names it.
-pub(crate) struct Bound {
+pub(crate) struct BoundPort {
     pub(crate) setting: &'static str,
     pub(crate) address: SocketAddr,
-    pub(crate) port: Port,
+    pub(crate) port: ReservedPort,
 }
 
 /// Binds every port before anything else starts, since the most frequent mistake is that another process has one.
 /// Clients are accepted only after the store is open.
-pub(crate) fn bind_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+pub(crate) fn bind_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let ports = [
-        ("listen.c2s", &config.listen.c2s, Security::StartTls),
-        ("listen.c2s_tls", &config.listen.c2s_tls, Security::Direct),
-        ("listen.c2s_proxied", &config.listen.c2s_proxied, Security::Proxied),
+        ("listen.c2s", &config.listen.c2s, TlsMode::StartTls),
+        ("listen.c2s_tls", &config.listen.c2s_tls, TlsMode::Direct),
+        ("listen.c2s_proxied", &config.listen.c2s_proxied, TlsMode::Proxied),
     ];
     let mut bound = Vec::new();
-    for (setting, addresses, security) in ports {
+    for (setting, addresses, tls_mode) in ports {
         for &address in addresses {
-            match Port::bind(address, security, config.listen.balancers_of(PublicPort::Clients)) {
-                Ok(port) => bound.push(Bound { setting, address, port }),
+            match ReservedPort::bind(address, tls_mode, config.listen.load_balancers_for(PublicPort::Clients))
+            {
+                Ok(port) => bound.push(BoundPort { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {
                     tracing::warn!(%address, setting, "this machine has no IPv6; not listening on this address");
                 }
@@ -45,19 +46,20 @@ pub(crate) fn bind_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
 
 /// Binds the ports for other servers. If another process has one, the server only fails to start if the ports were
 /// configured. Without them, users of this server can still chat with each other.
-pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let (federation, usual) = (&config.federation, FederationConfig::default());
     let ports = [
-        ("federation.listen", &federation.listen, &usual.listen, Security::StartTls),
-        ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, Security::Direct),
+        ("federation.listen", &federation.listen, &usual.listen, TlsMode::StartTls),
+        ("federation.listen_tls", &federation.listen_tls, &usual.listen_tls, TlsMode::Direct),
     ];
     let mut bound = Vec::new();
-    for (setting, addresses, usual, security) in ports.into_iter().filter(|_| federation.enabled) {
+    for (setting, addresses, usual, tls_mode) in ports.into_iter().filter(|_| federation.enabled) {
         for &address in addresses {
-            match Port::bind(address, security, config.listen.balancers_of(PublicPort::Servers)) {
-                Ok(port) => bound.push(Bound { setting, address, port }),
+            match ReservedPort::bind(address, tls_mode, config.listen.load_balancers_for(PublicPort::Servers))
+            {
+                Ok(port) => bound.push(BoundPort { setting, address, port }),
                 Err(error) if is_without_ipv6(address, addresses, &error) => {}
-                Err(error) if addresses == usual || config.listen.confined.contains(&setting) => {
+                Err(error) if addresses == usual || config.listen.loopback_only.contains(&setting) => {
                     let hint = listen_hint(address, &error, setting);
                     tracing::warn!(%address, setting, "other servers cannot connect here: {error}{hint}");
                 }
@@ -69,17 +71,16 @@ pub(crate) fn bind_peer_ports(config: &Config) -> Result<Vec<Bound>, ServeError>
 }
 
 /// Binds the ports for components.
-pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+pub(crate) fn bind_component_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let components = &config.components;
-    let clear = components.listen.iter().map(|address| ("components.listen", address, Security::StartTls));
-    let tls =
-        components.listen_tls.iter().map(|address| ("components.listen_tls", address, Security::Direct));
-    let bind = |(setting, &address, security)| match Port::bind(
+    let clear = components.listen.iter().map(|address| ("components.listen", address, TlsMode::StartTls));
+    let tls = components.listen_tls.iter().map(|address| ("components.listen_tls", address, TlsMode::Direct));
+    let bind = |(setting, &address, tls_mode)| match ReservedPort::bind(
         address,
-        security,
-        config.listen.balancers_of(PublicPort::Components),
+        tls_mode,
+        config.listen.load_balancers_for(PublicPort::Components),
     ) {
-        Ok(port) => Ok(Bound { setting, address, port }),
+        Ok(port) => Ok(BoundPort { setting, address, port }),
         Err(source) => Err(ServeError::Listen { setting, address, source }),
     };
     clear.chain(tls).map(bind).collect()
@@ -98,7 +99,7 @@ pub(crate) fn bind_http(
 pub(crate) const PROXY_SETTING: &str = "bytestreams.listen";
 
 /// Lets that proxy accept connections.
-pub(crate) fn accept_transfers(ports: Vec<TcpListener>, proxy: &Arc<Proxy>) -> Vec<JoinHandle<()>> {
+pub(crate) fn accept_transfers(ports: Vec<TcpListener>, proxy: &Arc<BytestreamProxy>) -> Vec<JoinHandle<()>> {
     log_listening(PROXY_SETTING, &ports);
     let listeners = ports.into_iter().flat_map(tokio::net::TcpListener::from_std);
     listeners.map(|listener| tokio::spawn(Arc::clone(proxy).accept(listener))).collect()

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use stentor_config::{Config, StoreTls};
-use stentor_store::postgres::{Connections, Durability, Postgres, PostgresConfig};
-use stentor_store::{Backend, Register, Secret};
+use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, PostgresConfig, PostgresStore};
+use stentor_store::{ClusterRegister, StoreBackend, StoreSecret};
 
-use super::database::{Database, DatabaseError, DatabaseSettings};
-use super::error::Unusable;
+use super::database::{BoxedDatabaseError, DatabaseConnector, SharedDatabase};
+use super::error::UnusableFileError;
 use super::settings;
 
 /// The address of the database, and how to connect to it.
-pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
+pub(crate) fn database(config: &Config) -> Result<PostgresConfig, UnusableFileError> {
     let store = &config.store;
-    let mode = match store.protection() {
+    let mode = match store.effective_tls() {
         StoreTls::Verify => "require",
         StoreTls::Authority => "verify-ca",
         StoreTls::Off => "disable",
@@ -32,49 +32,49 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, Unusable> {
     Ok(database)
 }
 
-impl DatabaseSettings for PostgresConfig {
-    fn open(&self) -> Result<Box<dyn Database>, DatabaseError> {
-        Ok(Box::new(Postgres::open(self)?))
+impl DatabaseConnector for PostgresConfig {
+    fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError> {
+        Ok(Box::new(PostgresStore::open(self)?))
     }
 
-    fn risks(&self) -> Result<Vec<String>, DatabaseError> {
-        Ok(Durability::of(self)?.risks())
+    fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError> {
+        Ok(DurabilitySettings::query(self)?.risks())
     }
 
     /// The server starts nevertheless, because it opens most of them only under load.
     fn warn_of_connections(&self, member: Option<&str>) {
-        match Connections::of(self, member) {
-            Ok(connections) if connections.are_enough() => {}
-            Ok(connections) => {
-                tracing::warn!(reason = %connections, "the database allows too few connections")
+        match ConnectionBudget::query(self, member) {
+            Ok(budget) if budget.is_sufficient() => {}
+            Ok(budget) => {
+                tracing::warn!(reason = %budget, "the database allows too few connections")
             }
             Err(error) => tracing::debug!(%error, "could not read the database's limit of connections"),
         }
     }
 }
 
-impl Database for Postgres {
-    fn alone(&self) -> Result<Box<dyn Backend>, DatabaseError> {
-        Ok(self.alone()?)
+impl SharedDatabase for PostgresStore {
+    fn standalone_backend(&self) -> Result<Box<dyn StoreBackend>, BoxedDatabaseError> {
+        Ok(self.open_standalone()?)
     }
 
-    fn register(&self) -> Box<dyn Register> {
+    fn register(&self) -> Box<dyn ClusterRegister> {
         Box::new(self.clone())
     }
 
-    fn claim(&self, cluster: &str) -> Result<(), DatabaseError> {
+    fn claim(&self, cluster: &str) -> Result<(), BoxedDatabaseError> {
         Ok(self.claim(cluster)?)
     }
 
-    fn secret(&self, offered: [u8; 32]) -> Result<Secret, DatabaseError> {
-        Ok(Secret(self.secret(offered)?))
+    fn secret(&self, offered: [u8; 32]) -> Result<StoreSecret, BoxedDatabaseError> {
+        Ok(StoreSecret(self.secret(offered)?))
     }
 
-    fn kept_secret(&self) -> Result<Option<Secret>, DatabaseError> {
-        Ok(self.kept_secret()?)
+    fn stored_secret(&self) -> Result<Option<StoreSecret>, BoxedDatabaseError> {
+        Ok(self.stored_secret()?)
     }
 
-    fn replace_secret(&self, secret: Secret) -> Result<(), DatabaseError> {
+    fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError> {
         Ok(self.replace_secret(secret)?)
     }
 }

@@ -2,39 +2,42 @@
 
 use std::sync::Arc;
 
-use stentor_http::{Asking, GuestError, ResetLink, Resets};
-use stentor_net::Services;
-use stentor_runtime::Chooser;
-use stentor_xmpp::{BareJid, Condition, StanzaError};
+use stentor_http::{AccountLinkError, AccountLinkFuture, PasswordResetBackend, PasswordResetRequest};
+use stentor_net::SessionServices;
+use stentor_runtime::PasswordOrigin;
+use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
-pub(super) struct ResetPages(pub(super) Arc<Services>);
+pub(super) struct ResetPages(pub(super) Arc<SessionServices>);
 
-impl Resets for ResetPages {
-    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, usize> {
+impl PasswordResetBackend for ResetPages {
+    fn check<'a>(&'a self, link: &'a PasswordResetRequest) -> AccountLinkFuture<'a, usize> {
         Box::pin(async move {
-            self.0.check_reset(&account(link)?, &link.token).await.map_err(|it| explain(it.into()))?;
-            Ok(self.0.administration.password_length_min(Chooser::Page))
+            self.0.check_reset(&account(link)?, &link.token).await.map_err(|it| to_guest_error(it.into()))?;
+            Ok(self.0.administration.password_length_min(PasswordOrigin::Page))
         })
     }
 
-    fn reset<'a>(&'a self, link: &'a ResetLink, password: String) -> Asking<'a, ()> {
+    fn reset<'a>(&'a self, link: &'a PasswordResetRequest, password: String) -> AccountLinkFuture<'a, ()> {
         Box::pin(async move {
-            self.0.reset_password(link.address, &account(link)?, &link.token, password).await.map_err(explain)
+            self.0
+                .reset_password(link.address, &account(link)?, &link.token, password)
+                .await
+                .map_err(to_guest_error)
         })
     }
 }
 
-fn account(link: &ResetLink) -> Result<BareJid, GuestError> {
-    BareJid::parse(&link.account).map_err(|_| GuestError::Invalid)
+fn account(link: &PasswordResetRequest) -> Result<BareJid, AccountLinkError> {
+    BareJid::parse(&link.account).map_err(|_| AccountLinkError::Invalid)
 }
 
-fn explain(error: StanzaError) -> GuestError {
+fn to_guest_error(error: StanzaError) -> AccountLinkError {
     match error.condition {
-        Condition::ItemNotFound => GuestError::Invalid,
-        Condition::ResourceConstraint => GuestError::Busy,
-        Condition::NotAcceptable => GuestError::Refused(error.text.unwrap_or_else(|| {
+        StanzaCondition::ItemNotFound => AccountLinkError::Invalid,
+        StanzaCondition::ResourceConstraint => AccountLinkError::Busy,
+        StanzaCondition::NotAcceptable => AccountLinkError::Rejected(error.text.unwrap_or_else(|| {
             "The password is too long, or has a character that no password may have.".into()
         })),
-        _ => GuestError::Fault,
+        _ => AccountLinkError::Internal,
     }
 }

@@ -4,16 +4,16 @@ use stentor_admin::operations::scripts::ScriptEntry;
 use stentor_config::Config;
 use stentor_engine::FormatLevel;
 use stentor_entities::Hosts;
-use stentor_entities::scripts::QUEUE;
+use stentor_entities::scripts::QUEUE_PREFIX;
 use stentor_entities::webhooks::Webhook;
-use stentor_http::{Kind, Metric};
+use stentor_http::{Metric, MetricKind};
 
 use crate::limits::SCRIPT_BACKLOG_BYTES_MAX;
 
 /// The queues for the actions of each script.
 pub(super) fn queues(config: &Config) -> impl Iterator<Item = Webhook> {
     config.scripts.iter().map(|script| Webhook {
-        name: format!("{QUEUE}{}", script.name),
+        name: format!("{QUEUE_PREFIX}{}", script.name),
         kinds: Vec::new(),
         domains: Default::default(),
         has_text: true,
@@ -36,7 +36,7 @@ pub(super) fn metrics(hosts: &Hosts) -> Vec<Metric> {
     let of = |name, help, count: fn(&ScriptEntry) -> u64| {
         let samples =
             scripts.iter().map(|it| (Some(("script", it.name.clone())), count(it) as f64)).collect();
-        Metric { name, help, kind: Kind::Counter, samples }
+        Metric { name, help, kind: MetricKind::Counter, samples }
     };
     let own = scripts.iter().flat_map(|it| {
         it.counters
@@ -50,7 +50,7 @@ pub(super) fn metrics(hosts: &Hosts) -> Vec<Metric> {
         Metric {
             name: "stentor_script_tallies_total",
             help: "The scripts' own counters",
-            kind: Kind::Counter,
+            kind: MetricKind::Counter,
             samples: own.collect(),
         },
     ];

@@ -6,67 +6,67 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use stentor_store::Secret;
+use stentor_store::StoreSecret;
 use subtle::ConstantTimeEq;
 
-use super::error::{Unusable, unusable};
+use super::error::{UnusableFileError, unusable_file};
 
 /// The secret of a server with a store of its own. It is created at the first start.
-pub(super) fn secret(data: &Path) -> Result<Secret, Unusable> {
+pub(super) fn secret(data: &Path) -> Result<StoreSecret, UnusableFileError> {
     let path = data.join(SECRET);
-    let secret = match kept_secret(&path)? {
+    let secret = match stored_secret(&path)? {
         Some(secret) => secret,
-        None => make_secret(&path).map_err(|error| unusable(&path, error))?,
+        None => create_secret(&path).map_err(|error| unusable_file(&path, error))?,
     };
-    Ok(Secret(secret))
+    Ok(StoreSecret(secret))
 }
 
 /// The secret in the data folder, if it has one.
-pub(crate) fn secret_in(data: &Path) -> Result<Option<Secret>, Unusable> {
-    Ok(kept_secret(&data.join(SECRET))?.map(Secret))
+pub(crate) fn secret_in(data: &Path) -> Result<Option<StoreSecret>, UnusableFileError> {
+    Ok(stored_secret(&data.join(SECRET))?.map(StoreSecret))
 }
 
 /// Writes the secret of a backup, and returns its file. Another secret stays as `secret.old`, since it belongs to the
 /// store that was moved away.
-pub(crate) fn replace_secret(data: &Path, secret: Secret) -> Result<PathBuf, Unusable> {
+pub(crate) fn replace_secret(data: &Path, secret: StoreSecret) -> Result<PathBuf, UnusableFileError> {
     let path = data.join(SECRET);
-    let is_same = kept_secret(&path).ok().flatten().is_some_and(|kept| kept.ct_eq(&secret.0).into());
+    let is_same = stored_secret(&path).ok().flatten().is_some_and(|kept| kept.ct_eq(&secret.0).into());
     if !is_same {
         let moved = if path.exists() { fs::rename(&path, path.with_extension("old")) } else { Ok(()) };
         let written = moved
             .and_then(|()| stentor_files::create_folder(data, 0o777))
             .and_then(|()| write_secret(&path, &secret.0));
-        written.map_err(|error| unusable(&path, error))?;
+        written.map_err(|error| unusable_file(&path, error))?;
     }
     Ok(path)
 }
 
 /// The secret that a server proposes to its database, which keeps the first one. If the server had a store of its own
 /// before, this is the secret of that store.
-pub(super) fn offered_secret(data: &Path) -> Result<[u8; 32], Unusable> {
+pub(super) fn proposed_secret(data: &Path) -> Result<[u8; 32], UnusableFileError> {
     let path = data.join(SECRET);
-    let kept = kept_secret(&path)?;
-    kept.map_or_else(|| random_secret().map_err(|error| unusable(&path, error)), Ok)
+    let kept = stored_secret(&path)?;
+    kept.map_or_else(|| random_secret().map_err(|error| unusable_file(&path, error)), Ok)
 }
 
 /// The file in the data folder.
 const SECRET: &str = "secret";
 
-fn kept_secret(path: &Path) -> Result<Option<[u8; 32]>, Unusable> {
+fn stored_secret(path: &Path) -> Result<Option<[u8; 32]>, UnusableFileError> {
     let mut file = match fs::File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(unusable(path, error)),
+        Err(error) => return Err(unusable_file(path, error)),
     };
-    let mode = file.metadata().map_err(|error| unusable(path, error))?.mode();
+    let mode = file.metadata().map_err(|error| unusable_file(path, error))?.mode();
     if mode & 0o007 != 0 {
         let what = format!("everybody can read it (mode {:04o}); set the mode to 600", mode & 0o7777);
-        return Err(unusable(path, what));
+        return Err(unusable_file(path, what));
     }
     let mut bytes = Vec::new();
     let read = (&mut file).take(33).read_to_end(&mut bytes);
-    read.map_err(|error| unusable(path, error))?;
-    bytes.try_into().map(Some).map_err(|_| unusable(path, "it does not have 32 bytes"))
+    read.map_err(|error| unusable_file(path, error))?;
+    bytes.try_into().map(Some).map_err(|_| unusable_file(path, "it does not have 32 bytes"))
 }
 
 pub(super) fn random_secret() -> io::Result<[u8; 32]> {
@@ -75,7 +75,7 @@ pub(super) fn random_secret() -> io::Result<[u8; 32]> {
     Ok(secret)
 }
 
-fn make_secret(path: &Path) -> io::Result<[u8; 32]> {
+fn create_secret(path: &Path) -> io::Result<[u8; 32]> {
     let secret = random_secret()?;
     write_secret(path, &secret)?;
     Ok(secret)
@@ -103,16 +103,16 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join(SECRET);
         fs::write(path.with_extension("draft"), "ha").expect("a first start that was cut off");
-        make_secret(&path).expect("made");
-        let kept = kept_secret(&path).expect("readable");
+        create_secret(&path).expect("made");
+        let kept = stored_secret(&path).expect("readable");
         assert!(kept.is_some());
         secret(folder.path()).expect("as it is");
-        assert_eq!(kept_secret(&path).expect("readable"), kept);
+        assert_eq!(stored_secret(&path).expect("readable"), kept);
         let open = |mode| fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("set");
         open(0o640);
-        assert_eq!(kept_secret(&path).expect("for a group"), kept);
+        assert_eq!(stored_secret(&path).expect("for a group"), kept);
         open(0o644);
-        let refused = kept_secret(&path).expect_err("for everybody").to_string();
+        let refused = stored_secret(&path).expect_err("for everybody").to_string();
         assert!(refused.contains("mode 0644"), "{refused}");
     }
 }

@@ -7,33 +7,34 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustls::RootCertStore;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use stentor_auth::{Credential, Family, Hash, Iterations, Salts, ServerSecret};
+use stentor_auth::{Credential, HashAlgorithm, Iterations, MechanismFamily, Salts, ServerSecret};
 use stentor_config::limits::PEM_BYTES_MAX;
 use stentor_config::{
-    CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, Mechanism, ProviderKind, Registration,
-    TlsVersion, UploadConfig, in_order,
+    CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, LoginProviderKind, MechanismSetting,
+    RegistrationPolicy, TlsVersion, UploadConfig, sort_chain,
 };
 use stentor_entities::protocol::push::PushApp;
 use stentor_entities::{
-    Archive, CallServer, CallServers, Host, Hosts, NodeLimits, Profile, UploadLimits, UserLimits, Web,
+    ArchiveRetention, HostProfile, Hosts, IceServer, IceServers, NodeLimits, PublicHttpConfig, UploadLimits,
+    UserLimits, VirtualHost,
 };
-use stentor_net::{AddressLimits, HostCertificate, OldestTls, SessionLimits};
-use stentor_runtime::Derive;
-use stentor_upload::SlotKey;
-use stentor_xml::{ElementBuilder, Limits};
+use stentor_net::{AddressLimits, HostCertificate, MinTlsVersion, SessionLimits};
+use stentor_runtime::KeyDeriver;
+use stentor_upload::UploadSigningKey;
+use stentor_xml::{ElementBuilder, XmlLimits};
 use stentor_xmpp::ns;
 use zeroize::Zeroizing;
 
-use super::error::{Unusable, unusable};
+use super::error::{UnusableFileError, unusable_file};
 use super::secret::random_secret;
-use super::served::{StreamHosts, Table};
+use super::served::{LiveDomainTable, StreamHosts};
 use crate::process;
 
 /// The settings of the entities.
 ///
 /// # Errors
 /// The system gives no random bytes.
-pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable> {
+pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, UnusableFileError> {
     let limits = UserLimits {
         resources_max: count(config.limits.resources_max),
         roster_items_max: count(config.limits.roster_contacts_max),
@@ -52,20 +53,21 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         .domains
         .set_profiles(config.profiles.iter().map(|it| (it.name.as_str().into(), profile(&it.settings))));
     hosts.is_clustered = config.cluster.is_some();
-    hosts.planted = stentor_runtime::planted_bug();
+    hosts.injected_bugs = stentor_runtime::injected_bug();
     hosts.nodes = NodeLimits {
         nodes_per_account_max: config.limits.nodes_per_account_max.try_into().unwrap_or(u32::MAX),
         items_per_minute_max: config.limits.items_per_minute_max.try_into().unwrap_or(u32::MAX),
     };
-    hosts.unlimited.clone_from(&config.limits.unlimited);
-    hosts.seed = random_secret().map_err(|error| unusable(Path::new("random bytes"), error))?;
-    let web = || Web { url: config.web.url(Web::DOMAIN).into(), key: slots.clone() };
+    hosts.unlimited_publishers.clone_from(&config.limits.unlimited);
+    hosts.seed = random_secret().map_err(|error| unusable_file(Path::new("random bytes"), error))?;
+    let web =
+        || PublicHttpConfig { url: config.web.url(PublicHttpConfig::DOMAIN).into(), key: slots.clone() };
     hosts.web = (!config.web.listen.is_empty()).then(web);
-    hosts.federation = config.federation.enabled.then(|| stentor_entities::Federation {
+    hosts.federation = config.federation.enabled.then(|| stentor_entities::FederationConfig {
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
-        takes_strangers: config.federation.strangers,
+        accepts_non_contacts: config.federation.strangers,
     });
-    hosts.components = super::components::known(config).into_iter().collect();
+    hosts.components = super::components::configured_components(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
     hosts.webhooks = config
         .webhooks
@@ -73,7 +75,7 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
         .map(super::webhooks::for_entities)
         .chain(super::scripts::queues(config))
         .collect();
-    let scripts = config.scripts.iter().map(|it| it.compile().map_err(|why| unusable(&it.file, why)));
+    let scripts = config.scripts.iter().map(|it| it.compile().map_err(|why| unusable_file(&it.file, why)));
     hosts.scripts = scripts.collect::<Result<_, _>>()?;
     let app = |it: &stentor_config::PushAppConfig| PushApp {
         name: it.name.clone(),
@@ -87,8 +89,8 @@ pub(crate) fn hosts(config: &Config, slots: &SlotKey) -> Result<Hosts, Unusable>
     Ok(hosts)
 }
 
-pub(crate) fn call_servers(config: &Config) -> Result<CallServers, Unusable> {
-    let server = |server: &CallServerConfig| CallServer {
+pub(crate) fn call_servers(config: &Config) -> Result<IceServers, UnusableFileError> {
+    let server = |server: &CallServerConfig| IceServer {
         kind: server.kind.into(),
         host: server.host.as_str().into(),
         port: server.port,
@@ -96,28 +98,28 @@ pub(crate) fn call_servers(config: &Config) -> Result<CallServers, Unusable> {
     };
     let secret = config.calls.secret_file.as_deref().map(secret_line).transpose()?;
     let secret = secret.map(|secret| secret.plain.as_bytes().into());
-    Ok(CallServers { servers: config.calls.servers.iter().map(server).collect(), secret })
+    Ok(IceServers { servers: config.calls.servers.iter().map(server).collect(), secret })
 }
 
-fn entity_host(settings: &HostConfig) -> Host {
-    let mut host = Host::new(&settings.domain, profile(settings));
-    host.rooms = settings.rooms_at().map_or(host.rooms, Into::into);
-    host.nodes = settings.pubsub_at().map_or(host.nodes, Into::into);
+fn entity_host(settings: &HostConfig) -> VirtualHost {
+    let mut host = VirtualHost::new(&settings.domain, profile(settings));
+    host.rooms = settings.effective_rooms_domain().map_or(host.rooms, Into::into);
+    host.nodes = settings.effective_pubsub_domain().map_or(host.nodes, Into::into);
     host
 }
 
-fn profile(host: &HostConfig) -> Profile {
+fn profile(host: &HostConfig) -> HostProfile {
     let UploadConfig { file_bytes_max, account_bytes_max, keep_days } = host.upload;
-    Profile {
+    HostProfile {
         keep: host.keep,
         archive: match host.archive_days {
-            _ if !host.archive => Archive::Off,
-            0 => Archive::Forever,
-            days => Archive::Days(days.try_into().unwrap_or(u32::MAX)),
+            _ if !host.archive => ArchiveRetention::Off,
+            0 => ArchiveRetention::Forever,
+            days => ArchiveRetention::Days(days.try_into().unwrap_or(u32::MAX)),
         },
         contacts: contacts(&host.contact),
-        registration: host.registration == Registration::Open,
-        users_invite: host.users_invite && host.registration != Registration::Off,
+        registration: host.registration == RegistrationPolicy::Open,
+        users_invite: host.users_invite && host.registration != RegistrationPolicy::Off,
         removed_name_days: host.removed_name_days,
         has_provider: host.login.has_provider(),
         has_guests: host.anonymous,
@@ -146,20 +148,20 @@ fn contacts(contact: &ContactConfig) -> Vec<(String, Vec<String>)> {
 /// The settings of client streams.
 pub(crate) fn stream_settings(
     config: &Config,
-    table: &Table,
+    table: &LiveDomainTable,
     secret: ServerSecret,
-) -> stentor_stream::Settings {
+) -> stentor_stream::ClientStreamSettings {
     let hosts = Box::new(StreamHosts::new(table.clone(), config.clone()));
-    let mut settings = stentor_stream::Settings::over(secret, hosts);
+    let mut settings = stentor_stream::ClientStreamSettings::with_host_source(secret, hosts);
     let limits = &config.limits;
-    settings.bound_limits = Limits {
+    settings.bound_limits = XmlLimits {
         stanza_bytes_max: limits.stanza_bytes_max.try_into().unwrap_or(u32::MAX),
         depth_max: limits.depth_max.try_into().unwrap_or(u16::MAX),
         attributes_max: limits.attributes_max.try_into().unwrap_or(u16::MAX),
         namespaces_max: limits.namespaces_max.try_into().unwrap_or(u16::MAX),
         ..settings.bound_limits
     };
-    settings.unbound_limits = Limits {
+    settings.unbound_limits = XmlLimits {
         stanza_bytes_max: limits.unauthenticated_bytes_max.try_into().unwrap_or(u32::MAX),
         elements_max: limits.unauthenticated_elements_max.try_into().unwrap_or(u32::MAX),
         ..settings.unbound_limits
@@ -172,22 +174,22 @@ pub(crate) fn stream_settings(
 }
 
 /// The settings of one host for client streams.
-pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::Host {
-    let mut stream = stentor_stream::Host::new(host.domain.as_str());
-    stream.authentication = stentor_auth::Settings {
+pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::VirtualHost {
+    let mut stream = stentor_stream::VirtualHost::new(host.domain.as_str());
+    stream.authentication = stentor_auth::SaslSettings {
         families: families(config, host),
         has_provider: host.login.has_provider(),
         openid_configuration: host.login.openid_configuration(&host.domain),
         iterations: iterations(config),
-        ..stentor_auth::Settings::default()
+        ..stentor_auth::SaslSettings::default()
     };
     if host.anonymous {
         // This comes last, so that people who have an account use it.
-        stream.authentication.families.push(Family::Anonymous);
+        stream.authentication.families.push(MechanismFamily::Anonymous);
     }
     stream.sasl2 = true;
-    stream.registration = host.registration == Registration::Open;
-    stream.invitations = host.registration != Registration::Off;
+    stream.registration = host.registration == RegistrationPolicy::Open;
+    stream.invitations = host.registration != RegistrationPolicy::Off;
     stream.refuse_lookalikes = host.refuse_lookalikes;
     stream.see_other_host.clone_from(&host.see_other_host);
     stream.features = vec![
@@ -204,23 +206,25 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
 }
 
 /// A provider needs the password itself. SCRAM would need keys, which only stored passwords have.
-fn families(config: &Config, host: &HostConfig) -> Vec<Family> {
+fn families(config: &Config, host: &HostConfig) -> Vec<MechanismFamily> {
     match host.login.provider {
-        ProviderKind::Local => {
-            host.mechanisms_or(&config.auth).iter().filter_map(|it| family(*it, host)).collect()
+        LoginProviderKind::Local => {
+            host.effective_mechanisms(&config.auth).iter().filter_map(|it| family(*it, host)).collect()
         }
-        ProviderKind::Jwt => vec![Family::Plain, Family::OAuthBearer],
-        ProviderKind::Ldap | ProviderKind::Http => vec![Family::Plain],
+        LoginProviderKind::Jwt => vec![MechanismFamily::Plain, MechanismFamily::OAuthBearer],
+        LoginProviderKind::Ldap | LoginProviderKind::Http => vec![MechanismFamily::Plain],
     }
 }
 
-fn family(mechanism: Mechanism, host: &HostConfig) -> Option<Family> {
+fn family(mechanism: MechanismSetting, host: &HostConfig) -> Option<MechanismFamily> {
     Some(match mechanism {
-        Mechanism::ScramSha512 => Family::Scram(Hash::Sha512),
-        Mechanism::ScramSha256 => Family::Scram(Hash::Sha256),
-        Mechanism::ScramSha1 => Family::Scram(Hash::Sha1),
-        Mechanism::Plain => Family::Plain,
-        Mechanism::External => return host.client_authorities.is_some().then_some(Family::External),
+        MechanismSetting::ScramSha512 => MechanismFamily::Scram(HashAlgorithm::Sha512),
+        MechanismSetting::ScramSha256 => MechanismFamily::Scram(HashAlgorithm::Sha256),
+        MechanismSetting::ScramSha1 => MechanismFamily::Scram(HashAlgorithm::Sha1),
+        MechanismSetting::Plain => MechanismFamily::Plain,
+        MechanismSetting::External => {
+            return host.client_authorities.is_some().then_some(MechanismFamily::External);
+        }
     })
 }
 
@@ -229,7 +233,7 @@ fn iterations(config: &Config) -> Iterations {
 }
 
 /// Derives the keys of new passwords.
-pub(crate) fn derive(config: &Config) -> Derive {
+pub(crate) fn derive(config: &Config) -> KeyDeriver {
     let iterations = iterations(config);
     Arc::new(move |password| {
         let mut random = [[0; 16]; 3];
@@ -242,20 +246,21 @@ pub(crate) fn derive(config: &Config) -> Derive {
 }
 
 /// The certificates of all hosts, beginning with the first, and the authorities for their users' certificates.
-pub(crate) fn certificates(config: &Config) -> Result<Vec<HostCertificate>, Unusable> {
+pub(crate) fn certificates(config: &Config) -> Result<Vec<HostCertificate>, UnusableFileError> {
     config.hosts.iter().map(|host| certificate(config, host)).collect()
 }
 
-fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Unusable> {
-    let mut client_authorities = RootCertStore::empty();
+fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, UnusableFileError> {
+    let mut client_cas = RootCertStore::empty();
     if let Some(path) = &host.client_authorities {
         for authority in chain(path)? {
-            client_authorities.add(authority).map_err(|error| unusable(path, error))?;
+            client_cas.add(authority).map_err(|error| unusable_file(path, error))?;
         }
     }
     let mut client_crls = Vec::new();
     for path in &host.client_crls {
-        let crls = stentor_files::revocation_lists(&text(path)?).map_err(|error| unusable(path, error))?;
+        let crls =
+            stentor_files::revocation_lists(&text(path)?).map_err(|error| unusable_file(path, error))?;
         client_crls.extend(crls);
     }
     let (chain, key) = if config.tls.reads_files(host) {
@@ -264,30 +269,30 @@ fn certificate(config: &Config, host: &HostConfig) -> Result<HostCertificate, Un
         self_signed(host)?
     };
     let (domain, client_common_names) = (host.domain.clone(), host.client_common_names);
-    Ok(HostCertificate { domain, chain, key, client_authorities, client_crls, client_common_names })
+    Ok(HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names })
 }
 
 /// What a host without files shows until it has a stored certificate.
 fn self_signed(
     host: &HostConfig,
-) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Unusable> {
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), UnusableFileError> {
     let name = idna::domain_to_ascii(&host.domain).unwrap_or_default();
-    let made =
-        rcgen::generate_simple_self_signed([name]).map_err(|error| unusable(&host.certificate, error))?;
+    let made = rcgen::generate_simple_self_signed([name])
+        .map_err(|error| unusable_file(&host.certificate, error))?;
     Ok((vec![made.cert.der().clone()], PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into())))
 }
 
 /// The oldest version of TLS that is accepted.
-pub(crate) fn oldest_tls(config: &Config) -> OldestTls {
+pub(crate) fn oldest_tls(config: &Config) -> MinTlsVersion {
     match config.tls.version_min {
-        TlsVersion::V1_2 => OldestTls::V1_2,
-        TlsVersion::V1_3 => OldestTls::V1_3,
+        TlsVersion::V1_2 => MinTlsVersion::V1_2,
+        TlsVersion::V1_3 => MinTlsVersion::V1_3,
     }
 }
 
 /// The certificates in a PEM file.
-pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Unusable> {
-    stentor_files::certificates(&text(path)?).map_err(|error| unusable(path, error))
+pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, UnusableFileError> {
+    stentor_files::certificates(&text(path)?).map_err(|error| unusable_file(path, error))
 }
 
 /// The chain in the PEM file `certificate`, in the order that others expect, and the private key in the PEM file
@@ -295,20 +300,20 @@ pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Unusabl
 pub(crate) fn identity(
     certificate: &Path,
     key: &Path,
-) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Unusable> {
-    let private = stentor_files::private_key(&text(key)?).map_err(|error| unusable(key, error))?;
-    Ok((in_order(chain(certificate)?, &private), private))
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), UnusableFileError> {
+    let private = stentor_files::private_key(&text(key)?).map_err(|error| unusable_file(key, error))?;
+    Ok((sort_chain(chain(certificate)?, &private), private))
 }
 
 /// The text of a file with certificates, keys or a password.
-pub(crate) fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unusable> {
-    let text = stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| unusable(path, error))?;
+pub(crate) fn text(path: &Path) -> Result<Zeroizing<Vec<u8>>, UnusableFileError> {
+    let text = stentor_files::read(path, PEM_BYTES_MAX).map_err(|error| unusable_file(path, error))?;
     Ok(text.bytes)
 }
 
 /// The password or secret in a file.
-pub(crate) fn secret_line(path: &Path) -> Result<stentor_files::SecretLine, Unusable> {
-    stentor_files::secret_line(&text(path)?).map_err(|why| unusable(path, why))
+pub(crate) fn secret_line(path: &Path) -> Result<stentor_files::SecretLine, UnusableFileError> {
+    stentor_files::parse_secret_line(&text(path)?).map_err(|why| unusable_file(path, why))
 }
 
 /// The limits of a connection.
@@ -318,10 +323,10 @@ pub(crate) fn session_limits(config: &Config) -> SessionLimits {
     SessionLimits {
         rate: (bytes_per_second > 0).then(|| (limit(bytes_per_second), limit(burst_bytes))),
         unlimited: config.limits.unlimited.clone(),
-        handshake: Duration::from_secs(config.limits.handshake_seconds_max),
-        login: Duration::from_secs(config.limits.login_seconds_max),
-        idle: Duration::from_secs(config.limits.idle_seconds),
-        answer: Duration::from_secs(config.limits.answer_seconds_max),
+        handshake_timeout: Duration::from_secs(config.limits.handshake_seconds_max),
+        login_timeout: Duration::from_secs(config.limits.login_seconds_max),
+        idle_timeout: Duration::from_secs(config.limits.idle_seconds),
+        response_timeout: Duration::from_secs(config.limits.answer_seconds_max),
     }
 }
 

@@ -12,7 +12,7 @@ use rcgen::{
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 use stentor_config::{Config, ConfigError, MEMBER_DOMAIN, read_gossip_keys};
-use stentor_runtime::cluster::TlsMaterial;
+use stentor_runtime::cluster::ClusterCertificates;
 
 use super::{cluster, settings};
 
@@ -43,20 +43,20 @@ gossip_keys = 'gossip'
 ";
 
 /// A change to the content of a file.
-type Change = fn(&str) -> Vec<u8>;
+type FileEdit = fn(&str) -> Vec<u8>;
 
 /// The way in which a program saves a file.
-type Saving = fn(&[u8]) -> Vec<u8>;
+type FileEncoding = fn(&[u8]) -> Vec<u8>;
 
 /// The files of a folder, each with its bytes.
-type Files = Vec<(&'static str, Vec<u8>)>;
+type ConfigFiles = Vec<(&'static str, Vec<u8>)>;
 
-struct Authority {
+struct IssuingCa {
     params: CertificateParams,
     key: KeyPair,
 }
 
-impl Authority {
+impl IssuingCa {
     fn new(name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -93,18 +93,18 @@ impl Authority {
 }
 
 /// `id-pe-authorityInfoAccess` with the address of the issuer's certificate, as public authorities write it.
-fn issuer_place() -> CustomExtension {
+fn authority_info_access() -> CustomExtension {
     let mut content = vec![0x30, 0x1a, 0x30, 0x18, 0x06, 0x08, 0x2b, 0x06, 1, 5, 5, 7, 0x30, 2, 0x86, 12];
     content.extend(b"http://a.b/c");
     CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 1], content)
 }
 
 /// The files of [`CONFIG`], without mistakes.
-fn clean() -> Files {
-    let [root, middle] = ["root", "middle"].map(Authority::new);
+fn clean() -> ConfigFiles {
+    let [root, middle] = ["root", "middle"].map(IssuingCa::new);
     let key = KeyPair::generate().expect("a key");
     let mut params = CertificateParams::new(["xn--mnchen-3ya.example".to_owned()]).expect("a name");
-    params.custom_extensions.push(issuer_place());
+    params.custom_extensions.push(authority_info_access());
     let own = params.signed_by(&key, &middle.issuer()).expect("signed").pem();
     let member_key = KeyPair::generate().expect("a key");
     let member = CertificateParams::new([format!("a.{MEMBER_DOMAIN}")]).expect("a name");
@@ -116,7 +116,7 @@ fn clean() -> Files {
         ("host.crt", format!("{own}{}{}", middle.certificate(&root), root.certificate(&root)).into()),
         ("host.key", key.serialize_pem().into()),
         ("authorities", [&root, &middle].map(|one| one.certificate(one)).concat().into()),
-        ("crls", [&root, &middle].map(Authority::list).concat().into()),
+        ("crls", [&root, &middle].map(IssuingCa::list).concat().into()),
         ("component", "geheim ü\n".into()),
         ("calls", "drei\n".into()),
         ("cluster.crt", root.certificate(&root).into()),
@@ -127,7 +127,7 @@ fn clean() -> Files {
 }
 
 /// The settings that the server gets from the files, with the warnings. If there are errors, the mistakes.
-fn load(files: &Files) -> Result<(String, Vec<String>), Vec<String>> {
+fn load(files: &ConfigFiles) -> Result<(String, Vec<String>), Vec<String>> {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, bytes) in files {
         let path = folder.path().join(name);
@@ -139,7 +139,7 @@ fn load(files: &Files) -> Result<(String, Vec<String>), Vec<String>> {
     };
     let loaded = Config::load(&folder.path().join("stentor.toml"), &[], SystemTime::now());
     let loaded = loaded.map_err(|error| match error {
-        ConfigError::Mistakes(mistakes) => without_folder(mistakes.lines()),
+        ConfigError::Invalid(errors) => without_folder(errors.lines()),
         unreadable @ ConfigError::Unreadable { .. } => vec![unreadable.to_string()],
     })?;
     let hosts = settings::certificates(&loaded.config).expect("the configuration was found to be right");
@@ -148,11 +148,11 @@ fn load(files: &Files) -> Result<(String, Vec<String>), Vec<String>> {
         settings::secret_line(&loaded.config.components.secrets["irc.example"]).expect("the same").plain;
     let calls = settings::call_servers(&loaded.config).expect("the same").secret;
     let cluster = loaded.config.cluster.as_ref().expect("it is a member");
-    let TlsMaterial { authority, chain, key } = cluster::tls(cluster).expect("the same");
+    let ClusterCertificates { ca, chain, key } = cluster::tls(cluster).expect("the same");
     let gossip = read_gossip_keys(&cluster.gossip_keys).expect("the same");
-    let member = format!("{component:?} {calls:?} {authority:?} {chain:?} {:?} {gossip:?}", key.secret_der());
+    let member = format!("{component:?} {calls:?} {ca:?} {chain:?} {:?} {gossip:?}", key.secret_der());
     let given = hosts.iter().map(|host| {
-        let (key, roots) = (host.key.secret_der(), host.client_authorities.len());
+        let (key, roots) = (host.key.secret_der(), host.client_cas.len());
         format!("{} {:?} {key:?} {roots} {:?}", host.domain, host.chain, host.client_crls)
     });
     let given = given.chain(database.password).chain([member]).collect::<Vec<_>>().concat();
@@ -169,7 +169,7 @@ fn resaved_file_means_the_same() {
     let files = clean();
     let expected = load(&files).expect("no mistakes");
     assert_eq!(expected.1, [""; 0]);
-    let savings: [(&str, Saving); 4] = [
+    let savings: [(&str, FileEncoding); 4] = [
         ("a byte-order mark", |bytes| [b"\xef\xbb\xbf", bytes].concat()),
         ("UTF-16", utf_16),
         ("the line ends of Windows", |bytes| String::from_utf8_lossy(bytes).replace('\n', "\r\n").into()),
@@ -188,7 +188,7 @@ fn resaved_file_means_the_same() {
 fn decorated_secret_means_the_same() {
     let files = clean();
     let expected = load(&files);
-    let decorations: [(&str, Change); 5] = [
+    let decorations: [(&str, FileEdit); 5] = [
         ("blanks", |text| text.lines().map(|line| format!(" {line} \t\n")).collect::<String>().into()),
         ("empty lines", |text| format!("\n{}\n", text.replace('\n', "\n\n")).into()),
         ("comments", |text| format!("# since Monday\n{text}# the end\n").into()),
@@ -220,18 +220,18 @@ fn order_of_certificates_does_not_matter() {
 }
 
 fn latin_1(text: &str) -> Vec<u8> {
-    text.chars().map(|letter| letter as u8).collect()
+    text.chars().map(|character| character as u8).collect()
 }
 
 #[test]
 fn unreadable_file_is_reported_with_its_cause() {
-    let check = |name: &str, change: Change, expected: &str| {
+    let check = |name: &str, file_edit: FileEdit, expected: &str| {
         let mut files = clean();
         let file = files.iter_mut().find(|(other, _)| *other == name).expect("it is one of them");
-        file.1 = change(std::str::from_utf8(&file.1).expect("text"));
+        file.1 = file_edit(std::str::from_utf8(&file.1).expect("text"));
         let told = match load(&files) {
             Ok((_, warnings)) => warnings,
-            Err(mistakes) => mistakes,
+            Err(errors) => errors,
         };
         assert!(told.len() == 1 && told[0].contains(expected), "{name}: {told:#?}");
     };
@@ -239,19 +239,19 @@ fn unreadable_file_is_reported_with_its_cause() {
     check("stentor.toml", latin_1, domain);
     check("password", latin_1, "password has a first line that is not UTF-8");
     check("password", |_| Vec::new(), "password has no password in its first line");
-    let alone: Change =
+    let alone: FileEdit =
         |text| text.split_inclusive("-----END CERTIFICATE-----\n").take(1).collect::<String>().into();
     let expected =
         "8:15: warning: host.0.certificate: host.crt lacks the certificate of its issuer, CN=middle";
     check("host.crt", alone, expected);
-    let encrypted: Change = |text| text.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY").into();
+    let encrypted: FileEdit = |text| text.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY").into();
     check("host.key", encrypted, "9:7: host.0.key: host.key has a private key that is encrypted");
     check(
         "host.key",
         |text| text[..100].into(),
         "host.key is cut off: the private key that begins in line 1",
     );
-    let other: Change = |text| text.replace("X509 CRL", "CERTIFICATE").into();
+    let other: FileEdit = |text| text.replace("X509 CRL", "CERTIFICATE").into();
     check("crls", other, "has no revocation list in it, but a certificate");
 }
 

@@ -4,18 +4,23 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use stentor_admin::Context;
+use stentor_admin::AdminContext;
 use stentor_config::{Config, PublicPort, WebConfig};
-use stentor_http::{BoshRequests, Connection, Files, Operator, PublicServer, Site, Visit};
-use stentor_net::{Bosh, Passed, Port, Security, Services, Web, WebLimits};
-use stentor_runtime::{AnswerRelayed, Runtime};
-use stentor_upload::SlotKey;
+use stentor_http::{
+    BoshHandler, ConnectionPurpose, HttpIo, OperatorBranding, PublicHttpServer, PublicSite, UploadAdmin,
+};
+use stentor_net::{
+    BoshManager, DetachedHttpConnection, ReservedPort, SessionServices, TlsMode, WebAcceptor,
+    WebConnectionLimits,
+};
+use stentor_runtime::{RelayHandler, Runtime};
+use stentor_upload::UploadSigningKey;
 use tokio::task::JoinHandle;
 
-use super::error::{ServeError, unusable};
+use super::error::{ServeError, unusable_file};
 use super::invitation_page::invitation_pages;
-use super::ports::{Bound, is_without_ipv6, listen_hint};
-use super::served::Table;
+use super::ports::{BoundPort, is_without_ipv6, listen_hint};
+use super::served::LiveDomainTable;
 use super::settings::count;
 use super::uploads;
 use crate::limits::{BOSH_SESSIONS_MIN, HTTP_CONNECTIONS_MIN, STREAMS_PER_HTTP_CONNECTION};
@@ -25,14 +30,15 @@ const SETTING: &str = "web.listen";
 
 /// Binds the port on each of its addresses. If another process has it, the server only fails to start if the
 /// addresses were configured.
-pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> {
+pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<BoundPort>, ServeError> {
     let addresses = &config.web.listen;
     let is_asked_for =
-        *addresses != WebConfig::default().listen && !config.listen.confined.contains(&SETTING);
+        *addresses != WebConfig::default().listen && !config.listen.loopback_only.contains(&SETTING);
     let mut bound = Vec::new();
     for &address in addresses {
-        match Port::bind(address, Security::Direct, config.listen.balancers_of(PublicPort::Web)) {
-            Ok(port) => bound.push(Bound { setting: SETTING, address, port }),
+        match ReservedPort::bind(address, TlsMode::Direct, config.listen.load_balancers_for(PublicPort::Web))
+        {
+            Ok(port) => bound.push(BoundPort { setting: SETTING, address, port }),
             Err(error) if is_without_ipv6(address, addresses, &error) => {}
             Err(source) if is_asked_for => {
                 return Err(ServeError::Listen { setting: SETTING, address, source });
@@ -49,29 +55,31 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<Bound>, ServeError> 
 /// Accepts connections of browsers. Also returns the uploaded files, if the port is open. The page of
 /// accounts works once `context` is set.
 pub(crate) fn accept_web(
-    ports: Vec<Bound>,
+    ports: Vec<BoundPort>,
     config: &Config,
-    key: SlotKey,
+    key: UploadSigningKey,
     runtime: &Arc<Runtime>,
-    services: &Arc<Services>,
-    context: &Arc<OnceLock<Context>>,
-) -> Result<(Vec<JoinHandle<()>>, Option<Files>), ServeError> {
+    services: &Arc<SessionServices>,
+    context: &Arc<OnceLock<AdminContext>>,
+) -> Result<(Vec<JoinHandle<()>>, Option<UploadAdmin>), ServeError> {
     if ports.is_empty() {
         return Ok((Vec::new(), None));
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
     let account = config.web.account.then(|| stentor_console::account_page(Arc::clone(context)));
-    let pages = PublicServer::start(Site { account, ..site(config, key, bosh, services)? })
+    let pages = PublicHttpServer::start(PublicSite { account, ..site(config, key, bosh, services)? })
         .map_err(ServeError::Http)?;
-    let (files, uploaded) = (pages.clone(), pages.files());
-    runtime.shared().on_removal(Box::new(move |account| files.account_removed(account.as_str())));
-    let pass_on = move |passed: Passed| {
-        let direct = if passed.is_bosh() { Visit::Bosh } else { Visit::Pages };
-        let visit = if passed.is_proxied() { Visit::Proxied } else { direct };
-        pages.take(passed.address(), visit, Box::new(move || arrive(passed)));
+    let (upload_admin, uploaded) = (pages.clone(), pages.files());
+    runtime
+        .shared()
+        .set_removal_handler(Box::new(move |account| upload_admin.on_account_removed(account.as_str())));
+    let pass_on = move |connection: DetachedHttpConnection| {
+        let direct = if connection.is_bosh() { ConnectionPurpose::Bosh } else { ConnectionPurpose::Pages };
+        let purpose = if connection.is_proxied() { ConnectionPurpose::Proxied } else { direct };
+        pages.accept(connection.address(), purpose, Box::new(move || adopt_connection(connection)));
     };
-    let web = Arc::new(Web::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
+    let web = Arc::new(WebAcceptor::new(Arc::clone(services), config.web.proxies.clone(), limits, pass_on));
     let accepting = crate::serve::accept(ports, |listener| {
         let (web, runtime) = (Arc::clone(&web), Arc::clone(runtime));
         async move { web.run(&listener, &runtime).await }
@@ -81,55 +89,58 @@ pub(crate) fn accept_web(
 
 /// The limits of the port, and that of requests between members. Those that are not set grow with the number of
 /// `streams` that are possible.
-fn limits(config: &WebConfig, streams: u64) -> (WebLimits, usize) {
+fn limits(config: &WebConfig, streams: u64) -> (WebConnectionLimits, usize) {
     let or = |setting: u64, default: u64| if setting == 0 { default } else { setting };
     let connections =
         or(config.connections_max, (streams / STREAMS_PER_HTTP_CONNECTION).max(HTTP_CONNECTIONS_MIN));
     let sessions = or(config.bosh_sessions_max, (streams / 2).max(BOSH_SESSIONS_MIN));
     // Each client has a request that waits. It counts at the member where it arrived, and at that of its session.
     let relayed = or(config.relayed_requests_max, 2 * sessions);
-    (WebLimits { connections_max: count(connections), bosh_sessions_max: count(sessions) }, count(relayed))
+    (
+        WebConnectionLimits { connections_max: count(connections), bosh_sessions_max: count(sessions) },
+        count(relayed),
+    )
 }
 
-fn arrive(passed: Passed) -> io::Result<Box<dyn Connection>> {
-    Ok(Box::new(passed.arrive()?))
+fn adopt_connection(connection: DetachedHttpConnection) -> io::Result<Box<dyn HttpIo>> {
+    Ok(Box::new(connection.attach()?))
 }
 
 /// The handler for clients that use BOSH.
 fn bosh(
     runtime: &Arc<Runtime>,
-    services: &Arc<Services>,
+    services: &Arc<SessionServices>,
     sessions_max: usize,
     relayed_max: usize,
-) -> BoshRequests {
-    let bosh = Arc::new(Bosh::new(Arc::clone(services), Arc::clone(runtime), sessions_max));
+) -> BoshHandler {
+    let bosh = Arc::new(BoshManager::new(Arc::clone(services), Arc::clone(runtime), sessions_max));
     let own = Arc::clone(&bosh);
-    let answer: AnswerRelayed = Box::new(move |request| {
+    let answer: RelayHandler = Box::new(move |request| {
         let bosh = Arc::clone(&own);
-        Box::pin(async move { bosh.relayed(&request).await.into() })
+        Box::pin(async move { bosh.handle_relayed(&request).await.into() })
     });
-    runtime.shared().answer_relayed_by(answer, relayed_max);
-    BoshRequests(Box::new(move |address, body| {
+    runtime.shared().set_relay_handler(answer, relayed_max);
+    BoshHandler(Box::new(move |address, body| {
         let bosh = Arc::clone(&bosh);
-        Box::pin(async move { bosh.request(address, &body).await })
+        Box::pin(async move { bosh.handle_request(address, &body).await })
     }))
 }
 
 fn site(
     config: &Config,
-    key: SlotKey,
-    bosh: BoshRequests,
-    services: &Arc<Services>,
-) -> Result<Site, ServeError> {
-    Ok(Site {
-        domains: Box::new(Table(services.administration.clone())),
+    key: UploadSigningKey,
+    bosh: BoshHandler,
+    services: &Arc<SessionServices>,
+) -> Result<PublicSite, ServeError> {
+    Ok(PublicSite {
+        domains: Box::new(LiveDomainTable(services.administration.clone())),
         bosh,
         invitations: invitation_pages(services, config),
         resets: Box::new(super::resets::ResetPages(Arc::clone(services))),
         account: None,
-        operator: Operator {
+        operator: OperatorBranding {
             name: config.web.name.clone(),
-            logo: config.web.read_logo().map_err(|why| unusable(Path::new("web.logo"), why))?,
+            logo: config.web.read_logo().map_err(|why| unusable_file(Path::new("web.logo"), why))?,
             terms: config.web.terms_url.clone(),
         },
         chat: chat_folder(config),
@@ -153,7 +164,8 @@ mod tests {
     #[test]
     fn limits_grow_with_the_streams_unless_set() {
         let check = |config: &WebConfig, streams, expected| {
-            let (WebLimits { connections_max, bosh_sessions_max }, relayed) = limits(config, streams);
+            let (WebConnectionLimits { connections_max, bosh_sessions_max }, relayed) =
+                limits(config, streams);
             assert_eq!([connections_max, bosh_sessions_max, relayed], expected, "{streams} streams");
         };
         let unset = WebConfig::default();

@@ -3,33 +3,33 @@
 use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
 
-use crate::console::{Answer, Console, JULIET, between, encoded, exchange};
-use crate::domains::{change_file, runs};
+use crate::console::{ConsoleFixture, ConsoleResponse, JULIET, between, encoded, exchange};
+use crate::domains::{assert_succeeds, change_file};
 
 const ON: &[(&str, &str)] = &[("STENTOR__WEB__ACCOUNT", "true")];
 
 /// A browser that has logged in.
-struct Browser<'a> {
-    console: &'a Console,
+struct AccountBrowser<'a> {
+    console: &'a ConsoleFixture,
     cookie: String,
-    proof: String,
+    csrf_token: String,
 }
 
-impl<'a> Browser<'a> {
-    fn log_in(console: &'a Console, address: &str, password: &str) -> Option<Self> {
+impl<'a> AccountBrowser<'a> {
+    fn log_in(console: &'a ConsoleFixture, address: &str, password: &str) -> Option<Self> {
         let form = format!("address={address}&password={}", encoded(password));
-        Self::after(console, &exchange(console.server.web.unwrap(), "POST /account/login", "", &form))
+        Self::from_response(console, &exchange(console.server.web.unwrap(), "POST /account/login", "", &form))
     }
 
-    fn after(console: &'a Console, answer: &Answer) -> Option<Self> {
-        let cookie = between(&answer.head, "set-cookie: ", ";")?.to_owned();
-        assert!(answer.head.contains("; HttpOnly; SameSite=Lax; Secure"), "{answer:?}");
-        let mut browser = Self { console, cookie, proof: String::new() };
-        browser.proof = between(&browser.page(), "name=\"_proof\" value=\"", "\"")?.to_owned();
+    fn from_response(console: &'a ConsoleFixture, response: &ConsoleResponse) -> Option<Self> {
+        let cookie = between(&response.head, "set-cookie: ", ";")?.to_owned();
+        assert!(response.head.contains("; HttpOnly; SameSite=Lax; Secure"), "{response:?}");
+        let mut browser = Self { console, cookie, csrf_token: String::new() };
+        browser.csrf_token = between(&browser.page(), "name=\"_proof\" value=\"", "\"")?.to_owned();
         Some(browser)
     }
 
-    fn send(&self, request: &str, headers: &str, form: &str) -> Answer {
+    fn send(&self, request: &str, headers: &str, form: &str) -> ConsoleResponse {
         exchange(
             self.console.server.web.unwrap(),
             request,
@@ -42,34 +42,37 @@ impl<'a> Browser<'a> {
         self.send("GET /account/", "", "").body
     }
 
-    fn is_in(&self) -> bool {
+    fn is_logged_in(&self) -> bool {
         self.page().contains("Log out")
     }
 
-    fn act(&self, action: &str, form: &str) -> Answer {
-        self.send(&format!("POST /account/{action}"), "", &format!("_proof={}&{form}", self.proof))
+    fn post_action(&self, action: &str, form: &str) -> ConsoleResponse {
+        self.send(&format!("POST /account/{action}"), "", &format!("_proof={}&{form}", self.csrf_token))
     }
 }
 
 #[test]
 fn page_is_off_until_the_settings_name_it() {
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     assert_eq!(exchange(console.server.web.unwrap(), "GET /account/", "", "").status, 404);
     console.stop(&[]);
 }
 
 #[test]
 fn user_manages_only_the_own_account() {
-    let console = Console::with(ON);
+    let console = ConsoleFixture::with(ON);
     let server = &console.server;
-    server.account("romeo@example.org");
-    runs(server, &format!("admin grant {JULIET} --role administer"));
-    assert!(Browser::log_in(&console, "juliet", "wrong").is_none());
-    let [juliet, other] = ["juliet", JULIET].map(|it| Browser::log_in(&console, it, PASSWORD).unwrap());
+    server.ensure_account("romeo@example.org");
+    assert_succeeds(server, &format!("admin grant {JULIET} --role administer"));
+    assert!(AccountBrowser::log_in(&console, "juliet", "wrong").is_none());
+    let [juliet, other] =
+        ["juliet", JULIET].map(|it| AccountBrowser::log_in(&console, it, PASSWORD).unwrap());
     let current = format!("current={}", encoded(PASSWORD));
-    for (site, proof) in [("Sec-Fetch-Site: cross-site\r\n", &juliet.proof), ("", &other.proof)] {
+    for (site, csrf_token) in
+        [("Sec-Fetch-Site: cross-site\r\n", &juliet.csrf_token), ("", &other.csrf_token)]
+    {
         assert_eq!(
-            juliet.send("POST /account/delete", site, &format!("_proof={proof}&{current}")).status,
+            juliet.send("POST /account/delete", site, &format!("_proof={csrf_token}&{current}")).status,
             403
         );
     }
@@ -86,70 +89,73 @@ fn user_manages_only_the_own_account() {
         ("device", "id=unknown", "did not work"),
         ("invite", "", "did not work"),
     ] {
-        let answer = juliet.act(action, form);
-        assert!(answer.status >= 400 && answer.body.contains(expected), "{action} {form}: {answer:?}");
+        let response = juliet.post_action(action, form);
+        assert!(response.status >= 400 && response.body.contains(expected), "{action} {form}: {response:?}");
     }
 
     let form =
         format!("jid=romeo@example.org&name={}&picture={}", encoded("\"><b>J"), encoded("R0lGODlhAQABAA=="));
-    assert_eq!(juliet.act("profile", &form).status, 303);
+    assert_eq!(juliet.post_action("profile", &form).status, 303);
     let page = juliet.page();
     assert!(!page.contains("<b>J") && page.contains("data:image/gif;base64,R0lGODlhAQABAA=="), "{page}");
     assert_eq!(
         [JULIET, "romeo@example.org"].map(|jid| console.run(&format!("profile show {jid}"), "name")),
         ["\"><b>J", ""]
     );
-    let export = juliet.act("export", "jid=romeo@example.org");
+    let export = juliet.post_action("export", "jid=romeo@example.org");
     assert!(export.head.contains("attachment") && export.body.contains("<user name='juliet'>"), "{export:?}");
 
     change_file(server, |text| text.replacen("[[host]]\n", "[[host]]\nusers_invite = true\n", 1));
-    runs(server, "reload");
-    assert!(juliet.act("invite", "").body.contains("/invite/example.org/"));
+    assert_succeeds(server, "reload");
+    assert!(juliet.post_action("invite", "").body.contains("/invite/example.org/"));
     assert!(juliet.page().contains("Open invitations: 1"));
-    juliet.act("withdraw", "");
+    juliet.post_action("withdraw", "");
     assert!(juliet.page().contains("Open invitations: 0"));
 
     let changed =
-        juliet.act("password", &format!("{current}&password=a+new+password&repeated=a+new+password"));
-    assert!(!other.is_in() && Browser::log_in(&console, JULIET, PASSWORD).is_none());
-    let juliet = Browser::after(&console, &changed).unwrap();
-    assert_eq!(juliet.act("delete", "current=a+new+password").status, 200);
+        juliet.post_action("password", &format!("{current}&password=a+new+password&repeated=a+new+password"));
+    assert!(!other.is_logged_in() && AccountBrowser::log_in(&console, JULIET, PASSWORD).is_none());
+    let juliet = AccountBrowser::from_response(&console, &changed).unwrap();
+    assert_eq!(juliet.post_action("delete", "current=a+new+password").status, 200);
     assert!(!server.command(&["user", "show", JULIET]).status.success());
-    assert!(!server.told(&["audit"]).to_string().contains("user.remove"));
+    assert!(!server.run_json(&["audit"]).to_string().contains("user.remove"));
     let cookie = juliet.cookie;
     console.stop(&[&cookie, "a new password"]);
 }
 
 #[test]
 fn login_is_a_permit() {
-    let console = Console::with(ON);
+    let console = ConsoleFixture::with(ON);
     let server = &console.server;
-    runs(server, "domain create verona.example");
+    assert_succeeds(server, "domain create verona.example");
     let jid = "nurse@verona.example";
-    server.account(jid);
+    server.ensure_account(jid);
     for (end, again) in [
         (format!("user disable {jid}"), format!("user enable {jid}")),
         (format!("user ban {jid}"), format!("user unban {jid}")),
         (format!("user remove {jid}"), format!("user add {jid} --password {PASSWORD}")),
     ] {
-        let nurse = Browser::log_in(&console, jid, PASSWORD).unwrap();
-        runs(server, &end);
-        assert!(!nurse.is_in() && Browser::log_in(&console, jid, PASSWORD).is_none(), "{end}");
-        runs(server, &again);
-        assert_eq!(nurse.act("export", "").status, 403, "{again}");
+        let nurse = AccountBrowser::log_in(&console, jid, PASSWORD).unwrap();
+        assert_succeeds(server, &end);
+        assert!(!nurse.is_logged_in() && AccountBrowser::log_in(&console, jid, PASSWORD).is_none(), "{end}");
+        assert_succeeds(server, &again);
+        assert_eq!(nurse.post_action("export", "").status, 403, "{again}");
     }
-    let [nurse, other] = [(); 2].map(|()| Browser::log_in(&console, jid, PASSWORD).unwrap());
-    other.act("logout", "");
-    assert!(nurse.is_in() && !other.is_in());
-    runs(server, "domain close verona.example");
-    assert!(!nurse.is_in());
+    let [nurse, other] = [(); 2].map(|()| AccountBrowser::log_in(&console, jid, PASSWORD).unwrap());
+    other.post_action("logout", "");
+    assert!(nurse.is_logged_in() && !other.is_logged_in());
+    assert_succeeds(server, "domain close verona.example");
+    assert!(!nurse.is_logged_in());
 
     let service = MockService::start();
-    service.always(200, r#"{"allow":true}"#);
+    service.respond_always(200, r#"{"allow":true}"#);
     crate::providers::configure(server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), "");
-    let boss = Browser::log_in(&console, "boss@example.net", "theirs").unwrap();
-    assert!(!boss.page().contains("name=\"current\"") && boss.act("delete", "current=theirs").status == 400);
-    service.always(200, r#"{"allow":false}"#);
-    assert!(!boss.is_in());
+    let boss = AccountBrowser::log_in(&console, "boss@example.net", "theirs").unwrap();
+    assert!(
+        !boss.page().contains("name=\"current\"")
+            && boss.post_action("delete", "current=theirs").status == 400
+    );
+    service.respond_always(200, r#"{"allow":false}"#);
+    assert!(!boss.is_logged_in());
     console.stop(&["theirs"]);
 }

@@ -1,10 +1,10 @@
 //! `stentor archive` exports and deletes messages.
 
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::Client;
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::TestClient;
 
 /// The texts of the messages in an account's archive.
-fn texts(server: &Server, jid: &str) -> Vec<String> {
+fn texts(server: &CheckedServer, jid: &str) -> Vec<String> {
     let exported = server.command(&["archive", "export", jid]);
     assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
     let text = |line: &str| {
@@ -16,17 +16,17 @@ fn texts(server: &Server, jid: &str) -> Vec<String> {
 
 #[test]
 fn archives_are_exported_and_deleted() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     for local in ["writer", "reader"] {
-        server.account(&format!("{local}@example.org"));
+        server.ensure_account(&format!("{local}@example.org"));
     }
-    let mut writer = Client::online(&server, address("writer"), "writer@example.org/a");
+    let mut writer = TestClient::online(&server, address("writer"), "writer@example.org/a");
     // More messages than fit on one page, with text that JSON has to escape.
     let sent: Vec<String> = (0..600).map(|n| format!("{n} \"quoted\" \u{1F339}")).collect();
     for text in &sent {
         writer.send(&format!("<message to='reader@example.org' type='chat'><body>{text}</body></message>"));
     }
-    writer.settle();
+    writer.sync();
     assert_eq!(texts(&server, "writer@example.org"), sent);
 
     let delete = |jid: &str, more: &[&str]| {
@@ -42,8 +42,8 @@ fn archives_are_exported_and_deleted() {
 
     // Messages that no client has received yet are not deleted.
     delete("reader@example.org", &[]);
-    let mut reader = Client::bound(&server, address("reader"), "reader@example.org/a");
+    let mut reader = TestClient::bound(&server, address("reader"), "reader@example.org/a");
     reader.send("<presence/>");
-    let got = reader.until(&format!("<body>{}", sent[599]));
+    let got = reader.read_until(&format!("<body>{}", sent[599]));
     assert_eq!(got.matches("<body>").count(), 600);
 }

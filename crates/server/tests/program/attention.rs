@@ -5,11 +5,11 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use stentor_testkit::checked::{Server, address, wait_for, web};
-use stentor_testkit::client::{Client, ask};
+use stentor_testkit::checked::{CheckedServer, address, wait_for, web};
+use stentor_testkit::client::{TestClient, send_iq};
 use stentor_testkit::mock_service::MockService;
 
-use crate::domains::{change_file, runs, stop};
+use crate::domains::{assert_succeeds, change_file, stop};
 
 const JULIET: &str = "juliet@example.org";
 
@@ -21,27 +21,27 @@ fn named(concerns: &Value) -> String {
 
 #[test]
 fn status_reload_and_overview_name_the_same() {
-    let (server, service) = (Server::start(&[]), MockService::start());
-    let status = || named(&server.told(&["status"])["concerns"]);
+    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    let status = || named(&server.run_json(&["status"])["concerns"]);
     assert_eq!(status(), "");
 
-    service.always(500, "");
+    service.respond_always(500, "");
     fs::write(server.folder().join("secret"), format!("whsec_{}", STANDARD.encode([7; 32]))).unwrap();
     let webhook =
         format!("\n[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'secret'\n", service.url);
     let more = webhook + "[control]\ndrain_seconds = 11\n";
     crate::providers::configure(&server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), &more);
-    runs(&server, "domain add bare.example");
-    server.account(JULIET);
+    assert_succeeds(&server, "domain add bare.example");
+    server.ensure_account(JULIET);
     let check =
         || server.command_with(&["check", "login", "boss@example.net", "--password-stdin"], b"a password");
     check();
-    let mut juliet = Client::online(&server, address("attention"), &format!("{JULIET}/a"));
+    let mut juliet = TestClient::online(&server, address("attention"), &format!("{JULIET}/a"));
     let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>";
     let block =
         format!("<block xmlns='urn:xmpp:blocking'><item jid='pills@example.com'>{report}</item></block>");
-    ask(&mut juliet, JULIET, "set", &block);
-    juliet.cut();
+    send_iq(&mut juliet, JULIET, "set", &block);
+    juliet.reset();
     let expected = [
         "\"certificate\" \"There is no certificate, so clients do not trust the server: bare.example.",
         "\"webhook\" \"The webhook backend gets no events",
@@ -50,11 +50,11 @@ fn status_reload_and_overview_name_the_same() {
         "\"settings\" \"Changed settings wait for a restart: control.drain_seconds.",
     ];
     expected.iter().for_each(|concern| wait_for(concern, || status().contains(concern)));
-    assert_eq!(named(&server.told(&["overview"])["members"][0]["concerns"]), status());
+    assert_eq!(named(&server.run_json(&["overview"])["members"][0]["concerns"]), status());
 
-    service.always(200, r#"{"allow":false}"#);
+    service.respond_always(200, r#"{"allow":false}"#);
     check();
-    runs(&server, "report dismiss --about pills@example.com");
+    assert_succeeds(&server, "report dismiss --about pills@example.com");
     assert!(!status().contains("provider") && !status().contains("report"), "{}", status());
     let reloaded = String::from_utf8(server.command(&["reload"]).stdout).unwrap();
     assert!(reloaded.contains("attention: There is no certificate"), "{reloaded}");
@@ -63,8 +63,8 @@ fn status_reload_and_overview_name_the_same() {
 
 #[test]
 fn certificate_in_a_file_has_its_names_and_date() {
-    let server = Server::start(&[]);
-    let shown = server.told(&["certificate", "show", "example.org"]);
+    let server = CheckedServer::start(&[]);
+    let shown = server.run_json(&["certificate", "show", "example.org"]);
     assert_eq!((&shown["source"], &shown["names"][0]), (&"files".into(), &"example.org".into()), "{shown}");
     assert!(shown["expires"].as_str().unwrap() > "2026", "{shown}");
     stop(server);
@@ -73,11 +73,11 @@ fn certificate_in_a_file_has_its_names_and_date() {
 #[test]
 fn reload_changes_the_limits_of_uploads() {
     let server = web::start();
-    server.account(JULIET);
-    let mut juliet = Client::online(&server, address("quotas"), &format!("{JULIET}/a"));
+    server.ensure_account(JULIET);
+    let mut juliet = TestClient::online(&server, address("quotas"), &format!("{JULIET}/a"));
     let mut slot = || {
         let request = "<request xmlns='urn:xmpp:http:upload:0' filename='a' size='5000'/>";
-        ask(&mut juliet, "upload.example.org", "get", request)
+        send_iq(&mut juliet, "upload.example.org", "get", request)
     };
     let before = fs::read_to_string(server.folder().join("stentor.toml")).unwrap();
     for (place, limit) in [
@@ -87,16 +87,16 @@ fn reload_changes_the_limits_of_uploads() {
     ] {
         assert!(slot().contains("<put "), "before {limit}");
         change_file(&server, |text| text.replacen(place, &format!("{place}{limit}\n"), 1));
-        assert_eq!(server.told(&["reload"])["changes"]["needs_restart"], Value::Array(Vec::new()));
+        assert_eq!(server.run_json(&["reload"])["changes"]["needs_restart"], Value::Array(Vec::new()));
         assert!(slot().contains("<error "), "{limit}");
         change_file(&server, |_| before.clone());
-        runs(&server, "reload");
+        assert_succeeds(&server, "reload");
     }
     let old = web::upload(&server, &mut juliet);
     change_file(&server, |text| text.replacen("[[host]]\n", "[[host]]\nupload.account_bytes_max = 7\n", 1));
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     web::upload(&server, &mut juliet);
     wait_for("the old file makes room", || !web::is_served(&server, &old));
-    juliet.cut();
+    juliet.reset();
     stop(server);
 }

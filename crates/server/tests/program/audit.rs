@@ -1,6 +1,6 @@
 //! The log has a line for what an operator did.
 
-use stentor_testkit::program::{Instance, initialised, run};
+use stentor_testkit::program::{ServerProcess, initialised, run};
 
 const JULIET: &str = "juliet@example.org";
 const ROOM: &str = "hall@rooms.example.org";
@@ -8,7 +8,7 @@ const ROOM: &str = "hall@rooms.example.org";
 #[test]
 fn each_command_has_a_line_without_secrets() {
     let folder = initialised();
-    let mut server = Instance::start(folder.path());
+    let mut server = ServerProcess::start(folder.path());
     for (arguments, command, account) in [
         (&["user", "add", JULIET, "--password", "hunter2"][..], "user add", Some(JULIET)),
         (&["user", "passwd", JULIET, "--password", "hunter2"], "user passwd", Some(JULIET)),

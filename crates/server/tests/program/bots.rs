@@ -4,19 +4,19 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::{Client, TlsSetup, ask, connect, header};
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::{TestClient, TestTlsConfig, connect, header, send_iq};
 use stentor_testkit::process::run_with_input;
-use stentor_testkit::program::{Instance, initialised, run, stentor};
-use stentor_testkit::scram::Binding;
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
+use stentor_testkit::scram::ClientChannelBinding;
 use stentor_testkit::tools::require;
 
 const ANY_PORT: &str = "['127.0.0.1:0']";
 const HERE: [u8; 4] = [127, 0, 0, 1];
 
 /// Starts a server with these settings, and the accounts `bot` and `juliet`. Returns it with its only port.
-fn serve(folder: &Path, settings: &[(&str, &str)]) -> (Instance, SocketAddr) {
-    let mut server = Instance::of(stentor(folder, &["serve"]).envs(settings.iter().copied()));
+fn serve(folder: &Path, settings: &[(&str, &str)]) -> (ServerProcess, SocketAddr) {
+    let mut server = ServerProcess::spawn(stentor(folder, &["serve"]).envs(settings.iter().copied()));
     let port = server.wait_for("listening")["address"].as_str().unwrap().parse().unwrap();
     server.wait_for("ready");
     for account in ["bot@example.org", "juliet@example.org"] {
@@ -26,20 +26,20 @@ fn serve(folder: &Path, settings: &[(&str, &str)]) -> (Instance, SocketAddr) {
 }
 
 /// Opens a stream, and again after STARTTLS.
-fn starttls(port: SocketAddr) -> Client {
-    let mut client = Client::over(connect(port, HERE.into()), "example.org");
-    client.open();
+fn starttls(port: SocketAddr) -> TestClient {
+    let mut client = TestClient::from_socket(connect(port, HERE.into()), "example.org");
+    client.open_stream();
     client.send("<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>");
-    client.until("<proceed");
-    client.until(">");
-    client.secure(&TlsSetup::new("example.org")).unwrap();
-    client.open();
-    client.until("</stream:features>");
+    client.read_until("<proceed");
+    client.read_until(">");
+    client.tls_handshake(&TestTlsConfig::new("example.org")).unwrap();
+    client.open_stream();
+    client.read_until("</stream:features>");
     client
 }
 
-fn log_in(client: &mut Client, name: &str) {
-    client.authenticate("SCRAM-SHA-256", name, "secret", &Binding::None).unwrap();
+fn log_in(client: &mut TestClient, name: &str) {
+    client.authenticate("SCRAM-SHA-256", name, "secret", &ClientChannelBinding::None).unwrap();
     client.bind("here");
 }
 
@@ -60,7 +60,7 @@ fn sendxmpp_delivers_with_the_settings_of_init() {
         "The disk is full.",
     )
     .unwrap();
-    juliet.until("The disk is full.");
+    juliet.read_until("The disk is full.");
 }
 
 /// SPADE's agents do that, and give up if they get no form.
@@ -74,8 +74,8 @@ fn agent_gets_the_form_but_no_account() {
         agent.send(&format!(
             "<iq type='{kind}' id='r'><query xmlns='jabber:iq:register'>{content}</query></iq>"
         ));
-        let answer = agent.until("</iq>");
-        assert!(answer.contains(expected), "{answer}");
+        let response = agent.read_until("</iq>");
+        assert!(response.contains(expected), "{response}");
     }
     log_in(&mut agent, "bot");
 }
@@ -86,13 +86,13 @@ fn port_without_tls_serves_only_load_balancers() {
     let settings =
         [("STENTOR__LISTEN__C2S_PROXIED", ANY_PORT), ("STENTOR__LISTEN__LOAD_BALANCERS", "['127.0.0.2']")];
     let (mut server, port) = serve(folder.path(), &settings);
-    let mut stranger = Client::over(connect(port, HERE.into()), "example.org");
+    let mut stranger = TestClient::from_socket(connect(port, HERE.into()), "example.org");
     assert!(stranger.send_bytes(header("example.org").as_bytes()).is_err() || !stranger.gets_features());
 
-    let mut device = Client::over(connect(port, IpAddr::from([127, 0, 0, 2])), "example.org");
+    let mut device = TestClient::from_socket(connect(port, IpAddr::from([127, 0, 0, 2])), "example.org");
     device.send("PROXY TCP4 192.0.2.7 192.0.2.1 40000 5223\r\n");
-    device.open();
-    let features = device.until("</stream:features>");
+    device.open_stream();
+    let features = device.read_until("</stream:features>");
     assert!(!features.contains("starttls") && !features.contains("-PLUS"), "{features}");
     log_in(&mut device, "bot");
     assert_eq!(server.wait_for("authenticated")["address"], "192.0.2.7");
@@ -101,19 +101,19 @@ fn port_without_tls_serves_only_load_balancers() {
 /// With the limits, these items would be refused, and their bytes would take minutes.
 #[test]
 fn unlimited_account_has_no_rates() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__LIMITS__UNLIMITED", "['Bot@example.org']"),
         ("STENTOR__LIMITS__BYTES_PER_SECOND", "1000"),
         ("STENTOR__LIMITS__BURST_BYTES", "10000"),
         ("STENTOR__LIMITS__ITEMS_PER_MINUTE_MAX", "1"),
     ]);
-    server.account("bot@example.org");
-    let mut bot = Client::online(&server, address("unlimited bot"), "bot@example.org/a");
+    server.ensure_account("bot@example.org");
+    let mut bot = TestClient::online(&server, address("unlimited bot"), "bot@example.org/a");
     let mut order = |namespace: &str, request: &str| {
         let request =
             format!("<pubsub xmlns='http://jabber.org/protocol/pubsub{namespace}'>{request}</pubsub>");
-        let answer = ask(&mut bot, "pubsub.example.org", "set", &request);
-        assert!(answer.contains("type='result'"), "{answer}");
+        let response = send_iq(&mut bot, "pubsub.example.org", "set", &request);
+        assert!(response.contains("type='result'"), "{response}");
     };
     order("", "<create node='news'/>");
     for number in 0..3 {
@@ -127,5 +127,5 @@ fn unlimited_account_has_no_rates() {
         );
     }
     order("#owner", "<delete node='news'/>");
-    server.keeps("news");
+    server.allow_loaded("news");
 }

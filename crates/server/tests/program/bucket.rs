@@ -3,13 +3,13 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use crate::s3::S3;
-use stentor_testkit::program::{Instance, initialised, stentor};
+use crate::s3::TestS3Server;
+use stentor_testkit::program::{ServerProcess, initialised, stentor};
 
 #[test]
 #[ignore = "needs Garage"]
 fn unusable_bucket_is_reported() {
-    let s3 = S3::start();
+    let s3 = TestS3Server::start();
     let folder = initialised();
     let folder = folder.path();
     let key = &s3.bucket.key;
@@ -30,9 +30,9 @@ fn unusable_bucket_is_reported() {
             command.env("STENTOR__S3__CREDENTIALS_FILE", file);
         }
         let output = command.output().expect("it runs");
-        let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{told}");
-        assert!(told.contains(expected) && !told.contains(key.secret.as_str()), "{told}");
+        let run_json = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{run_json}");
+        assert!(run_json.contains(expected) && !run_json.contains(key.secret.as_str()), "{run_json}");
     };
     check("files", Some("s3.credentials"), 0, "stentor.toml: fine");
     check(
@@ -50,7 +50,7 @@ fn unusable_bucket_is_reported() {
     serve
         .env("STENTOR__S3__CREDENTIALS_FILE", "s3.credentials")
         .env("STENTOR__WEB__LISTEN", "['127.0.0.1:0']");
-    let mut server = Instance::of(&mut serve);
+    let mut server = ServerProcess::spawn(&mut serve);
     let event = server.wait_for("could not look for old uploads");
     assert!(event["error"].as_str().is_some_and(|error| error.contains("NoSuchBucket")), "{event}");
     drop(server);
@@ -60,7 +60,7 @@ fn unusable_bucket_is_reported() {
     gone.env("STENTOR__S3__CREDENTIALS_FILE", "s3.credentials");
     drop(s3);
     let output = gone.output().expect("it runs");
-    let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "a warning: {told}");
-    assert!(told.contains(&format!("cannot use the S3 server {endpoint}")), "{told}");
+    let run_json = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "a warning: {run_json}");
+    assert!(run_json.contains(&format!("cannot use the S3 server {endpoint}")), "{run_json}");
 }

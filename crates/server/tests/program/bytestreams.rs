@@ -5,8 +5,8 @@ use std::net::{Shutdown, TcpStream};
 
 use sha1::{Digest, Sha1};
 
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE, ask, attribute};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::{TIMEOUT, TestClient, attribute, send_iq};
 
 const PROXY: &str = "proxy.example.org";
 const NS: &str = "http://jabber.org/protocol/bytestreams";
@@ -16,7 +16,7 @@ const TARGET: &str = "romeo@example.net/b";
 /// Connects for the transfer `id`. Returns the socket, if the proxy has accepted it.
 fn connect(port: u16, id: &str) -> Option<TcpStream> {
     let mut socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let hash = Sha1::digest(format!("{id}{SENDER}{TARGET}"));
     let name = hash.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     socket.write_all(&[&[5, 1, 0, 5, 1, 0, 3, 40], name.as_bytes(), &[0, 0]].concat()).unwrap();
@@ -25,8 +25,8 @@ fn connect(port: u16, id: &str) -> Option<TcpStream> {
     (answers[3] == 0).then_some(socket)
 }
 
-fn activate(client: &mut Client, id: &str) -> String {
-    ask(
+fn activate(client: &mut TestClient, id: &str) -> String {
+    send_iq(
         client,
         PROXY,
         "set",
@@ -34,23 +34,23 @@ fn activate(client: &mut Client, id: &str) -> String {
     )
 }
 
-fn online(server: &Server, full: &str) -> Client {
-    server.account(full.split('/').next().unwrap());
-    Client::online(server, address("bytestreams"), full)
+fn online(server: &CheckedServer, full: &str) -> TestClient {
+    server.ensure_account(full.split('/').next().unwrap());
+    TestClient::online(server, address("bytestreams"), full)
 }
 
 #[test]
 fn only_the_requester_joins_two_connections_within_its_limit() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__BYTESTREAMS__LISTEN", "['127.0.0.1:0']"),
         ("STENTOR__BYTESTREAMS__TRANSFERS_PER_ACCOUNT_MAX", "1"),
     ]);
     let mut juliet = online(&server, SENDER);
     assert!(
-        ask(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>")
+        send_iq(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>")
             .contains(PROXY)
     );
-    let host = ask(&mut juliet, PROXY, "get", &format!("<query xmlns='{NS}'/>"));
+    let host = send_iq(&mut juliet, PROXY, "get", &format!("<query xmlns='{NS}'/>"));
     let port = attribute(host.split("</query>").next().unwrap(), "port").unwrap().parse().unwrap();
 
     assert!(activate(&mut juliet, "1").contains("item-not-found"));
@@ -76,9 +76,9 @@ fn only_the_requester_joins_two_connections_within_its_limit() {
 
 #[test]
 fn no_proxy_unless_the_settings_name_it() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let mut juliet = online(&server, SENDER);
     let items =
-        ask(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>");
+        send_iq(&mut juliet, "example.org", "get", "<query xmlns='http://jabber.org/protocol/disco#items'/>");
     assert!(items.contains("rooms.example.org") && !items.contains(PROXY), "{items}");
 }

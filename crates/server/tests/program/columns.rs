@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::program::{Instance, initialised, run};
+use stentor_testkit::program::{ServerProcess, initialised, run};
 
 fn printed(folder: &Path, arguments: &[&str]) -> String {
     let output = run(folder, arguments);
@@ -15,7 +15,7 @@ fn printed(folder: &Path, arguments: &[&str]) -> String {
 fn list_shows_which_accounts_are_disabled() {
     let folder = initialised();
     let folder = folder.path();
-    let _server = Instance::start(folder);
+    let _server = ServerProcess::start(folder);
     for jid in ["a@example.org", "b@example.org"] {
         printed(folder, &["user", "add", jid, "--password", "secret"]);
     }

@@ -6,37 +6,37 @@ use std::net::{SocketAddr, TcpStream};
 use rustix::process::Signal;
 use serde_json::Value;
 use stentor_admin::second_factor::code;
-use stentor_admin::{Caller, Context, Effect, Identity, OPERATIONS, Role};
+use stentor_admin::{AdminContext, AdminRole, Caller, CallerIdentity, OPERATIONS, OperationEffect};
 
 use crate::providers;
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE, ask};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::{TIMEOUT, TestClient, send_iq};
 use stentor_testkit::mock_service::MockService;
 
 pub(crate) const JULIET: &str = "juliet@example.org";
 const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
 
 /// A server with the console, and a public port without TLS.
-pub(crate) struct Console {
-    pub(crate) server: Server,
+pub(crate) struct ConsoleFixture {
+    pub(crate) server: CheckedServer,
     address: SocketAddr,
 }
 
 /// The cookie of a login, and the proof in its forms.
 #[derive(Default)]
-pub(crate) struct Login {
+pub(crate) struct ConsoleLogin {
     cookie: String,
-    proof: String,
+    csrf_token: String,
 }
 
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ConsoleResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: String,
 }
 
-impl Console {
+impl ConsoleFixture {
     pub(crate) fn start() -> Self {
         Self::with(&[])
     }
@@ -47,12 +47,12 @@ impl Console {
             ("STENTOR__WEB__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__WEB__PROXIES", "['127.0.0.1']"),
         ];
-        let server = Server::start(&[&ports, settings].concat());
-        server.account(JULIET);
-        Self::of(server)
+        let server = CheckedServer::start(&[&ports, settings].concat());
+        server.ensure_account(JULIET);
+        Self::from_server(server)
     }
 
-    fn of(server: Server) -> Self {
+    fn from_server(server: CheckedServer) -> Self {
         let mut events =
             server.log().into_iter().filter_map(|line| serde_json::from_str::<Value>(&line).ok());
         let event = events.find(|event| event["setting"] == "admin.listen").expect("it listens");
@@ -61,7 +61,10 @@ impl Console {
 
     /// Runs a command, and returns a text of its answer.
     pub(crate) fn run(&self, command: &str, key: &str) -> String {
-        self.server.told(&command.split(' ').collect::<Vec<_>>())[key].as_str().unwrap_or_default().to_owned()
+        self.server.run_json(&command.split(' ').collect::<Vec<_>>())[key]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
     }
 
     /// The path of the link that a command prints.
@@ -69,21 +72,21 @@ impl Console {
         format!("/{}", self.run(command, "url").splitn(4, '/').last().unwrap())
     }
 
-    pub(crate) fn log_in(&self, path: &str, form: &str) -> Option<Login> {
-        let answer = exchange(self.address, &format!("POST {path}"), OWN_SITE, form);
-        let cookie = between(&answer.head, "set-cookie: ", ";")?.to_owned();
-        assert!(answer.head.contains("; HttpOnly; SameSite=Lax"), "{answer:?}");
-        let mut login = Login { cookie, proof: String::new() };
-        login.proof =
+    pub(crate) fn log_in(&self, path: &str, form: &str) -> Option<ConsoleLogin> {
+        let response = exchange(self.address, &format!("POST {path}"), OWN_SITE, form);
+        let cookie = between(&response.head, "set-cookie: ", ";")?.to_owned();
+        assert!(response.head.contains("; HttpOnly; SameSite=Lax"), "{response:?}");
+        let mut login = ConsoleLogin { cookie, csrf_token: String::new() };
+        login.csrf_token =
             between(&self.get(&login, "operations").body, "name=\"_proof\" value=\"", "\"")?.to_owned();
         Some(login)
     }
 
-    fn by_link(&self, options: &str) -> Login {
+    fn log_in_by_link(&self, options: &str) -> ConsoleLogin {
         self.log_in(&self.link(format!("console {options}").trim()), "").expect("a login")
     }
 
-    fn get(&self, login: &Login, page: &str) -> Answer {
+    fn get(&self, login: &ConsoleLogin, page: &str) -> ConsoleResponse {
         exchange(
             self.address,
             &format!("GET /console/{page}"),
@@ -92,11 +95,11 @@ impl Console {
         )
     }
 
-    fn post(&self, login: &Login, page: &str, form: &str) -> Answer {
-        self.post_from(OWN_SITE, login, page, &format!("_proof={}&{form}", login.proof))
+    fn post(&self, login: &ConsoleLogin, page: &str, form: &str) -> ConsoleResponse {
+        self.post_from(OWN_SITE, login, page, &format!("_proof={}&{form}", login.csrf_token))
     }
 
-    fn post_from(&self, site: &str, login: &Login, page: &str, form: &str) -> Answer {
+    fn post_from(&self, site: &str, login: &ConsoleLogin, page: &str, form: &str) -> ConsoleResponse {
         exchange(
             self.address,
             &format!("POST /console/{page}"),
@@ -105,14 +108,14 @@ impl Console {
         )
     }
 
-    pub(crate) fn is_in(&self, login: &Login) -> bool {
+    pub(crate) fn is_logged_in(&self, login: &ConsoleLogin) -> bool {
         self.get(login, "operations").status == 200
     }
 
     /// The usual check of a server's resources knows nothing of the port's thread.
     pub(crate) fn stop(mut self, secrets: &[&str]) {
         self.server.signal(Signal::TERM);
-        assert_eq!(self.server.ended(), Some(0));
+        assert_eq!(self.server.wait_for_exit(), Some(0));
         let log = self.server.log().concat();
         assert!(
             secrets.iter().all(|secret| !log.contains(secret.rsplit(['/', '.']).next().unwrap())),
@@ -121,9 +124,9 @@ impl Console {
     }
 }
 
-pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> Answer {
+pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> ConsoleResponse {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let kind = "Content-Type: application/x-www-form-urlencoded";
     let head = format!(
         "{request} HTTP/1.1\r\nConnection: close\r\nHost: example.org\r\n{headers}{kind}\r\nContent-Length: {}",
@@ -131,11 +134,11 @@ pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: 
     );
     // The server may answer and close before it has read everything.
     let _ = stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes());
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    let answer = String::from_utf8(answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: {answer}"));
-    Answer { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    let response = String::from_utf8(response).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: {response}"));
+    ConsoleResponse { status: head[9..12].parse().unwrap(), head: head.to_owned(), body: body.to_owned() }
 }
 
 pub(crate) fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
@@ -148,10 +151,10 @@ pub(crate) fn encoded(text: &str) -> String {
 
 #[test]
 fn each_page_needs_a_login_and_its_role() {
-    let console = Console::start();
-    let wrong = Login { cookie: format!("stentor-login={}.0", u64::MAX), proof: String::new() };
+    let console = ConsoleFixture::start();
+    let wrong = ConsoleLogin { cookie: format!("stentor-login={}.0", u64::MAX), csrf_token: String::new() };
     let [reader, administrator, stranger] =
-        ["--role read", "", "--domain example.net"].map(|it| console.by_link(it));
+        ["--role read", "", "--domain example.net"].map(|it| console.log_in_by_link(it));
     // The status for a reader, and for the administrator of another domain.
     for (page, expected) in [
         ("", [200, 200]),
@@ -179,7 +182,7 @@ fn each_page_needs_a_login_and_its_role() {
         ("export/audit", [403, 200]),
         ("do/user.show?jid=juliet@example.org", [200, 403]),
     ] {
-        for nobody in [&Login::default(), &wrong] {
+        for nobody in [&ConsoleLogin::default(), &wrong] {
             assert!(console.get(nobody, page).head.contains("location: /console/login"), "{page}");
         }
         let answers = [&reader, &stranger, &administrator].map(|login| console.get(login, page));
@@ -193,16 +196,16 @@ fn each_page_needs_a_login_and_its_role() {
         assert!(page.starts_with("export/") || answers[2].head.contains(policy), "{page}");
     }
     for page in ["login/../accounts", "login/%2e%2e/accounts", "console.css/../accounts", "/accounts"] {
-        assert_eq!(console.get(&Login::default(), page).status, 303, "{page}");
+        assert_eq!(console.get(&ConsoleLogin::default(), page).status, 303, "{page}");
     }
-    for about in OPERATIONS.iter().map(|entry| &entry.about) {
-        let page = format!("do/{}", about.name);
+    for metadata in OPERATIONS.iter().map(|entry| &entry.metadata) {
+        let page = format!("do/{}", metadata.name);
         assert_eq!(console.post(&wrong, &page, "").status, 303, "{page}");
-        for (login, role) in [(&reader, Role::Read), (&administrator, Role::Administer)] {
-            let identity = Identity::Token { id: String::new(), name: String::new() };
-            if !Caller::new(identity, role, None).may_call(about) {
+        for (login, role) in [(&reader, AdminRole::Read), (&administrator, AdminRole::Administer)] {
+            let identity = CallerIdentity::Token { id: String::new(), name: String::new() };
+            if !Caller::new(identity, role, None).may_call(metadata) {
                 assert_eq!(console.post(login, &page, "_sure=yes").status, 403, "{page} {role}");
-            } else if about.effect != Effect::Reads {
+            } else if metadata.effect != OperationEffect::Reads {
                 assert!(console.get(login, &page).body.contains("id=\"submit\""), "{page} has a form");
             }
         }
@@ -212,26 +215,30 @@ fn each_page_needs_a_login_and_its_role() {
 
 #[test]
 fn form_of_another_site_changes_nothing() {
-    let console = Console::start();
-    let (login, other) = (console.by_link(""), console.by_link(""));
+    let console = ConsoleFixture::start();
+    let (login, other) = (console.log_in_by_link(""), console.log_in_by_link(""));
     let form = format!("jid={JULIET}&_back=//elsewhere.example");
     let long = "x".repeat(200_000);
-    for (site, proof, sure, status) in [
-        ("Sec-Fetch-Site: cross-site\r\n", &login.proof, "yes", 403),
-        ("Sec-Fetch-Site: same-site\r\n", &login.proof, "yes", 403),
-        ("Origin: https://example.org:5443\r\n", &login.proof, "yes", 403),
+    for (site, csrf_token, sure, status) in [
+        ("Sec-Fetch-Site: cross-site\r\n", &login.csrf_token, "yes", 403),
+        ("Sec-Fetch-Site: same-site\r\n", &login.csrf_token, "yes", 403),
+        ("Origin: https://example.org:5443\r\n", &login.csrf_token, "yes", 403),
         ("Origin: null\r\n", &String::new(), "yes", 403),
-        (OWN_SITE, &other.proof, "yes", 403),
-        (OWN_SITE, &login.proof, "", 400),
-        (OWN_SITE, &login.proof, long.as_str(), 400),
+        (OWN_SITE, &other.csrf_token, "yes", 403),
+        (OWN_SITE, &login.csrf_token, "", 400),
+        (OWN_SITE, &login.csrf_token, long.as_str(), 400),
     ] {
-        let answer =
-            console.post_from(site, &login, "do/user.remove", &format!("{form}&_proof={proof}&_sure={sure}"));
-        assert_eq!(answer.status, status, "{site} {proof}: {answer:?}");
+        let response = console.post_from(
+            site,
+            &login,
+            "do/user.remove",
+            &format!("{form}&_proof={csrf_token}&_sure={sure}"),
+        );
+        assert_eq!(response.status, status, "{site} {csrf_token}: {response:?}");
     }
     assert_eq!(
         console
-            .get(&login, &format!("do/user.remove?{form}&_proof={}&_sure=yes&_run=yes", login.proof))
+            .get(&login, &format!("do/user.remove?{form}&_proof={}&_sure=yes&_run=yes", login.csrf_token))
             .status,
         200
     );
@@ -250,16 +257,14 @@ fn form_of_another_site_changes_nothing() {
 
 #[test]
 fn login_ends_with_its_token_or_role() {
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     let link = console.link("console");
     assert_eq!(exchange(console.address, &format!("GET {link}"), "", "").status, 200, "a preview");
-    assert!(
-        !console.is_in(&Login {
-            cookie: link.replace("/console/login/", "stentor-login="),
-            proof: String::new()
-        })
-    );
-    let logins: Vec<Login> = std::thread::scope(|scope| {
+    assert!(!console.is_logged_in(&ConsoleLogin {
+        cookie: link.replace("/console/login/", "stentor-login="),
+        csrf_token: String::new()
+    }));
+    let logins: Vec<ConsoleLogin> = std::thread::scope(|scope| {
         let (console, link) = (&console, &link);
         [(); 4]
             .map(|()| scope.spawn(move || console.log_in(link, "")))
@@ -268,15 +273,18 @@ fn login_ends_with_its_token_or_role() {
             .collect()
     });
     assert_eq!(logins.len(), 1, "a link logs in once");
-    let console = Console::of(console.server.kill_and_restart());
+    let console = ConsoleFixture::from_server(console.server.kill_and_restart());
     assert_eq!(console.post(&logins[0], "logout", "").status, 303);
-    assert!(!console.is_in(&logins[0]));
-    assert_eq!(console.server.told(&["token", "list"]).to_string().matches("console").count(), 0);
+    assert!(!console.is_logged_in(&logins[0]));
+    assert_eq!(console.server.run_json(&["token", "list"]).to_string().matches("console").count(), 0);
 
     let token = console.run("token create test", "token");
     let login = console.log_in("/console/login", &format!("token={token}")).expect("a login");
     console.run(&format!("token revoke {}", token.split('_').nth(1).unwrap()), "");
-    assert!(!console.is_in(&login) && console.log_in("/console/login", &format!("token={token}")).is_none());
+    assert!(
+        !console.is_logged_in(&login)
+            && console.log_in("/console/login", &format!("token={token}")).is_none()
+    );
 
     let by_password = |password| {
         console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
@@ -289,36 +297,36 @@ fn login_ends_with_its_token_or_role() {
         let login = by_password(PASSWORD).expect("a login");
         let words: Vec<_> = end.split(' ').chain([JULIET]).collect();
         assert!(console.server.command_with(&words, b"another").status.success(), "{end}");
-        assert!(!console.is_in(&login), "{end}");
+        assert!(!console.is_logged_in(&login), "{end}");
     }
     console.stop(&[&link, &token]);
 }
 
 #[test]
 fn second_factor_guards_the_login_until_the_shell_removes_it() {
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     let grant = || console.run(&format!("admin grant {JULIET} --role administer"), "");
     grant();
     let log_in = |code: &str| {
         console
             .log_in("/console/login", &format!("address={JULIET}&password={}&code={code}", encoded(PASSWORD)))
     };
-    let (login, other, link) = (log_in("").unwrap(), log_in("").unwrap(), console.by_link(""));
+    let (login, other, link) = (log_in("").unwrap(), log_in("").unwrap(), console.log_in_by_link(""));
     crate::domains::change_file(&console.server, |text| text + "[admin]\nsecond_factor_required = true\n");
     console.run("reload", "");
-    for answer in [console.get(&login, "accounts"), console.post(&login, "do/token.create", "name=a")] {
-        assert!(answer.head.contains("location: /console/second-factor"), "{answer:?}");
+    for response in [console.get(&login, "accounts"), console.post(&login, "do/token.create", "name=a")] {
+        assert!(response.head.contains("location: /console/second-factor"), "{response:?}");
     }
-    assert!(console.is_in(&link));
-    let mut client = Client::online(&console.server, address("factor"), &format!("{JULIET}/a"));
+    assert!(console.is_logged_in(&link));
+    let mut client = TestClient::online(&console.server, address("factor"), &format!("{JULIET}/a"));
     let command = "<command xmlns='http://jabber.org/protocol/commands' node='http://jabber.org/protocol/admin#add-user'/>";
-    assert!(ask(&mut client, "example.org", "set", command).contains("<forbidden"));
-    client.cut();
+    assert!(send_iq(&mut client, "example.org", "set", command).contains("<forbidden"));
+    client.reset();
 
     let page = console.get(&login, "second-factor").body;
     let secret = between(&page, "name=\"secret\" value=\"", "\"").unwrap();
     // The server takes the code of the next step too, but none twice, and none before a used one.
-    let [first, next] = [0, 30_000].map(|later| code(secret, Context::now() + later).unwrap());
+    let [first, next] = [0, 30_000].map(|later| code(secret, AdminContext::now() + later).unwrap());
     let enrol =
         |code: &str| console.post(&login, "second-factor", &format!("secret={secret}&code={code}")).status;
     assert_eq!([enrol("12345"), enrol(&first)], [403, 303]);
@@ -333,13 +341,16 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
     crate::domains::change_file(&console.server, |text| text.replace("required = true", "required = false"));
     console.run("reload", "");
     let login = log_in("").unwrap();
-    let form = format!("secret={secret}&code={}", code(secret, Context::now()).unwrap());
+    let form = format!("secret={secret}&code={}", code(secret, AdminContext::now()).unwrap());
     assert_eq!(console.post(&login, "second-factor", &form).status, 303);
-    let mut client = Client::online(&console.server, address("factor"), &format!("{JULIET}/b"));
-    assert!(ask(&mut client, "example.org", "set", command).contains("<forbidden"), "it could make a token");
-    client.cut();
+    let mut client = TestClient::online(&console.server, address("factor"), &format!("{JULIET}/b"));
+    assert!(
+        send_iq(&mut client, "example.org", "set", command).contains("<forbidden"),
+        "it could make a token"
+    );
+    client.reset();
     console.run(&format!("user remove {JULIET}"), "");
-    console.server.account(JULIET);
+    console.server.ensure_account(JULIET);
     grant();
     assert!(log_in("").is_some(), "another person does not inherit it");
     console.stop(&[secret]);
@@ -347,21 +358,21 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
 
 #[test]
 fn provider_checks_logins_to_the_console() {
-    let (console, service) = (Console::start(), MockService::start());
+    let (console, service) = (ConsoleFixture::start(), MockService::start());
     let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 120", service.url);
-    console.server.account("boss@example.net");
+    console.server.ensure_account("boss@example.net");
     console.run("admin grant boss@example.net --role read", "");
     providers::configure(&console.server, &login, "");
     let by_password = |password: &str| {
         console.log_in("/console/login", &format!("address=boss@example.net&password={password}"))
     };
-    service.answers(|request| Some((200, format!("{{\"allow\":{}}}", !request.contains(PASSWORD)))));
+    service.respond_with(|request| Some((200, format!("{{\"allow\":{}}}", !request.contains(PASSWORD)))));
     assert!(by_password(PASSWORD).is_none() && by_password("").is_none());
     let login = by_password("theirs").expect("a login");
-    service.always(503, "");
-    assert!(console.is_in(&login));
-    service.always(200, r#"{"allow":false}"#);
-    assert!(!console.is_in(&login));
+    service.respond_always(503, "");
+    assert!(console.is_logged_in(&login));
+    service.respond_always(200, r#"{"allow":false}"#);
+    assert!(!console.is_logged_in(&login));
     console.stop(&["theirs"]);
 }
 
@@ -370,11 +381,11 @@ fn markup_and_formulas_stay_text() {
     const MARKUP: &str = "\"><img src=x>";
     const FORMULA: &str = "=1+1;x@example.org";
     const ROOM: &str = "lounge@rooms.example.org";
-    let console = Console::start();
-    let login = console.by_link("");
-    console.server.account(FORMULA);
+    let console = ConsoleFixture::start();
+    let login = console.log_in_by_link("");
+    console.server.ensure_account(FORMULA);
     let resource = "&quot;&gt;&lt;img src=x&gt;";
-    let mut client = Client::authenticated(&console.server, address("console"), JULIET);
+    let mut client = TestClient::authenticated(&console.server, address("console"), JULIET);
     client.bind(resource);
     client.send(&format!(
         "<iq type='set' id='1'><block xmlns='urn:xmpp:blocking'><item jid='spam@example.net'><report \
@@ -389,8 +400,8 @@ fn markup_and_formulas_stay_text() {
         ("token.create", format!("name={markup}")),
         ("contact.add", format!("jid={JULIET}&contact=romeo&name={markup}")),
     ] {
-        let answer = console.post(&login, &format!("do/{operation}"), &form);
-        assert!(answer.status < 400, "{answer:?}");
+        let response = console.post(&login, &format!("do/{operation}"), &form);
+        assert!(response.status < 400, "{response:?}");
     }
     for list in ["rooms", "reports"] {
         wait_for(list, || console.get(&login, list).body.contains("src=x"));
@@ -424,14 +435,14 @@ fn markup_and_formulas_stay_text() {
     assert_eq!(addresses, ["\u{feff}\"jid\"", "\"'=1+1;x@example.org\"", "\"juliet@example.org\""]);
     let rooms = console.get(&login, "export/room.list").body;
     assert!(rooms.contains(&format!("\"{ROOM}\",\"'=\"\"><img src=x>\"\n")), "{rooms}");
-    client.cut();
+    client.reset();
     console.stop(&[]);
 }
 
 #[test]
 fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
-    let console = Console::start();
-    let (login, stranger) = (console.by_link(""), console.by_link("--domain example.net"));
+    let console = ConsoleFixture::start();
+    let (login, stranger) = (console.log_in_by_link(""), console.log_in_by_link("--domain example.net"));
     for (login, operation, form) in [
         (&login, "user.add", "jid=john.doe&password=a+long+password"),
         (&login, "user.add", "jid=mercutio&_domain=example.net&password=a+long+password"),
@@ -444,17 +455,17 @@ fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
         ),
         (&login, "group.create", "group=sales&members=&members=juliet@example.org&members=john.doe%0D%0A"),
     ] {
-        let answer = console.post(login, &format!("do/{operation}"), form);
-        assert!(answer.status < 400, "{form}: {answer:?}");
+        let response = console.post(login, &format!("do/{operation}"), form);
+        assert!(response.status < 400, "{form}: {response:?}");
     }
     assert_eq!(
-        console.server.told(&["group", "show", "sales@example.org"])["members"][0]["jid"],
+        console.server.run_json(&["group", "show", "sales@example.org"])["members"][0]["jid"],
         "john.doe@example.org"
     );
     let form = console.get(&login, "do/room.config?room=lounge@rooms.example.org").body;
     assert!(form.contains(" checked>Only members may enter") && !form.contains(" checked>Listed"), "{form}");
-    let deeds = console.server.told(&["audit", "--operation", "room.config"]);
-    assert!(!deeds[0]["detail"].as_str().unwrap().contains("persistentroom"), "{deeds}");
+    let audit_events = console.server.run_json(&["audit", "--operation", "room.config"]);
+    assert!(!audit_events[0]["detail"].as_str().unwrap().contains("persistentroom"), "{audit_events}");
     for page in ["do/group.create", "do/group.create?_domain=example.org", "do/trace?host=example.org"] {
         let form = console.get(&stranger, page).body;
         assert!(
@@ -473,12 +484,12 @@ fn forms_imply_the_domain_and_offer_only_what_the_person_may_see() {
 #[test]
 fn reset_link_sets_one_password() {
     const ODD: &str = "é#?%+@example.org";
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     let link = |jid: &str| console.link(&format!("user reset {jid}"));
-    let open = |console: &Console, link: &str| {
+    let open = |console: &ConsoleFixture, link: &str| {
         exchange(console.server.web.unwrap(), &format!("GET {link}"), "", "").status
     };
-    let submit = |console: &Console, link: &str, password: &str| {
+    let submit = |console: &ConsoleFixture, link: &str, password: &str| {
         let form = format!("password={0}&repeated={0}", encoded(password));
         exchange(console.server.web.unwrap(), &format!("POST {link}"), OWN_SITE, &form).status
     };
@@ -487,7 +498,7 @@ fn reset_link_sets_one_password() {
     console.server.command_with(&["user", "passwd", "--password-stdin", JULIET], PASSWORD.as_bytes());
     assert_eq!(open(&console, &outdated), 404);
 
-    console.server.account(ODD);
+    console.server.ensure_account(ODD);
     let (good, odd) = (link(JULIET), link(ODD));
     assert_eq!(open(&console, &odd), 200);
     console.run(&format!("user disable {ODD}"), "");
@@ -500,8 +511,8 @@ fn reset_link_sets_one_password() {
         assert_eq!([open(&console, wrong), submit(&console, wrong, "x")], [404, 404], "{wrong}");
     }
 
-    let console = Console::of(console.server.kill_and_restart());
-    let mut client = Client::online(&console.server, address("console"), &format!("{JULIET}/a"));
+    let console = ConsoleFixture::from_server(console.server.kill_and_restart());
+    let mut client = TestClient::online(&console.server, address("console"), &format!("{JULIET}/a"));
     assert_eq!(
         [
             submit(&console, &good, ""),
@@ -510,7 +521,7 @@ fn reset_link_sets_one_password() {
         ],
         [400, 200, 404]
     );
-    assert!(client.rest().contains("the password was changed"));
+    assert!(client.read_to_end().contains("the password was changed"));
     console.run(&format!("admin grant {JULIET} --role read"), "");
     let logins = ["a new password", PASSWORD]
         .map(|it| console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(it))));
@@ -521,12 +532,12 @@ fn reset_link_sets_one_password() {
 #[test]
 fn wrong_passwords_count_against_the_forwarded_address() {
     for (proxies, expected) in [("['127.0.0.1']", true), ("['192.0.2.1']", false)] {
-        let server = Server::start(&[
+        let server = CheckedServer::start(&[
             ("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']"),
             ("STENTOR__ADMIN__PROXIES", proxies),
         ]);
-        server.account(JULIET);
-        let console = Console::of(server);
+        server.ensure_account(JULIET);
+        let console = ConsoleFixture::from_server(server);
         console.run(&format!("admin grant {JULIET} --role read"), "");
         let status = |from: &str, password: &str| {
             let (headers, form) =
@@ -541,8 +552,8 @@ fn wrong_passwords_count_against_the_forwarded_address() {
 
 #[test]
 fn token_outlasts_the_link_that_created_it() {
-    let console = Console::start();
-    assert_eq!(console.post(&console.by_link(""), "do/token.create", "name=backend").status, 200);
+    let console = ConsoleFixture::start();
+    assert_eq!(console.post(&console.log_in_by_link(""), "do/token.create", "name=backend").status, 200);
     let list = console.server.command(&["token", "list"]).stdout;
     assert!(
         String::from_utf8(list)
@@ -557,7 +568,7 @@ fn token_outlasts_the_link_that_created_it() {
 fn pages_follow_the_browser_and_show_the_operator() {
     let logo = tempfile::Builder::new().suffix(".svg").tempfile().unwrap();
     std::fs::write(&logo, "<svg/>").unwrap();
-    let console = Console::with(&[
+    let console = ConsoleFixture::with(&[
         ("STENTOR__WEB__NAME", "<Verona>"),
         ("STENTOR__WEB__LOGO", logo.path().to_str().unwrap()),
         ("STENTOR__WEB__TERMS_URL", "https://example.org/terms"),
@@ -597,12 +608,12 @@ fn pages_follow_the_browser_and_show_the_operator() {
 
 #[test]
 fn pages_ask_for_ten_characters() {
-    let console = Console::start();
-    let (login, reset) = (console.by_link(""), console.link(&format!("user reset {JULIET}")));
+    let console = ConsoleFixture::start();
+    let (login, reset) = (console.log_in_by_link(""), console.link(&format!("user reset {JULIET}")));
     let invitation = console.link("invite --host example.net");
     let web = |request: String, form: &str| exchange(console.server.web.unwrap(), &request, OWN_SITE, form);
     let short = "password=123456789&repeated=123456789";
-    let check = |page: Answer, refusal: Answer| {
+    let check = |page: ConsoleResponse, refusal: ConsoleResponse| {
         assert!(page.body.contains("At least 10 characters"), "{page:?}");
         assert!(
             refusal.status >= 400 && refusal.body.contains("needs at least 10 characters"),

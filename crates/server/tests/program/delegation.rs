@@ -8,12 +8,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 use sha1::{Digest, Sha1};
 
-use stentor_testkit::program::{Instance, initialised, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, stentor};
 
 /// The connection of a component, and the text that was received but not read yet.
-struct Component(TcpStream, String);
+struct RawComponent(TcpStream, String);
 
-impl Component {
+impl RawComponent {
     fn connect(address: &str, domain: &str) -> Self {
         let stream = TcpStream::connect(address).expect("it listens");
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set");
@@ -65,11 +65,11 @@ fn component_answers_in_place_of_the_server() {
     command.env("STENTOR__COMPONENTS__DELEGATED", "{ 'echo.example.org' = ['urn:example:echo'] }");
     let names: Vec<_> = (0..16).map(|number| format!("'echo{number}.example.org'")).collect();
     command.env("STENTOR__COMPONENTS__NAMES", format!("{{ 'echo.example.org' = [{}] }}", names.join(", ")));
-    let mut server = Instance::of(&mut command);
+    let mut server = ServerProcess::spawn(&mut command);
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("an address");
 
-    let mut bot = Component::connect(address, "bot.example.org");
+    let mut bot = RawComponent::connect(address, "bot.example.org");
     let request = |id: u8| {
         format!(
             "<iq type='get' id='{id}' to='example.org' from='bot.example.org'><q xmlns='urn:example:echo'/></iq>"
@@ -78,7 +78,7 @@ fn component_answers_in_place_of_the_server() {
     bot.send(&request(1));
     assert!(bot.read_to("</iq>").contains("<service-unavailable"), "the other one is not connected");
 
-    let mut echo = Component::connect(address, "echo.example.org");
+    let mut echo = RawComponent::connect(address, "echo.example.org");
     assert!(echo.read_to("</message>").contains("<delegated namespace='urn:example:echo'/>"));
     bot.send(&request(2));
     echo.read_to(" id='");
@@ -94,7 +94,7 @@ fn component_answers_in_place_of_the_server() {
     let got = bot.read_to("</iq>");
     assert!(got.contains("id='2'") && got.contains("<q xmlns='urn:example:echo'>hello</q>"), "{got}");
     server.signal(Signal::TERM);
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -107,18 +107,18 @@ fn second_connection_takes_over_from_the_first() {
     let secrets = format!("{{ 'pool.example.org' = {secret:?}, 'bot.example.org' = {secret:?} }}");
     command.env("STENTOR__COMPONENTS__SECRETS", secrets);
     command.env("STENTOR__COMPONENTS__CONNECTIONS_MAX", "{ 'pool.example.org' = 2 }");
-    let mut server = Instance::of(&mut command);
+    let mut server = ServerProcess::spawn(&mut command);
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("an address");
 
-    let mut bot = Component::connect(address, "bot.example.org");
+    let mut bot = RawComponent::connect(address, "bot.example.org");
     let listed = stentor(folder.path(), &["component", "list"]).output().expect("it runs").stdout;
     let listed = String::from_utf8(listed).expect("UTF-8").split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(listed.ends_with("bot.example.org connected 0 pool.example.org away 0"), "{listed}");
-    let mut first = Component::connect(address, "pool.example.org");
+    let mut first = RawComponent::connect(address, "pool.example.org");
     bot.send("<presence id='here' from='ann@bot.example.org/x' to='pool.example.org'/>");
     first.read_to("id='here'");
-    let mut second = Component::connect(address, "pool.example.org");
+    let mut second = RawComponent::connect(address, "pool.example.org");
     bot.send(
         "<message id='still' from='ann@bot.example.org/x' to='pool.example.org'><body>Hi</body></message>",
     );
@@ -126,5 +126,5 @@ fn second_connection_takes_over_from_the_first() {
     drop(first);
     second.read_to("id='here'");
     server.signal(Signal::TERM);
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// The program with these limits, in the words of the shell's `ulimit`.
 fn limited(folder: &Path, limits: &str) -> Command {
@@ -24,8 +24,8 @@ fn limited(folder: &Path, limits: &str) -> Command {
 #[test]
 fn default_number_of_streams_causes_no_warning() {
     let folder = initialised();
-    let mut server = Instance::of(&mut limited(folder.path(), "ulimit -Sn 256 && ulimit -Hn 1024"));
-    let events = server.until("ready");
+    let mut server = ServerProcess::spawn(&mut limited(folder.path(), "ulimit -Sn 256 && ulimit -Hn 1024"));
+    let events = server.events_until("ready");
     let about_streams: Vec<_> = events.iter().filter(|event| event.get("streams_max").is_some()).collect();
     assert!(about_streams.is_empty(), "{about_streams:?}");
 }
@@ -38,12 +38,12 @@ fn operator_is_served_despite_few_descriptors() {
     limited.env("STENTOR__LISTEN__C2S", "['127.0.0.1:0']");
     limited.env("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "1000");
     limited.env("STENTOR__LIMITS__STREAMS_MAX", "100000");
-    let mut server = Instance::of(&mut limited);
+    let mut server = ServerProcess::spawn(&mut limited);
     let message = "too few file descriptors for limits.streams_max: raise the hard limit (LimitNOFILE= of systemd, ulimit \
                    -Hn), or lower the setting";
     let warning = server.wait_for(message);
-    let told = ["streams_max", "descriptors", "streams"].map(|field| warning[field].as_u64());
-    assert_eq!(told, [Some(100_000), Some(400), Some(200)], "the limit was raised");
+    let run_json = ["streams_max", "descriptors", "streams"].map(|field| warning[field].as_u64());
+    assert_eq!(run_json, [Some(100_000), Some(400), Some(200)], "the limit was raised");
     let listening = server.wait_for("listening");
     let address = listening["address"].as_str().expect("text");
     let clients: Vec<_> = (0..300).map(|_| std::net::TcpStream::connect(address)).collect();
@@ -51,5 +51,5 @@ fn operator_is_served_despite_few_descriptors() {
     assert!(run(folder.path(), &["status"]).status.success());
     drop(clients);
     assert!(run(folder.path(), &["stop", "--now"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 use stentor_testkit::tools::require;
 
 /// The command under `strace`, which appends each sync with its path to the file `synced`.
@@ -37,10 +37,10 @@ fn each_new_name_is_synced() {
     succeeds(&["init", "example.org"]);
     check("init", &["", "/certificates"]);
 
-    let mut server = Instance::of(&mut traced(folder, &["serve"]));
+    let mut server = ServerProcess::spawn(&mut traced(folder, &["serve"]));
     server.wait_for("ready");
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     check("first start", &["/data", "/data/store", "/data/store/rows", "/data/store/rows/keyspaces"]);
 
     fs::create_dir(folder.join("backups")).unwrap();
@@ -57,17 +57,17 @@ fn each_new_name_is_synced() {
 fn check_names_damage_and_backup_saves_the_rest() {
     let folder = initialised();
     let folder = folder.path();
-    let told = |arguments: &[&str]| {
+    let run_json = |arguments: &[&str]| {
         let output = run(folder, arguments);
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     };
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
-        assert_eq!(told(&["user", "add", account, "--password", "secret"]).0, Some(0));
+        assert_eq!(run_json(&["user", "add", account, "--password", "secret"]).0, Some(0));
     }
-    assert_eq!(told(&["store", "check"]).0, Some(0));
-    told(&["stop"]);
-    server.end();
+    assert_eq!(run_json(&["store", "check"]).0, Some(0));
+    run_json(&["stop"]);
+    server.wait_for_exit();
 
     let journal = folder.join("data/store/rows/0.jnl");
     let mut bytes = fs::read(&journal).unwrap();
@@ -76,12 +76,12 @@ fn check_names_damage_and_backup_saves_the_rest() {
     fs::write(journal, bytes).unwrap();
 
     for is_running in [false, true] {
-        let _server = is_running.then(|| Instance::start(folder));
-        let (code, text) = told(&["store", "check"]);
+        let _server = is_running.then(|| ServerProcess::start(folder));
+        let (code, text) = run_json(&["store", "check"]);
         assert!(code == Some(1) && text.contains("0.jnl was damaged"), "{text}");
-        let (code, text) = told(&["backup", "-"]);
+        let (code, text) = run_json(&["backup", "-"]);
         assert!(code == Some(0) && text.contains("0.jnl was damaged") && text.contains("romeo@"), "{text}");
     }
     fs::remove_dir_all(folder.join("data/store/damaged")).unwrap();
-    assert_eq!(told(&["store", "check"]).0, Some(0));
+    assert_eq!(run_json(&["store", "check"]).0, Some(0));
 }

@@ -9,87 +9,87 @@ use serde_json::{Map, Value, json};
 use socket2::{Domain, Socket, Type};
 
 use stentor_testkit::certificates::{certificate, write_certificate};
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, TlsSetup};
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::{TestClient, TestTlsConfig};
+use stentor_testkit::metrics::values;
 
 /// The files of the default profile are beside those of the hosts.
 pub(crate) const PROFILE: &str = "\n[[profile]]\ncertificate = '{domain}.crt'\nkey = '{domain}.key'\n";
 const ITEMS: &str = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
 
 /// A server with [`PROFILE`].
-fn start() -> Server {
-    let server = Server::start(&[]);
+fn start() -> CheckedServer {
+    let server = CheckedServer::start(&[]);
     change_file(&server, |text| text + PROFILE);
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     server
 }
 
 /// Stops the server. The usual check of its resources counts only the entities of two hosts.
-pub(crate) fn stop(mut server: Server) {
+pub(crate) fn stop(mut server: CheckedServer) {
     server.signal(Signal::TERM);
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
-pub(crate) fn change_file(server: &Server, change: impl FnOnce(String) -> String) {
+pub(crate) fn change_file(server: &CheckedServer, change: impl FnOnce(String) -> String) {
     let path = server.folder().join("stentor.toml");
     fs::write(&path, change(fs::read_to_string(&path).unwrap())).unwrap();
 }
 
 /// Runs a command that must succeed. Returns its warnings.
 #[track_caller]
-pub(crate) fn runs(server: &Server, command: &str) -> String {
+pub(crate) fn assert_succeeds(server: &CheckedServer, command: &str) -> String {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
-    let told = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{command:.80}: {told}");
-    told
+    let run_json = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{command:.80}: {run_json}");
+    run_json
 }
 
 #[track_caller]
-pub(crate) fn fails(server: &Server, command: &str, expected: &str) {
+pub(crate) fn assert_fails(server: &CheckedServer, command: &str, expected: &str) {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && told.contains(expected), "{command}: {told}");
+    let run_json = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && run_json.contains(expected), "{command}: {run_json}");
 }
 
 /// Adds a domain with a certificate of its own.
-pub(crate) fn add(server: &Server, domain: &str, options: &str) {
+pub(crate) fn add(server: &CheckedServer, domain: &str, options: &str) {
     write_certificate(server.folder(), domain);
-    assert_eq!(runs(server, format!("domain add {domain} {options}").trim_end()), "");
+    assert_eq!(assert_succeeds(server, format!("domain add {domain} {options}").trim_end()), "");
 }
 
 /// The entry of a domain in the list, or null.
-fn entry(server: &Server, domain: &str) -> Value {
-    let list = server.told(&["domain", "list"]);
+fn entry(server: &CheckedServer, domain: &str) -> Value {
+    let list = server.run_json(&["domain", "list"]);
     list.as_array().unwrap().iter().find(|entry| entry["domain"] == domain).cloned().unwrap_or_default()
 }
 
 /// Creates the account, and logs in.
-fn online(server: &Server, account: &str) -> Client {
-    server.account(account);
-    Client::online(server, address("domains"), &format!("{account}/a"))
+fn online(server: &CheckedServer, account: &str) -> TestClient {
+    server.ensure_account(account);
+    TestClient::online(server, address("domains"), &format!("{account}/a"))
 }
 
-fn says(client: &mut Client, to: &str, text: &str) {
+fn send_chat(client: &mut TestClient, to: &str, text: &str) {
     client.send(&format!("<message to='{to}' type='chat' id='{text}'><body>{text}</body></message>"));
 }
 
 /// Sends a request, and returns what arrives up to the end of its answer.
-fn asks(client: &mut Client, kind: &str, to: &str, payload: &str) -> String {
+fn send_iq(client: &mut TestClient, kind: &str, to: &str, payload: &str) -> String {
     client.send(&format!("<iq type='{kind}' to='{to}' id='ask'>{payload}</iq>"));
-    client.until("id='ask'") + &client.settle()
+    client.read_until("id='ask'") + &client.sync()
 }
 
 /// Tries to enter a room, and returns what arrives up to the end of the client's own presence, or of the error.
-fn enters(client: &mut Client, room: &str) -> String {
+fn enter_room(client: &mut TestClient, room: &str) -> String {
     client.send(&format!(
         "<presence to='{room}/me' id='in'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
     ));
-    client.until("id='in'") + &client.until("</presence>")
+    client.read_until("id='in'") + &client.read_until("</presence>")
 }
 
-fn creates_node(client: &mut Client, service: &str, node: &str) -> String {
-    asks(
+fn create_node(client: &mut TestClient, service: &str, node: &str) -> String {
+    send_iq(
         client,
         "set",
         service,
@@ -98,8 +98,8 @@ fn creates_node(client: &mut Client, service: &str, node: &str) -> String {
 }
 
 /// The kinds of rows that a backup has for a domain and its services.
-fn rows_of(server: &Server, domain: &str) -> BTreeSet<String> {
-    runs(server, "backup backup");
+fn rows_of(server: &CheckedServer, domain: &str) -> BTreeSet<String> {
+    assert_succeeds(server, "backup backup");
     let path = server.folder().join("backup");
     let backup = fs::read_to_string(&path).unwrap();
     fs::remove_file(path).unwrap();
@@ -111,15 +111,15 @@ fn rows_of(server: &Server, domain: &str) -> BTreeSet<String> {
 }
 
 #[track_caller]
-fn is_unknown(server: &Server, domain: &str) {
-    let mut client = Client::clear(server, address("unknown domain"));
+fn assert_unknown(server: &CheckedServer, domain: &str) {
+    let mut client = TestClient::connect_plain(server, address("unknown domain"));
     client.domain = domain.to_owned();
-    client.open();
-    assert!(client.rest().contains("<host-unknown"), "{domain}");
+    client.open_stream();
+    assert!(client.read_to_end().contains("<host-unknown"), "{domain}");
 }
 
 /// True if the client got this certificate in the handshake.
-pub(crate) fn is_shown(server: &Server, mut client: Client, file: &str) -> bool {
+pub(crate) fn is_certificate_served(server: &CheckedServer, mut client: TestClient, file: &str) -> bool {
     client.tls().conn.peer_certificates() == Some(&[certificate(server.folder(), file)])
 }
 
@@ -128,19 +128,20 @@ fn added_domain_is_served_also_after_a_restart() {
     let server = start();
     // Her account is loaded before the domain exists.
     let mut juliet = online(&server, "juliet@example.org");
-    is_unknown(&server, "a.example");
+    assert_unknown(&server, "a.example");
     add(&server, "a.example", "");
     let mut anna = online(&server, "anna@a.example");
-    says(&mut juliet, "anna@a.example", "welcome");
-    anna.until("<body>welcome</body>");
-    says(&mut anna, "juliet@example.org", "thanks");
-    juliet.until("<body>thanks</body>");
-    let services = asks(&mut anna, "get", "a.example", ITEMS);
+    send_chat(&mut juliet, "anna@a.example", "welcome");
+    anna.read_until("<body>welcome</body>");
+    send_chat(&mut anna, "juliet@example.org", "thanks");
+    juliet.read_until("<body>thanks</body>");
+    let services = send_iq(&mut anna, "get", "a.example", ITEMS);
     assert!(services.contains("rooms.a.example") && services.contains("pubsub.a.example"), "{services}");
-    assert!(enters(&mut anna, "hall@rooms.a.example").contains("code='201'"));
-    assert!(is_shown(&server, anna, "a.example"));
-    let direct = Client::direct(&server, address("domains"), &TlsSetup::new("a.example")).unwrap();
-    assert!(is_shown(&server, direct, "a.example"));
+    assert!(enter_room(&mut anna, "hall@rooms.a.example").contains("code='201'"));
+    assert!(is_certificate_served(&server, anna, "a.example"));
+    let direct =
+        TestClient::connect_tls(&server, address("domains"), &TestTlsConfig::new("a.example")).unwrap();
+    assert!(is_certificate_served(&server, direct, "a.example"));
     drop(juliet);
 
     let server = server.kill_and_restart();
@@ -148,12 +149,12 @@ fn added_domain_is_served_also_after_a_restart() {
         json!({ "domain": "a.example", "state": "open", "step": null, "profile": "default", "tenant": null });
     assert_eq!(entry(&server, "a.example"), expected);
     assert_eq!(entry(&server, "example.org")["tenant"], "operator");
-    online(&server, "anna@a.example").talk_to_itself("anna@a.example/a");
+    online(&server, "anna@a.example").echo_headline("anna@a.example/a");
 
     let backup = server.folder().join("backup");
-    runs(&server, &format!("backup {}", backup.display()));
+    assert_succeeds(&server, &format!("backup {}", backup.display()));
     let server = server.kill_and_restore(&backup);
-    online(&server, "anna@a.example").talk_to_itself("anna@a.example/a");
+    online(&server, "anna@a.example").echo_headline("anna@a.example/a");
     stop(server);
 }
 
@@ -161,7 +162,7 @@ fn added_domain_is_served_also_after_a_restart() {
 fn mistaken_commands_change_nothing() {
     let server = start();
     add(&server, "a.example", "");
-    let before = server.told(&["domain", "list"]);
+    let before = server.run_json(&["domain", "list"]);
     for (command, expected) in [
         ("domain add b.example a.example", "a.example is a domain of this server already"),
         ("domain add b.example b.example", "b.example is a domain of this server already"),
@@ -177,10 +178,10 @@ fn mistaken_commands_change_nothing() {
         ("domain remove b.example", "there is no domain b.example"),
         ("domain open rooms.a.example", "there is no domain rooms.a.example"),
     ] {
-        fails(&server, command, expected);
+        assert_fails(&server, command, expected);
     }
-    assert_eq!(server.told(&["domain", "list"]), before);
-    let warning = runs(&server, "domain add b.example");
+    assert_eq!(server.run_json(&["domain", "list"]), before);
+    let warning = assert_succeeds(&server, "domain add b.example");
     assert!(
         warning.contains("certificate of b.example") && warning.contains("b.example.crt cannot be read"),
         "{warning}"
@@ -192,32 +193,32 @@ fn mistaken_commands_change_nothing() {
 fn closed_domain_refuses_and_keeps_its_data() {
     let server = start();
     add(&server, "a.example", "");
-    server.account("away@a.example");
-    runs(&server, "room create hall@rooms.a.example --owner away@a.example");
+    server.ensure_account("away@a.example");
+    assert_succeeds(&server, "room create hall@rooms.a.example --owner away@a.example");
     let (mut anna, mut juliet) = (online(&server, "anna@a.example"), online(&server, "juliet@example.org"));
-    enters(&mut juliet, "hall@rooms.a.example");
+    enter_room(&mut juliet, "hall@rooms.a.example");
     // The account answers this after it has stored the message.
-    says(&mut juliet, "away@a.example", "before");
-    wait_for("it waits", || server.told(&["user", "show", "away@a.example"])["offline_messages"] == 1);
+    send_chat(&mut juliet, "away@a.example", "before");
+    wait_for("it waits", || server.run_json(&["user", "show", "away@a.example"])["offline_messages"] == 1);
 
-    runs(&server, "domain close a.example");
-    assert!(anna.rest().contains("<host-gone"));
-    juliet.until("code='332'");
-    is_unknown(&server, "a.example");
-    says(&mut juliet, "away@a.example", "meanwhile");
-    assert!(juliet.until("This domain is closed.").contains("id='meanwhile'"));
-    assert!(enters(&mut juliet, "hall@rooms.a.example").contains("<recipient-unavailable"));
-    fails(&server, "user add new@a.example --password secret-word", "a.example is not open");
+    assert_succeeds(&server, "domain close a.example");
+    assert!(anna.read_to_end().contains("<host-gone"));
+    juliet.read_until("code='332'");
+    assert_unknown(&server, "a.example");
+    send_chat(&mut juliet, "away@a.example", "meanwhile");
+    assert!(juliet.read_until("This domain is closed.").contains("id='meanwhile'"));
+    assert!(enter_room(&mut juliet, "hall@rooms.a.example").contains("<recipient-unavailable"));
+    assert_fails(&server, "user add new@a.example --password secret-word", "a.example is not open");
     drop(juliet);
 
     let server = server.kill_and_restart();
-    is_unknown(&server, "a.example");
-    runs(&server, "domain open a.example");
-    let mut away = Client::bound(&server, address("domains"), "away@a.example/a");
+    assert_unknown(&server, "a.example");
+    assert_succeeds(&server, "domain open a.example");
+    let mut away = TestClient::bound(&server, address("domains"), "away@a.example/a");
     away.send("<presence/>");
-    let waited = away.until("<body>before</body>") + &away.settle();
+    let waited = away.read_until("<body>before</body>") + &away.sync();
     assert!(!waited.contains("meanwhile"), "{waited}");
-    assert!(enters(&mut away, "hall@rooms.a.example").contains("affiliation='owner'"));
+    assert!(enter_room(&mut away, "hall@rooms.a.example").contains("affiliation='owner'"));
     drop(away);
     stop(server);
 }
@@ -228,32 +229,32 @@ fn removal_erases_all_and_returns_waiting_messages() {
     add(&server, "a.example", "");
     add(&server, "b.example", "");
     let (mut anna, mut bert) = (online(&server, "anna@a.example"), online(&server, "bert@b.example"));
-    server.account("away@a.example");
-    runs(&server, "user befriend anna@a.example bert@b.example");
-    runs(&server, "group create staff@a.example anna@a.example away@a.example --room");
-    runs(&server, "room create hall@rooms.a.example --owner anna@a.example");
-    enters(&mut anna, "hall@rooms.a.example");
+    server.ensure_account("away@a.example");
+    assert_succeeds(&server, "user befriend anna@a.example bert@b.example");
+    assert_succeeds(&server, "group create staff@a.example anna@a.example away@a.example --room");
+    assert_succeeds(&server, "room create hall@rooms.a.example --owner anna@a.example");
+    enter_room(&mut anna, "hall@rooms.a.example");
     anna.send("<message to='hall@rooms.a.example' type='groupchat'><body>said</body></message>");
-    anna.until("<body>said</body>");
+    anna.read_until("<body>said</body>");
     // More than one page of the removal.
     for number in 0..140 {
         assert!(
-            creates_node(&mut anna, "pubsub.a.example", &format!("Node {number}")).contains("type='result'")
+            create_node(&mut anna, "pubsub.a.example", &format!("Node {number}")).contains("type='result'")
         );
     }
-    says(&mut bert, "away@a.example", "unread");
-    wait_for("it waits", || server.told(&["user", "show", "away@a.example"])["offline_messages"] == 1);
+    send_chat(&mut bert, "away@a.example", "unread");
+    wait_for("it waits", || server.run_json(&["user", "show", "away@a.example"])["offline_messages"] == 1);
     drop(bert);
     wait_for("he is away", || server.sessions() == 1);
 
-    runs(&server, "domain remove a.example --wait");
-    assert!(anna.rest().contains("<host-gone"));
+    assert_succeeds(&server, "domain remove a.example --wait");
+    assert!(anna.read_to_end().contains("<host-gone"));
     assert_eq!(entry(&server, "a.example"), Value::Null);
-    let mut bert = Client::bound(&server, address("domains"), "bert@b.example/other");
+    let mut bert = TestClient::bound(&server, address("domains"), "bert@b.example/other");
     bert.send("<presence/>");
-    let error = bert.until("was removed before the message was delivered");
+    let error = bert.read_until("was removed before the message was delivered");
     assert!(error.contains("id='unread'") && error.contains("<gone"), "{error}");
-    let roster = asks(&mut bert, "get", "bert@b.example", "<query xmlns='jabber:iq:roster'/>");
+    let roster = send_iq(&mut bert, "get", "bert@b.example", "<query xmlns='jabber:iq:roster'/>");
     assert!(roster.contains("subscription='none'"), "{roster}");
 
     // The nodes that ended with their owner drop their delivered reports a moment later.
@@ -262,14 +263,14 @@ fn removal_erases_all_and_returns_waiting_messages() {
     });
 
     add(&server, "a.example", "");
-    assert_eq!(server.told(&["user", "list", "--host", "a.example"]), json!([]));
-    assert_eq!(server.told(&["group", "list", "a.example"]), json!([]));
+    assert_eq!(server.run_json(&["user", "list", "--host", "a.example"]), json!([]));
+    assert_eq!(server.run_json(&["group", "list", "a.example"]), json!([]));
     let mut next = online(&server, "anna@a.example");
-    assert!(!asks(&mut next, "get", "pubsub.a.example", ITEMS).contains("<item "));
-    assert!(creates_node(&mut next, "pubsub.a.example", "Node 1").contains("type='result'"));
-    assert!(enters(&mut next, "hall@rooms.a.example").contains("code='201'"));
-    says(&mut next, "bert@b.example", "new");
-    bert.until("<body>new</body>");
+    assert!(!send_iq(&mut next, "get", "pubsub.a.example", ITEMS).contains("<item "));
+    assert!(create_node(&mut next, "pubsub.a.example", "Node 1").contains("type='result'"));
+    assert!(enter_room(&mut next, "hall@rooms.a.example").contains("code='201'"));
+    send_chat(&mut next, "bert@b.example", "new");
+    bert.read_until("<body>new</body>");
     drop((next, bert));
     stop(server);
 }
@@ -286,29 +287,31 @@ fn removal_waits_for_outboxes_and_survives_a_crash() {
     change_file(&server, |text| text.replace("enabled = false", &federated));
     let server = server.kill_and_restart();
     add(&server, "a.example", "");
-    server.account("away@a.example");
+    server.ensure_account("away@a.example");
     let mut anna = online(&server, "anna@a.example");
-    anna.enable();
-    says(&mut anna, "romeo@far.example", "acknowledged");
+    anna.enable_sm();
+    send_chat(&mut anna, "romeo@far.example", "acknowledged");
     anna.send("<r xmlns='urn:xmpp:sm:3'/>");
-    anna.until("h='1'");
+    anna.read_until("h='1'");
 
-    runs(&server, "domain remove a.example");
-    let accounts = |server: &Server| server.told(&["user", "list", "--host", "a.example"]);
+    assert_succeeds(&server, "domain remove a.example");
+    let accounts = |server: &CheckedServer| server.run_json(&["user", "list", "--host", "a.example"]);
     wait_for("the other account is erased", || accounts(&server).as_array().unwrap().len() == 1);
     drop(anna);
     let server = server.kill_and_restart();
     assert_eq!(accounts(&server)[0]["jid"], "anna@a.example");
     assert_eq!(entry(&server, "a.example")["step"], "accounts");
-    wait_for("it is sent again", || server.told(&["s2s", "show", "far.example"])["links"][0]["waiting"] == 1);
-    fails(&server, "domain add a.example", "a.example is still being removed");
-    fails(&server, "domain open a.example", "a.example is being removed");
+    wait_for("it is sent again", || {
+        server.run_json(&["s2s", "show", "far.example"])["links"][0]["waiting"] == 1
+    });
+    assert_fails(&server, "domain add a.example", "a.example is still being removed");
+    assert_fails(&server, "domain open a.example", "a.example is being removed");
 
     // Now the message is refused, and nothing holds the removal up.
     change_file(&server, |text| text.replace(&federated, "enabled = false"));
     let server = server.kill_and_restart();
     wait_for("it is removed", || entry(&server, "a.example").is_null());
-    assert_eq!(server.told(&["user", "list"]), json!([]));
+    assert_eq!(server.run_json(&["user", "list"]), json!([]));
     stop(server);
 }
 
@@ -335,14 +338,14 @@ fn tenants_keep_their_directories() {
         let mut client = online(&server, &format!("user@{own}"));
         let (rooms, nodes) = (format!("rooms.{other}"), format!("pubsub.{other}"));
         let answers = [
-            asks(&mut client, "get", &rooms, ITEMS),
-            asks(&mut client, "get", &rooms, search),
-            asks(&mut client, "get", &nodes, ITEMS),
-            creates_node(&mut client, &nodes, own),
-            enters(&mut client, &format!("{own}@{rooms}")),
+            send_iq(&mut client, "get", &rooms, ITEMS),
+            send_iq(&mut client, "get", &rooms, search),
+            send_iq(&mut client, "get", &nodes, ITEMS),
+            create_node(&mut client, &nodes, own),
+            enter_room(&mut client, &format!("{own}@{rooms}")),
         ];
-        for answer in answers {
-            assert_eq!(!answer.contains("type='error'"), is_shared, "{own} at {other}: {answer}");
+        for response in answers {
+            assert_eq!(!response.contains("type='error'"), is_shared, "{own} at {other}: {response}");
         }
     }
     stop(server);
@@ -353,59 +356,59 @@ fn reload_adds_and_drops_hosts() {
     const HOST: &str =
         "[[host]]\ndomain = 'h.example'\ncertificate = 'h.example.crt'\nkey = 'h.example.key'\n";
     let server = start();
-    let reload = || server.told(&["reload"])["changes"].clone();
+    let reload = || server.run_json(&["reload"])["changes"].clone();
     let changed = |old, new| json!({ "applied": [{ "setting": "host.h.example", "old": old, "new": new }], "needs_restart": [] });
     write_certificate(server.folder(), "h.example");
     change_file(&server, |text| text + HOST);
     assert_eq!(reload(), changed("not served", "served"));
     let (mut hans, mut juliet) = (online(&server, "hans@h.example"), online(&server, "juliet@example.org"));
-    says(&mut hans, "juliet@example.org", "here");
-    juliet.until("<body>here</body>");
+    send_chat(&mut hans, "juliet@example.org", "here");
+    juliet.read_until("<body>here</body>");
 
     change_file(&server, |text| text.replace(HOST, ""));
     assert_eq!(reload(), changed("served", "not served"));
-    assert!(hans.rest().contains("<host-gone"));
-    is_unknown(&server, "h.example");
-    says(&mut juliet, "hans@h.example", "gone");
-    juliet.until("<remote-server-not-found");
+    assert!(hans.read_to_end().contains("<host-gone"));
+    assert_unknown(&server, "h.example");
+    send_chat(&mut juliet, "hans@h.example", "gone");
+    juliet.read_until("<remote-server-not-found");
 
     // The data has stayed, and becomes that of a stored domain.
     change_file(&server, |text| {
         text + "[[profile]]\nname = 'gold'\ncertificate = 'example.net.crt'\nkey = 'example.net.key'\n"
     });
-    runs(&server, "reload");
-    runs(&server, "domain add h.example --profile gold");
-    assert!(is_shown(
+    assert_succeeds(&server, "reload");
+    assert_succeeds(&server, "domain add h.example --profile gold");
+    assert!(is_certificate_served(
         &server,
-        Client::online(&server, address("domains"), "hans@h.example/a"),
+        TestClient::online(&server, address("domains"), "hans@h.example/a"),
         "example.net"
     ));
     change_file(&server, |text| text.replace("'example.net.", "'h.example.") + "registration = 'open'\n");
-    runs(&server, "reload");
-    let (mut stranger, _) = Client::starttls(&server, address("domains"), "h.example");
+    assert_succeeds(&server, "reload");
+    let (mut stranger, _) = TestClient::starttls(&server, address("domains"), "h.example");
     stranger.send("<iq type='get' id='form'><query xmlns='jabber:iq:register'/></iq>");
-    stranger.until("<username");
-    assert!(is_shown(&server, stranger, "h.example"));
+    stranger.read_until("<username");
+    assert!(is_certificate_served(&server, stranger, "h.example"));
 
     change_file(&server, |text| text.replace("'gold'", "'silver'"));
-    fails(&server, "reload", "stored domains (1) have the profile gold");
+    assert_fails(&server, "reload", "stored domains (1) have the profile gold");
     change_file(&server, |text| text.replace("'silver'", "'gold'") + HOST);
-    fails(&server, "reload", "h.example, which belongs to the stored domain h.example");
+    assert_fails(&server, "reload", "h.example, which belongs to the stored domain h.example");
     drop(juliet);
     stop(server);
 }
 
 /// What the server does for an account at a stored domain: entities that it loads and write sets that it stores for
 /// a login, and entities for a reload. Also the length of an error that names an unknown domain.
-pub(crate) fn costs(server: &Server, account: &str) -> [f64; 4] {
+pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
     let count = || {
-        let figures = figures(server.http.unwrap());
-        [figures["stentor_entities"], figures["stentor_store_write_sets_total{outcome=\"committed\"}"]]
+        let metrics = values(server.http.unwrap());
+        [metrics["stentor_entities"], metrics["stentor_store_write_sets_total{outcome=\"committed\"}"]]
     };
     let start = count();
-    let client = Client::online(server, address("domains"), &format!("{account}/a"));
+    let client = TestClient::online(server, address("domains"), &format!("{account}/a"));
     let login = count();
-    runs(server, "reload");
+    assert_succeeds(server, "reload");
     let reload = count();
     // The second one can be stored after the command has ended.
     assert!(reload[1] - login[1] <= 2.0, "a reload stores two write sets: {login:?}, then {reload:?}");
@@ -422,26 +425,26 @@ fn ten_thousand_domains_cost_a_login_nothing() {
     let wildcard =
         "[[profile]]\nname = 'many'\ncertificate = '*.many.example.crt'\nkey = '*.many.example.key'\n";
     change_file(&server, |text| text + wildcard);
-    runs(&server, "reload");
-    runs(&server, "domain add d0.many.example --profile many");
-    server.account("one@d0.many.example");
+    assert_succeeds(&server, "reload");
+    assert_succeeds(&server, "domain add d0.many.example --profile many");
+    server.ensure_account("one@d0.many.example");
     let server = server.kill_and_restart();
     let with_one = costs(&server, "one@d0.many.example");
 
     let domains: Vec<_> = (1..10_000).map(|number| format!("d{number}.many.example")).collect();
-    assert_eq!(runs(&server, &format!("domain add {} --profile many", domains.join(" "))), "");
-    server.account("two@d9999.many.example");
+    assert_eq!(assert_succeeds(&server, &format!("domain add {} --profile many", domains.join(" "))), "");
+    server.ensure_account("two@d9999.many.example");
     let server = server.kill_and_restart();
     assert_eq!(costs(&server, "two@d9999.many.example"), with_one);
     println!("entities and write sets of a login, entities of a reload, and bytes of errors: {with_one:?}");
-    assert_eq!(server.told(&["domain", "list"]).as_array().unwrap().len(), 10_002);
-    assert_eq!(server.told(&["status"])["stored_domains"], 10_000);
+    assert_eq!(server.run_json(&["domain", "list"]).as_array().unwrap().len(), 10_002);
+    assert_eq!(server.run_json(&["status"])["stored_domains"], 10_000);
 
     // All these domains share one certificate in memory.
-    Client::starttls(&server, address("domains"), "d1.many.example");
+    TestClient::starttls(&server, address("domains"), "d1.many.example");
     let shared = certificate(server.folder(), "*.many.example");
     write_certificate(server.folder(), "*.many.example");
-    let (mut client, _) = Client::starttls(&server, address("domains"), "d2.many.example");
+    let (mut client, _) = TestClient::starttls(&server, address("domains"), "d2.many.example");
     assert_eq!(client.tls().conn.peer_certificates(), Some(&[shared][..]));
     drop(client);
     stop(server);

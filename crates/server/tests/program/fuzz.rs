@@ -7,7 +7,7 @@ mod support;
 use std::panic::catch_unwind;
 
 use stentor_server::fuzz;
-use support::{Random, damage};
+use support::{SeededRng, damage};
 
 const INPUTS: u64 = 100_000;
 
@@ -63,7 +63,7 @@ fn check(seed: u64, body: fn(&[u8]), bytes: &[u8]) {
 #[test]
 fn configurations() {
     for seed in 0..INPUTS {
-        let mut random = Random::new(seed);
+        let mut random = SeededRng::new(seed);
         let mut text = random.pick(VARIABLES).to_owned();
         for _ in 0..1 + random.below(4) {
             text.push('\n');
@@ -80,7 +80,7 @@ fn configurations() {
 #[test]
 fn control() {
     for seed in 0..INPUTS {
-        let mut random = Random::new(seed);
+        let mut random = SeededRng::new(seed);
         let mut bytes = random.pick(REQUESTS).as_bytes().to_vec();
         if seed % 16 != 0 {
             damage(&mut random, &mut bytes);
@@ -94,7 +94,7 @@ fn damaged_seeds() {
     let check_all = |body: fn(&[u8]), sample: &[u8]| {
         for seed in 0..INPUTS / 20 {
             let mut bytes = sample.to_vec();
-            damage(&mut Random::new(seed), &mut bytes);
+            damage(&mut SeededRng::new(seed), &mut bytes);
             check(seed, body, &bytes);
         }
     };

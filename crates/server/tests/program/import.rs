@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use stentor_admin::cli::{Output, Terminal};
+use stentor_admin::cli::{CliOutput, CliSession};
 use stentor_admin::operations::transfer;
-use stentor_import::{Options, Plan, Source};
+use stentor_import::{ImportOptions, ImportSource, OwnerImportPlan};
 
-use crate::s3::S3;
+use crate::s3::TestS3Server;
 use stentor_testkit::checked::web::{exchange, request};
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, ask, header};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::{TestClient, header, send_iq};
 
 const HALL: &str = "hall@rooms.example.org";
 /// The keys of the password "pencil".
@@ -34,7 +34,7 @@ fn item(key: &str, second: usize, attributes: &str, more: &str) -> String {
 }
 
 /// Writes the folder. Juliet's archive has so many messages from Romeo, of which the last still waits.
-fn prosody(server: &Server, messages: usize) -> PathBuf {
+fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
     let (received, sent) =
         (r#"from = "romeo@example.org/a""#, r#"from = "romeo@example.org/a"; to = "juliet@example.org""#);
     let archive: String =
@@ -90,27 +90,27 @@ fn prosody(server: &Server, messages: usize) -> PathBuf {
     folder_with(server, &files)
 }
 
-fn run(server: &Server, command: &str, arguments: &[&str], path: &Path) -> Value {
+fn run(server: &CheckedServer, command: &str, arguments: &[&str], path: &Path) -> Value {
     let output = server.command(&[&[command, "--json"], arguments, &[path.to_str().unwrap()]].concat());
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// The results of a query to an archive.
-fn after(client: &mut Client, archive: &str, id: &str) -> String {
+fn after(client: &mut TestClient, archive: &str, id: &str) -> String {
     let page = format!("<set xmlns='http://jabber.org/protocol/rsm'><after>{id}</after></set>");
     client.send(&format!(
         "<iq type='set' id='page' to='{archive}'><query xmlns='urn:xmpp:mam:2'>{page}</query></iq>"
     ));
-    client.until("id='page'") + &client.until("</iq>")
+    client.read_until("id='page'") + &client.read_until("</iq>")
 }
 
 #[test]
 fn users_find_their_data_after_an_import() {
-    let server = Server::start(&WEB);
+    let server = CheckedServer::start(&WEB);
     let source = prosody(&server, 3);
     let planned = run(&server, "import", &["--dry-run"], &source);
-    assert_eq!(server.told(&["user", "list"]), json!([]));
+    assert_eq!(server.run_json(&["user", "list"]), json!([]));
     assert_eq!(
         planned["left_out"]["contacts: the address is invalid"]["names"],
         json!(["juliet@example.org a b@c"])
@@ -121,33 +121,33 @@ fn users_find_their_data_after_an_import() {
     );
     assert_eq!(run(&server, "import", &[], &source), planned);
 
-    let (mut romeo, _) = Client::starttls(&server, address("moving"), "example.org");
+    let (mut romeo, _) = TestClient::starttls(&server, address("moving"), "example.org");
     let plain = STANDARD.encode("\0romeo\0pencil");
     romeo.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"));
-    romeo.until("<success");
-    assert!(server.told(&["user", "show", "tybalt@example.org"])["disabled"].is_object());
+    romeo.read_until("<success");
+    assert!(server.run_json(&["user", "show", "tybalt@example.org"])["disabled"].is_object());
 
     // After a restart, too, only the waiting message is delivered, and nothing that Romeo has sent.
     let server = server.kill_and_restart();
-    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
     juliet.send("<presence/>");
-    let got = juliet.until("text of old-3.") + &juliet.settle();
+    let got = juliet.read_until("text of old-3.") + &juliet.sync();
     assert!(got.matches("<body>").count() == 1 && got.contains("id='old-3'"), "{got}");
     let page = after(&mut juliet, "juliet@example.org", "old-1");
     assert!(page.matches("<body>").count() == 2 && page.contains("<first>old-2</first>"), "{page}");
     assert!(after(&mut juliet, "juliet@example.org", "old-9").contains("item-not-found"));
     let items = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='keys'/></pubsub>";
-    assert!(ask(&mut juliet, "romeo@example.org", "get", items).contains("<bundle"));
+    assert!(send_iq(&mut juliet, "romeo@example.org", "get", items).contains("<bundle"));
     assert!(
-        ask(&mut juliet, "romeo@example.org", "get", &items.replace("keys", "diary"))
+        send_iq(&mut juliet, "romeo@example.org", "get", &items.replace("keys", "diary"))
             .contains("type='error'")
     );
 
     juliet
         .send(&format!("<presence to='{HALL}/Jule'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    assert!(juliet.until("<subject").contains("id='said-2'"));
+    assert!(juliet.read_until("<subject").contains("id='said-2'"));
     let moderate = "<moderate xmlns='urn:xmpp:message-moderate:1' id='said-2'><retract xmlns='urn:xmpp:message-retract:1'/></moderate>";
-    assert!(ask(&mut juliet, HALL, "set", moderate).contains("type='result'"));
+    assert!(send_iq(&mut juliet, HALL, "set", moderate).contains("type='result'"));
     let page = after(&mut juliet, HALL, "said-1");
     assert!(
         page.contains("<first>said-2</first>") && page.contains("<retracted") && !page.contains("text of"),
@@ -160,33 +160,33 @@ fn users_find_their_data_after_an_import() {
 }
 
 /// Brings the first portion of Juliet's account to the server, as an import does before it breaks.
-fn begin_import(server: &Server, source: &Path) {
-    let sources = vec![Source::Path(source.to_owned())];
-    let (spool, _) = stentor_import::read(sources, &Options::default(), None, &|_| {}).unwrap();
+fn begin_import(server: &CheckedServer, source: &Path) {
+    let sources = vec![ImportSource::Path(source.to_owned())];
+    let (spool, _) = stentor_import::read(sources, &ImportOptions::default(), None, &|_| {}).unwrap();
     let owner = spool.owner_after(None).unwrap().unwrap();
     let mut written =
-        Plan::new(&spool.into(), &owner, u64::MAX >> 1).unwrap().next_portion().unwrap().unwrap();
+        OwnerImportPlan::new(&spool.into(), &owner, u64::MAX >> 1).unwrap().next_batch().unwrap().unwrap();
     written.complete().unwrap();
-    send(server, &json!((owner, written.portion)));
+    send(server, &json!((owner, written.batch)));
 }
 
-fn send(server: &Server, json: &Value) -> Value {
+fn send(server: &CheckedServer, json: &Value) -> Value {
     terminal(server)
         .call(&transfer::Import { json: json.to_string(), written: None, is_continued: false })
         .unwrap()[0]
         .take()
 }
 
-fn terminal(server: &Server) -> Terminal {
-    Terminal::new(server.folder().join("data/control.sock"), Output { is_json: true })
+fn terminal(server: &CheckedServer) -> CliSession {
+    CliSession::new(server.folder().join("data/control.sock"), CliOutput { is_json: true })
 }
 
 /// The owners that a second run knows.
-fn known(server: &Server) -> Vec<Value> {
+fn known(server: &CheckedServer) -> Vec<Value> {
     let (mut all, mut cursor) = (Vec::new(), json!({ "stage": 0 }));
     while !cursor.is_null() {
         let json = json!({ "owners": ["example.org", cursor] }).to_string();
-        let page = terminal(server).call(&transfer::Earlier { json }).unwrap();
+        let page = terminal(server).call(&transfer::QueryPrevious { json }).unwrap();
         all.extend(page[0].as_array().unwrap().iter().cloned());
         cursor = page[1].clone();
     }
@@ -194,11 +194,11 @@ fn known(server: &Server) -> Vec<Value> {
 }
 
 /// Rooms and nodes reach their directories a moment after their import.
-fn wait_until_listed(server: &Server, owners: usize) {
+fn wait_until_listed(server: &CheckedServer, owners: usize) {
     wait_for("the directories", || known(server).len() == owners);
 }
 
-fn archived(server: &Server) -> Vec<String> {
+fn archived(server: &CheckedServer) -> Vec<String> {
     let lines =
         String::from_utf8(server.command(&["archive", "export", "juliet@example.org"]).stdout).unwrap();
     lines
@@ -211,10 +211,10 @@ fn archived(server: &Server) -> Vec<String> {
 fn broken_import_continues_without_doubles() {
     // With another number, the source has changed since the break, so the account starts again.
     for messages in [600, 300] {
-        let server = Server::start(&[]);
+        let server = CheckedServer::start(&[]);
         begin_import(&server, &prosody(&server, 600));
         let server = server.kill_and_restart();
-        assert_eq!(server.told(&["user", "list"]), json!([]));
+        assert_eq!(server.run_json(&["user", "list"]), json!([]));
         let source = prosody(&server, messages);
         assert_eq!(run(&server, "import", &[], &source)["imported_before"], 0);
         wait_until_listed(&server, 5);
@@ -228,21 +228,21 @@ fn broken_import_continues_without_doubles() {
 
 #[test]
 fn new_account_inherits_nothing_and_stays() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let source = prosody(&server, 300);
     begin_import(&server, &source);
-    server.account("juliet@example.org");
+    server.ensure_account("juliet@example.org");
     let report = run(&server, "import", &[], &source);
     let kept = &report["left_out"]["everything of it: it exists here already, and was not changed"];
     assert_eq!(kept["names"], json!(["juliet@example.org"]));
     assert_eq!(
-        (archived(&server).len(), &server.told(&["user", "show", "juliet@example.org"])["contacts"]),
+        (archived(&server).len(), &server.run_json(&["user", "show", "juliet@example.org"])["contacts"]),
         (0, &json!(0))
     );
 }
 
 /// Imports a source, and exports the domain once its room and its node are listed.
-fn pass_through(server: &Server, source: &Path) -> PathBuf {
+fn pass_through(server: &CheckedServer, source: &Path) -> PathBuf {
     run(server, "import", &[], source);
     let folder = server.folder().join("export");
     wait_for("the directories", || {
@@ -256,17 +256,17 @@ fn pass_through(server: &Server, source: &Path) -> PathBuf {
 #[test]
 #[ignore = "needs Garage"]
 fn export_import_and_export_give_the_same() {
-    let one = Server::start(&WEB);
+    let one = CheckedServer::start(&WEB);
     let first = pass_through(&one, &prosody(&one, 120));
     // The second server has its files in a bucket.
-    let s3 = S3::start();
+    let s3 = TestS3Server::start();
     let bucket = [
         ("STENTOR__S3__BUCKET", &*s3.bucket.name),
         ("STENTOR__S3__ENDPOINT", &s3.bucket.endpoint),
         ("AWS_ACCESS_KEY_ID", &s3.bucket.key.id),
         ("AWS_SECRET_ACCESS_KEY", &s3.bucket.key.secret),
     ];
-    let other = Server::start(&[&WEB[..], &bucket].concat());
+    let other = CheckedServer::start(&[&WEB[..], &bucket].concat());
     let second = pass_through(&other, &first);
     let text = fs::read_to_string(first.join("export.xml")).unwrap();
     assert_eq!(text, fs::read_to_string(second.join("export.xml")).unwrap());
@@ -289,7 +289,7 @@ fn export_import_and_export_give_the_same() {
 }
 
 /// Writes a data folder of Prosody with these files.
-fn folder_with(server: &Server, files: &[(&str, impl AsRef<[u8]>)]) -> PathBuf {
+fn folder_with(server: &CheckedServer, files: &[(&str, impl AsRef<[u8]>)]) -> PathBuf {
     let folder = server.folder().join("prosody");
     for (name, content) in files {
         fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
@@ -300,24 +300,24 @@ fn folder_with(server: &Server, files: &[(&str, impl AsRef<[u8]>)]) -> PathBuf {
 
 #[test]
 fn account_keeps_its_logout_and_both_spellings() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let files = [
         ("example%2eorg/accounts/strasse.dat", KEYS),
         ("example%2eorg/account_activity/strasse.dat", "return { timestamp = 1600000000 }"),
     ];
     run(&server, "import", &[], &folder_with(&server, &files));
-    assert!(server.told(&["user", "list"])[0]["seen_seconds"].as_u64().unwrap() > 100_000_000);
+    assert!(server.run_json(&["user", "list"])[0]["seen_seconds"].as_u64().unwrap() > 100_000_000);
 
-    for (password, answer) in [("pen", "<not-authorized"), ("pencil", "<success")] {
-        let (mut client, _) = Client::starttls(&server, address("moving"), "example.org");
+    for (password, response) in [("pen", "<not-authorized"), ("pencil", "<success")] {
+        let (mut client, _) = TestClient::starttls(&server, address("moving"), "example.org");
         let plain = STANDARD.encode(format!("\0straße\0{password}"));
         client.send(&format!(
             "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"
         ));
-        client.until(answer);
+        client.read_until(response);
         if password == "pencil" {
             client.send(&header("example.org").replace(" to=", " from='straße@example.org' to="));
-            client.until("</stream:features>");
+            client.read_until("</stream:features>");
             assert!(client.bind("a").contains("strasse@example.org/a"));
         }
     }
@@ -325,7 +325,7 @@ fn account_keeps_its_logout_and_both_spellings() {
 
 #[test]
 fn unreadable_sources_are_named_and_refused() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let files = [("example%2eorg/accounts/romeo.dat", KEYS), ("example%2eorg/blocklist/romeo.dat", "")];
     let source = folder_with(&server, &files);
     for options in [&["--dry-run"][..], &[]] {
@@ -334,7 +334,7 @@ fn unreadable_sources_are_named_and_refused() {
         let has_counts = String::from_utf8_lossy(&output.stdout).contains("1  accounts");
         assert_eq!((output.status.code(), has_counts), (Some(1), !options.is_empty()));
     }
-    assert_eq!(server.told(&["user", "list"]), json!([]));
+    assert_eq!(server.run_json(&["user", "list"]), json!([]));
 
     let url = format!("mysql://a:hush@localhost/b?socket={}/none", server.folder().display());
     let error = String::from_utf8(server.command(&["import", &url]).stderr).unwrap();
@@ -343,7 +343,7 @@ fn unreadable_sources_are_named_and_refused() {
 
 #[test]
 fn second_room_service_gets_its_own_host() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let room = "return { _data = { persistent = true } }";
     let files = [
         ("example%2eorg/accounts/juliet.dat", "return { password = 'x' }"),

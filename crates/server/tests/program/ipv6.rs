@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
-use stentor_testkit::program::{Instance, initialised, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, stentor};
 
 #[test]
 fn clients_connect_by_ipv6() {
@@ -15,7 +15,7 @@ fn clients_connect_by_ipv6() {
     let folder = initialised();
     let mut command = stentor(folder.path(), &["serve"]);
     command.env("STENTOR__LISTEN__C2S", r#"["127.0.0.1:0", "[::1]:0"]"#);
-    let mut server = Instance::of(&mut command);
+    let mut server = ServerProcess::spawn(&mut command);
     let mut families = Vec::new();
     for _ in 0..2 {
         let listening = server.wait_for("listening");
@@ -35,5 +35,5 @@ fn clients_connect_by_ipv6() {
     }
     assert_eq!(families, [false, true]);
     server.signal(Signal::TERM);
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }

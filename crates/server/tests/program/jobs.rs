@@ -5,38 +5,38 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use stentor_testkit::checked::{Server, wait_for, web};
+use stentor_testkit::checked::{CheckedServer, wait_for, web};
 use stentor_testkit::mock_service::MockService;
 
-use crate::domains::{change_file, runs, stop};
+use crate::domains::{assert_succeeds, change_file, stop};
 
 #[test]
 fn overview_shows_each_job_and_its_failure() {
     let (server, receiver) = (web::start(), MockService::start());
-    let jobs = || server.told(&["overview"])["members"][0]["jobs"].as_array().unwrap().clone();
+    let jobs = || server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().clone();
     for name in ["certificates", "domains", "keystore", "retention", "uploads"] {
         let works =
             |job: &Value| job["name"] == name && job["is_in_charge"] == true && job["error"].is_null();
         wait_for(name, || jobs().iter().any(works));
     }
 
-    receiver.always(500, "");
+    receiver.respond_always(500, "");
     fs::write(server.folder().join("secret"), format!("whsec_{}", STANDARD.encode([7; 32]))).unwrap();
     let webhook =
         format!("\n[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'secret'\n", receiver.url);
     change_file(&server, |text| text + &webhook);
-    runs(&server, "reload");
-    server.account("juliet@example.org");
+    assert_succeeds(&server, "reload");
+    server.ensure_account("juliet@example.org");
     let has_failed = || {
         let lines = String::from_utf8(server.command(&["overview"]).stdout).unwrap();
         lines.lines().any(|line| line.contains("the job \"webhook backend, queue") && line.contains("500"))
     };
     wait_for("a courier fails", has_failed);
-    receiver.always(200, "");
+    receiver.respond_always(200, "");
     wait_for("it succeeds again", || !has_failed());
 
     change_file(&server, |text| text.replace(&webhook, ""));
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     wait_for("the couriers end", || jobs().len() == 5);
     stop(server);
 }
@@ -61,14 +61,14 @@ fn retention_removes_old_messages_without_a_login() {
         format!("<server-data xmlns='urn:xmpp:pie:0'><host jid='example.org'>{user}</host></server-data>"),
     )
     .unwrap();
-    runs(&server, &format!("import {}", file.display()));
-    let archive = |server: &Server| {
+    assert_succeeds(&server, &format!("import {}", file.display()));
+    let archive = |server: &CheckedServer| {
         String::from_utf8(server.command(&["archive", "export", "juliet@example.org"]).stdout).unwrap()
     };
     assert_eq!(archive(&server).lines().count(), 2);
 
     change_file(&server, |text| text.replacen("[[host]]\n", "[[host]]\narchive_days = 10_000\n", 1));
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     wait_for("the old message goes", || !archive(&server).contains("<body>old"));
     assert!(archive(&server).contains("<body>kept"));
     stop(server);

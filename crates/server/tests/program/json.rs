@@ -4,10 +4,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use stentor_testkit::program::{Instance, initialised, run};
+use stentor_testkit::program::{ServerProcess, initialised, run};
 
 /// The exit code of a command, and the JSON objects on its standard error.
-fn told(folder: &Path, arguments: &[&str]) -> (Option<i32>, Vec<Value>) {
+fn run_json(folder: &Path, arguments: &[&str]) -> (Option<i32>, Vec<Value>) {
     let output = run(folder, &[&["--json"], arguments].concat());
     let text = String::from_utf8(output.stderr).expect("UTF-8");
     let objects = text.lines().map(|line| serde_json::from_str(line).expect("JSON"));
@@ -16,7 +16,7 @@ fn told(folder: &Path, arguments: &[&str]) -> (Option<i32>, Vec<Value>) {
 
 /// Each failure is printed as a JSON object, wherever it occurs. So another program can read the output.
 fn check(folder: &Path, arguments: &[&str], code: i32, kind: &str, expected: &str) -> Vec<Value> {
-    let (found, objects) = told(folder, arguments);
+    let (found, objects) = run_json(folder, arguments);
     let failure = objects.last().expect("an object");
     assert_eq!((found, failure["kind"].as_str()), (Some(code), Some(kind)), "{arguments:?}: {failure}");
     let message = failure["error"].as_str().expect("a message");
@@ -49,7 +49,7 @@ fn failure_is_a_json_object_with_kind() {
     ] {
         assert_eq!(check(folder, arguments, code, kind, expected).len(), 1, "{arguments:?}");
     }
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     for (arguments, kind, expected) in [
         (&["serve"][..], "conflict", "a server is already running"),
         (&["restore", "stentor.toml"], "conflict", "the server is running"),
@@ -62,7 +62,7 @@ fn failure_is_a_json_object_with_kind() {
     }
     assert!(run(folder, &["backup", "kept"]).status.success());
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     check(folder, &["restore", "kept"], 1, "conflict", "is not empty, but a backup needs an empty store");
 }
 
@@ -70,7 +70,7 @@ fn failure_is_a_json_object_with_kind() {
 fn mistakes_are_always_json_objects() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let file = folder.join("stentor.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
     std::fs::write(&file, format!("oops = 1\n{text}")).expect("written");
@@ -84,9 +84,10 @@ fn mistakes_are_always_json_objects() {
         "{reloaded:?}"
     );
     std::fs::write(&file, text).expect("written");
-    let (code, added) = told(folder, &["user", "add", "juliet@example.org", "--password", "a long secret"]);
+    let (code, added) =
+        run_json(folder, &["user", "add", "juliet@example.org", "--password", "a long secret"]);
     assert_eq!((code, added.len()), (Some(0), 1));
     assert_ne!(added[0]["warning"], json!(null));
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }

@@ -18,50 +18,50 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::domains::{change_file, costs, fails, is_shown, runs, stop};
+use crate::domains::{assert_fails, assert_succeeds, change_file, costs, is_certificate_served, stop};
 use stentor_testkit::certificates::{certificate, write_certificate};
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, TlsSetup};
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::{TestClient, TestTlsConfig};
+use stentor_testkit::metrics::values;
 
 const SETTING: &str = "\n[tls]\nsecret_file = 'secrets'\n";
 
 /// Writes the file with these secrets. Each is one byte, repeated.
-fn write_secrets(server: &Server, secrets: &[u8]) {
+fn write_secrets(server: &CheckedServer, secrets: &[u8]) {
     let path = server.folder().join("secrets");
     fs::write(&path, secrets.iter().map(|byte| STANDARD.encode([*byte; 32]) + "\n").collect::<String>())
         .unwrap();
     fs::set_permissions(path, PermissionsExt::from_mode(0o600)).unwrap();
 }
 
-fn start() -> Server {
-    let server = Server::start(&[]);
+fn start() -> CheckedServer {
+    let server = CheckedServer::start(&[]);
     write_secrets(&server, &[1]);
     change_file(&server, |text| text + SETTING);
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     server
 }
 
 /// Stores a new certificate, whose files are `new/NAME`.
-fn add(server: &Server, name: &str) {
+fn add(server: &CheckedServer, name: &str) {
     fs::create_dir_all(server.folder().join("new")).unwrap();
     write_certificate(&server.folder().join("new"), name);
-    runs(server, &format!("certificate add {name} new/{name}.crt new/{name}.key"));
+    assert_succeeds(server, &format!("certificate add {name} new/{name}.crt new/{name}.key"));
 }
 
 /// True if a domain shows the certificate in this file, with STARTTLS and with TLS from the first byte.
-fn shows(server: &Server, domain: &str, file: &str) -> bool {
-    let direct = Client::direct(server, address("keystore"), &TlsSetup::new(domain)).unwrap();
-    is_shown(server, Client::starttls(server, address("keystore"), domain).0, file)
-        && is_shown(server, direct, file)
+fn serves_certificate(server: &CheckedServer, domain: &str, file: &str) -> bool {
+    let direct = TestClient::connect_tls(server, address("keystore"), &TestTlsConfig::new(domain)).unwrap();
+    is_certificate_served(server, TestClient::starttls(server, address("keystore"), domain).0, file)
+        && is_certificate_served(server, direct, file)
 }
 
-fn entry(server: &Server, domain: &str) -> Value {
-    server.told(&["certificate", "show", domain])
+fn entry(server: &CheckedServer, domain: &str) -> Value {
+    server.run_json(&["certificate", "show", domain])
 }
 
-fn sources(server: &Server) -> String {
-    let list = server.told(&["certificate", "list"]);
+fn sources(server: &CheckedServer) -> String {
+    let list = server.run_json(&["certificate", "list"]);
     let source =
         |it: &Value| format!("{} {}", it["domain"].as_str().unwrap(), it["source"].as_str().unwrap());
     list.as_array().unwrap().iter().map(source).collect::<Vec<_>>().join(", ")
@@ -71,20 +71,22 @@ fn sources(server: &Server) -> String {
 fn stored_certificate_is_shown_and_restored() {
     let server = start();
     change_file(&server, |text| text + "[[host]]\ndomain = 'bare.example'\n");
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     wait_for("a warning", || server.log().concat().contains("bare.example shows a self-signed certificate"));
-    runs(&server, "domain add a.many.example b.many.example");
+    assert_succeeds(&server, "domain add a.many.example b.many.example");
     for name in ["example.org", "bare.example", "*.many.example", "b.many.example"] {
         add(&server, name);
     }
-    let all_are_shown = |server: &Server| {
-        let unknown = Client::direct(server, address("keystore"), &TlsSetup::new("unknown.example")).unwrap();
-        is_shown(server, unknown, "new/example.org")
-            && shows(server, "example.org", "new/example.org")
-            && shows(server, "example.net", "example.net")
-            && shows(server, "bare.example", "new/bare.example")
-            && shows(server, "a.many.example", "new/*.many.example")
-            && shows(server, "b.many.example", "new/b.many.example")
+    let all_are_shown = |server: &CheckedServer| {
+        let unknown =
+            TestClient::connect_tls(server, address("keystore"), &TestTlsConfig::new("unknown.example"))
+                .unwrap();
+        is_certificate_served(server, unknown, "new/example.org")
+            && serves_certificate(server, "example.org", "new/example.org")
+            && serves_certificate(server, "example.net", "example.net")
+            && serves_certificate(server, "bare.example", "new/bare.example")
+            && serves_certificate(server, "a.many.example", "new/*.many.example")
+            && serves_certificate(server, "b.many.example", "new/b.many.example")
     };
     assert!(all_are_shown(&server));
     assert_eq!(
@@ -93,7 +95,7 @@ fn stored_certificate_is_shown_and_restored() {
          example.net files, example.org added"
     );
 
-    runs(&server, "backup backup");
+    assert_succeeds(&server, "backup backup");
     let backup = server.folder().join("backup");
     let key = PrivateKeyDer::from_pem_slice(&fs::read(server.folder().join("new/example.org.key")).unwrap());
     let text = fs::read_to_string(&backup).unwrap() + &server.log().concat();
@@ -104,26 +106,26 @@ fn stored_certificate_is_shown_and_restored() {
     let server = server.kill_and_restore(&backup);
     assert!(all_are_shown(&server));
 
-    runs(&server, "certificate remove example.org");
-    assert!(shows(&server, "example.org", "example.org"));
-    runs(&server, "domain remove b.many.example --wait");
-    runs(&server, "domain add b.many.example");
+    assert_succeeds(&server, "certificate remove example.org");
+    assert!(serves_certificate(&server, "example.org", "example.org"));
+    assert_succeeds(&server, "domain remove b.many.example --wait");
+    assert_succeeds(&server, "domain add b.many.example");
     assert_eq!(entry(&server, "b.many.example")["source"], "wildcard");
-    assert_eq!(figures(server.http.unwrap())["stentor_certificates_stored"], 2.0);
+    assert_eq!(values(server.http.unwrap())["stentor_certificates_stored"], 2.0);
     stop(server);
 }
 
 #[test]
 fn unusable_certificates_are_refused() {
-    let server = Server::start(&[]);
-    fails(
+    let server = CheckedServer::start(&[]);
+    assert_fails(
         &server,
         "certificate add example.org example.org.crt example.org.key",
         "a stored key needs a secret",
     );
     write_secrets(&server, &[1]);
     change_file(&server, |text| text + SETTING);
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     for (file, begins, ends) in [("old.pem", 2000, 2001), ("early.pem", 3000, 3001)] {
         let (mut params, key) =
             (CertificateParams::new(["example.org".to_owned()]).unwrap(), KeyPair::generate().unwrap());
@@ -149,7 +151,7 @@ fn unusable_certificates_are_refused() {
         ("renew example.org", "it needs acme = true"),
         ("show a.example", "there is no domain a.example"),
     ] {
-        fails(&server, &format!("certificate {command}"), expected);
+        assert_fails(&server, &format!("certificate {command}"), expected);
     }
     assert_eq!(sources(&server), "example.net files, example.org files");
     stop(server);
@@ -163,17 +165,17 @@ fn secret_changes_and_can_be_given_up() {
     names.iter().map(String::as_str).chain(["example.org"]).for_each(|name| add(&server, name));
     let old = entry(&server, "example.org")["encrypted_by"].as_str().unwrap().to_owned();
     write_secrets(&server, &[2]);
-    fails(&server, "reload", &format!("stored keys (10) are encrypted with the secret {old}"));
+    assert_fails(&server, "reload", &format!("stored keys (10) are encrypted with the secret {old}"));
     write_secrets(&server, &[2, 1]);
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     wait_for("all keys have the new secret", || server.log().concat().contains("encrypted all stored keys"));
     write_secrets(&server, &[2]);
-    runs(&server, "reload");
-    assert!(shows(&server, "example.org", "new/example.org"));
+    assert_succeeds(&server, "reload");
+    assert!(serves_certificate(&server, "example.org", "new/example.org"));
 
     let lost = entry(&server, "example.org")["encrypted_by"].as_str().unwrap().to_owned();
     server.signal(Signal::TERM);
-    server.ended();
+    server.wait_for_exit();
     write_secrets(&server, &[3]);
     let line = format!("lost_secrets = [\"{lost}\"]");
     let refused = server.command(&["serve"]);
@@ -183,16 +185,16 @@ fn secret_changes_and_can_be_given_up() {
     );
     change_file(&server, |text| text + &line);
     let server = server.restart();
-    assert!(shows(&server, "example.org", "example.org"));
+    assert!(serves_certificate(&server, "example.org", "example.org"));
     assert!(entry(&server, "example.org")["error"].as_str().unwrap().contains("cannot decrypt"));
     add(&server, "example.org");
-    assert!(shows(&server, "example.org", "new/example.org"));
-    assert_eq!(figures(server.http.unwrap())["stentor_certificate_keys_unreadable"], 9.0);
+    assert!(serves_certificate(&server, "example.org", "new/example.org"));
+    assert_eq!(values(server.http.unwrap())["stentor_certificate_keys_unreadable"], 9.0);
     stop(server);
 }
 
 /// Restarts the server with orders for all stored domains. The authority's port accepts connections, and is silent.
-fn with_authority(server: Server) -> (Server, TcpListener) {
+fn with_ca(server: CheckedServer) -> (CheckedServer, TcpListener) {
     write_certificate(server.folder(), "127.0.0.1");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let acme = format!(
@@ -207,14 +209,14 @@ fn with_authority(server: Server) -> (Server, TcpListener) {
 #[test]
 fn ten_thousand_certificates_cost_a_login_nothing() {
     let server = start();
-    runs(&server, "domain add d0.example");
+    assert_succeeds(&server, "domain add d0.example");
     add(&server, "d0.example");
-    server.account("one@d0.example");
-    let (server, _authority) = with_authority(server);
+    server.ensure_account("one@d0.example");
+    let (server, _authority) = with_ca(server);
     let with_one = costs(&server, "one@d0.example");
 
     // The backup gets copies of the domain's record and of its certificate. No client asks for those.
-    runs(&server, "backup backup");
+    assert_succeeds(&server, "backup backup");
     let backup = server.folder().join("backup");
     let (mut text, mut rows) = (String::new(), 0);
     for line in fs::read_to_string(&backup).unwrap().lines() {
@@ -234,10 +236,10 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
     fs::write(&backup, format!("{text}{end}\n")).unwrap();
     let server = server.kill_and_restore(&backup).kill_and_restart();
     assert_eq!(costs(&server, "one@d0.example"), with_one);
-    assert!(shows(&server, "d0.example", "new/d0.example"));
-    assert_eq!(figures(server.http.unwrap())["stentor_certificates_stored"], 10_000.0);
+    assert!(serves_certificate(&server, "d0.example", "new/d0.example"));
+    assert_eq!(values(server.http.unwrap())["stentor_certificates_stored"], 10_000.0);
 
-    runs(&server, "domain add new.example");
+    assert_succeeds(&server, "domain add new.example");
     wait_for("it is ordered", || server.log().concat().contains("ordering a certificate"));
     assert_eq!(entry(&server, "new.example")["order"], "running");
     assert_eq!(server.log().concat().matches("ordering a certificate").count(), 1);
@@ -248,8 +250,8 @@ fn ten_thousand_certificates_cost_a_login_nothing() {
 #[test]
 fn limit_of_the_authority_outlasts_a_restart() {
     let server = start();
-    let (server, listener) = with_authority(server);
-    assert_eq!(runs(&server, "domain add a.example b.example"), "");
+    let (server, listener) = with_ca(server);
+    assert_eq!(assert_succeeds(&server, "domain add a.example b.example"), "");
 
     let key =
         PrivateKeyDer::from_pem_slice(&fs::read(server.folder().join("127.0.0.1.key")).unwrap()).unwrap();
@@ -273,8 +275,8 @@ fn limit_of_the_authority_outlasts_a_restart() {
     assert_eq!(["a.example", "b.example"].map(|domain| entry(&server, domain)), before);
     let warning =
         format!("the authority accepts no order before {}", before[0]["next_order"].as_str().unwrap());
-    assert_eq!(server.told(&["certificate", "renew", "a.example"]), json!({ "warnings": [warning] }));
-    assert_eq!(figures(server.http.unwrap())["stentor_certificate_orders_failing"], 1.0);
+    assert_eq!(server.run_json(&["certificate", "renew", "a.example"]), json!({ "warnings": [warning] }));
+    assert_eq!(values(server.http.unwrap())["stentor_certificate_orders_failing"], 1.0);
     stop(server);
 }
 
@@ -282,12 +284,12 @@ fn limit_of_the_authority_outlasts_a_restart() {
 fn nothing_is_stored_at_the_old_format_level() {
     let old = concat!(env!("CARGO_MANIFEST_DIR"), "/../store/tests/golden/f09b3d7/backup.jsonl");
     let server = start().kill_and_restore(old.as_ref());
-    let (server, _authority) = with_authority(server);
+    let (server, _authority) = with_ca(server);
     change_file(&server, |text| text + "[[host]]\ndomain = 'a.example'\nacme = true\n");
     let server = server.kill_and_restart();
     wait_for("a warning", || server.log().concat().contains("no certificates are ordered yet"));
-    fails(&server, "certificate add example.org example.org.crt example.org.key", "format level 2");
-    runs(&server, "backup backup");
+    assert_fails(&server, "certificate add example.org example.org.crt example.org.key", "format level 2");
+    assert_succeeds(&server, "backup backup");
     assert!(!fs::read_to_string(server.folder().join("backup")).unwrap().contains("keystore"));
     stop(server);
 }

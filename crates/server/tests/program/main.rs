@@ -2,15 +2,14 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod account;
+mod admin_tasks;
 mod api;
 mod archives;
 mod attention;
 mod audit;
-mod authorities;
 mod bots;
 mod bucket;
 mod bytestreams;
-mod chores;
 mod columns;
 mod console;
 mod delegation;
@@ -45,6 +44,7 @@ mod settings;
 mod stores;
 mod storms;
 mod threads;
+mod trusted_cas;
 mod upgrade;
 mod webhooks;
 
@@ -52,7 +52,7 @@ use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 #[test]
 fn server_starts_reloads_and_stops() {
@@ -70,12 +70,12 @@ fn server_starts_reloads_and_stops() {
     }
 
     let check = run(folder, &["check"]);
-    let told = String::from_utf8_lossy(&check.stdout);
+    let run_json = String::from_utf8_lossy(&check.stdout);
     let warning =
         "environment STENTOR__LISTEN__C2S_TLS: warning: listen: has no address: no client can connect";
-    assert!(told.contains(warning), "{told}");
+    assert!(run_json.contains(warning), "{run_json}");
 
-    let mut server = Instance::start(folder);
+    let mut server = ServerProcess::start(folder);
     let status = run(folder, &["status", "--json"]);
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
     assert_eq!(status["hosts"], serde_json::json!(["example.org"]));
@@ -109,23 +109,23 @@ fn server_starts_reloads_and_stops() {
     for arguments in [&["status"][..], &["session", "list"], &["reload"], &["stop"]] {
         let output = run(folder, arguments);
         let code = if arguments == ["reload"] { 1 } else { 0 };
-        let told = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {told}");
+        let run_json = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {run_json}");
         for expected in
             ["stentor.toml:1:1: oops: is no setting", "asking the running server at ", "data/control.sock"]
         {
-            assert!(told.contains(expected), "{arguments:?}: {told}");
+            assert!(run_json.contains(expected), "{arguments:?}: {run_json}");
         }
     }
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 
     std::fs::write(&file, text).expect("written");
-    let mut server = Instance::start(folder);
+    let mut server = ServerProcess::start(folder);
     // Nothing has changed, except perhaps the certificate.
     server.signal(Signal::HUP);
     assert_eq!(server.wait_for(reloaded).get("needs_restart"), None);
     server.signal(Signal::TERM);
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     assert!(!folder.join("data/control.sock").exists());
 }
 
@@ -158,13 +158,13 @@ fn log_explains_why_the_start_fails() {
     std::fs::remove_dir_all(folder.path().join("data")).ok();
     std::fs::write(folder.path().join("data"), "no folder").expect("written");
     let checked = run(folder.path(), &["check"]);
-    let told = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.code() == Some(3) && told.contains("data cannot be written to"), "{told}");
-    let mut server = Instance::of(&mut stentor(folder.path(), &["serve"]));
+    let run_json = String::from_utf8_lossy(&checked.stderr);
+    assert!(checked.status.code() == Some(3) && run_json.contains("data cannot be written to"), "{run_json}");
+    let mut server = ServerProcess::spawn(&mut stentor(folder.path(), &["serve"]));
     let why = server.wait_for("the server has to stop");
     assert_eq!(why["level"], "ERROR");
     assert!(why["error"].as_str().is_some_and(|error| error.contains("data: ")), "{why}");
-    server.nothing_follows();
+    server.assert_log_ended();
 }
 
 /// An option or an environment variable can name the file. The files that it refers to are written beside it.
@@ -174,24 +174,27 @@ fn init_writes_to_the_named_file() {
     let folder = folder.path();
     let elsewhere = run(folder, &["--config", "etc/own.toml", "init", "--folder", "other"]);
     assert_eq!(elsewhere.status.code(), Some(2));
-    let told = String::from_utf8_lossy(&elsewhere.stderr);
-    assert!(told.contains("etc/own.toml is not in other"), "{told}");
+    let run_json = String::from_utf8_lossy(&elsewhere.stderr);
+    assert!(run_json.contains("etc/own.toml is not in other"), "{run_json}");
     assert_eq!(std::fs::read_dir(folder).expect("it is there").count(), 0, "nothing is written");
 
-    let told = run(folder, &["--config", "etc/own.toml", "init", "example.org"]);
-    let told = String::from_utf8_lossy(&told.stdout);
-    assert!(told.contains("stentor --config etc/own.toml serve"), "{told}");
+    let run_json = run(folder, &["--config", "etc/own.toml", "init", "example.org"]);
+    let run_json = String::from_utf8_lossy(&run_json.stdout);
+    assert!(run_json.contains("stentor --config etc/own.toml serve"), "{run_json}");
     assert!(
         folder.join("etc/certificates/example.org.key").exists() && !folder.join("stentor.toml").exists()
     );
     assert!(run(folder, &["--config", "etc/own.toml", "check"]).status.success());
-    let told = run(folder, &["--config", "a b/s.toml", "init", "example.org"]);
-    let told = String::from_utf8_lossy(&told.stdout);
-    assert!(told.contains("stentor --config 'a b/s.toml' serve"), "{told}");
+    let run_json = run(folder, &["--config", "a b/s.toml", "init", "example.org"]);
+    let run_json = String::from_utf8_lossy(&run_json.stdout);
+    assert!(run_json.contains("stentor --config 'a b/s.toml' serve"), "{run_json}");
     let long = "d".repeat(100);
-    let told = run(folder, &["init", "--folder", &long]);
-    assert_eq!(told.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&told.stderr).contains("Name a folder with a shorter path"), "{told:?}");
+    let run_json = run(folder, &["init", "--folder", &long]);
+    assert_eq!(run_json.status.code(), Some(1));
+    assert!(
+        String::from_utf8_lossy(&run_json.stderr).contains("Name a folder with a shorter path"),
+        "{run_json:?}"
+    );
     assert!(!folder.join(&long).exists());
     for (file, arguments) in [("bare.toml", &["init"][..]), ("x/s.toml", &["init", "--folder", "./x"])] {
         let written = stentor(folder, arguments).env("STENTOR_CONFIG", file).output().expect("it runs");
@@ -207,10 +210,10 @@ fn variable_names_the_configuration_file() {
     let folder = initialised();
     let check = |file: &str, arguments: &[&str], code: i32, expected: &str| {
         let output = stentor(folder.path(), arguments).env("STENTOR_CONFIG", file).output().expect("it runs");
-        let told = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
+        let run_json = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
         assert!(
-            output.status.code() == Some(code) && told.contains(expected),
-            "{file} {arguments:?}: {told}"
+            output.status.code() == Some(code) && run_json.contains(expected),
+            "{file} {arguments:?}: {run_json}"
         );
     };
     check("stentor.toml", &["check"], 0, "stentor.toml: fine");
@@ -239,13 +242,13 @@ fn init_writes_all_or_nothing() {
 #[test]
 fn server_starts_again_after_a_kill() {
     let folder = initialised();
-    let mut killed = Instance::start(folder.path());
+    let mut killed = ServerProcess::start(folder.path());
     killed.process.child().kill().expect("it runs");
     killed.process.child().wait().expect("it ends");
     assert_eq!(run(folder.path(), &["status"]).status.code(), Some(4));
-    let server = Instance::start(folder.path());
+    let server = ServerProcess::start(folder.path());
     assert!(run(folder.path(), &["stop", "--now"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// Runs at a terminal that `script` creates. The question ends without Enter, and the terminal shows typed text
@@ -256,7 +259,7 @@ fn ctrl_c_cancels_the_password_prompt() {
     stentor_testkit::tools::require("script").unwrap();
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let program = stentor(folder, &[]).get_program().to_string_lossy().into_owned();
     let line = format!("{program} user add juliet@example.org; echo ended $?; stty -a");
     let mut terminal = Command::new("script");
@@ -290,9 +293,9 @@ fn typed_command_asks_before_it_deletes() {
     stentor_testkit::tools::require("script").unwrap();
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let program = stentor(folder, &[]).get_program().to_string_lossy().into_owned();
-    for (line, answer, asks, is_deleted) in [
+    for (line, response, asks, is_deleted) in [
         ("exec PROGRAM user delete JID", "\n", true, false),
         ("exec PROGRAM user delete JID", "y\n", true, true),
         ("exec PROGRAM user delete JID --yes", "", false, true),
@@ -305,7 +308,7 @@ fn typed_command_asks_before_it_deletes() {
         terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(folder);
         let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let mut typed = terminal.stdin.take().expect("it is piped");
-        typed.write_all(answer.as_bytes()).expect("typed");
+        typed.write_all(response.as_bytes()).expect("typed");
         let shown = String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("UTF-8");
         let exists = run(folder, &["user", "show", "juliet@example.org"]).status.success();
         assert_eq!(
@@ -321,7 +324,7 @@ fn typed_command_asks_before_it_deletes() {
 fn only_existing_accounts_become_contacts() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
         let added = run(folder, &["user", "add", account, "--password", "secret"]);
         assert!(added.status.success());
@@ -349,7 +352,7 @@ fn only_existing_accounts_become_contacts() {
         assert_eq!(juliet["contacts"], contacts, "{one} and {other}");
     }
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// A server outside a cluster refuses commands for members, and changes nothing.
@@ -357,7 +360,7 @@ fn only_existing_accounts_become_contacts() {
 fn single_server_refuses_cluster_commands() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let commands = [
         &["drain"][..],
         &["status"],
@@ -369,11 +372,11 @@ fn single_server_refuses_cluster_commands() {
     for command in commands {
         let refused = run(folder, &[&["cluster"], command].concat());
         assert_eq!(refused.status.code(), Some(1), "{command:?}");
-        let told = String::from_utf8_lossy(&refused.stderr);
-        assert!(told.contains("this server is not a member of a cluster"), "{command:?}: {told}");
+        let run_json = String::from_utf8_lossy(&refused.stderr);
+        assert!(run_json.contains("this server is not a member of a cluster"), "{command:?}: {run_json}");
     }
     assert!(run(folder, &["stop"]).status.success(), "it still runs");
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -396,17 +399,17 @@ fn completions_are_written_for_every_shell() {
 fn a_backup_is_restored_into_an_empty_store() {
     let folder = initialised();
     let folder = folder.path();
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let code = |arguments: &[&str]| run(folder, arguments).status.code();
     assert_eq!(code(&["backup", "kept.jsonl"]), Some(0));
     let again = run(folder, &["backup", "kept.jsonl"]);
     assert_eq!(again.status.code(), Some(1));
-    let told = String::from_utf8_lossy(&again.stderr);
-    assert!(told.contains("kept.jsonl: the file already exists"), "{told}");
+    let run_json = String::from_utf8_lossy(&again.stderr);
+    assert!(run_json.contains("kept.jsonl: the file already exists"), "{run_json}");
     assert_eq!(code(&["backup", "nowhere/kept.jsonl"]), Some(1));
     assert_eq!(code(&["restore", "kept.jsonl"]), Some(1), "a server runs");
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     assert_eq!(code(&["backup", "stopped.jsonl"]), Some(0), "the store is read without a server");
 
     for (file, expected) in [
@@ -415,8 +418,8 @@ fn a_backup_is_restored_into_an_empty_store() {
     ] {
         let refused = run(folder, &["restore", file]);
         assert_eq!(refused.status.code(), Some(1), "there is a store");
-        let told = String::from_utf8_lossy(&refused.stderr);
-        assert!(told.contains(expected), "{told}");
+        let run_json = String::from_utf8_lossy(&refused.stderr);
+        assert!(run_json.contains(expected), "{run_json}");
     }
     std::fs::remove_dir_all(folder.join("data/store")).expect("removed");
     let refused = run(folder, &["restore", "stentor.toml"]);
@@ -431,7 +434,7 @@ fn a_backup_is_restored_into_an_empty_store() {
         .output()
         .expect("it runs");
     assert!(other.status.success(), "another engine");
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }

@@ -6,13 +6,13 @@ use std::net::TcpStream;
 
 use rustix::process::Signal;
 
-use stentor_testkit::checked::{Healthy, Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::{figures, get};
+use stentor_testkit::checked::{CanaryClient, CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::{get, values};
 
 /// Number of entities that are loaded.
-fn entities(server: &Server) -> f64 {
-    figures(server.http.unwrap())["stentor_entities"]
+fn entities(server: &CheckedServer) -> f64 {
+    values(server.http.unwrap())["stentor_entities"]
 }
 
 /// The names of the metrics in an answer.
@@ -30,13 +30,13 @@ fn documented(but: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn stanzas_are_counted_by_kind() {
-    let server = Server::start(&[]);
-    server.account("counted@example.org");
-    let mut client = Client::online(&server, address("counted"), "counted@example.org/a");
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("counted@example.org");
+    let mut client = TestClient::online(&server, address("counted"), "counted@example.org/a");
     client.send("<message to='counted@example.org/a' id='1'><body>to myself</body></message>");
-    client.until("</message>");
+    client.read_until("</message>");
     client.send("<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
-    client.until("id='p'");
+    client.read_until("id='p'");
     let (_, metrics) = get(server.http.unwrap(), "/metrics");
     let count = |way: &str, kind: &str| -> u32 {
         let name = format!("stentor_stanzas_{way}_total{{kind=\"{kind}\"}} ");
@@ -49,44 +49,44 @@ fn stanzas_are_counted_by_kind() {
 
 #[test]
 fn histograms_count_logins_acknowledgements_and_commits() {
-    let server = Server::start(&[]);
-    server.account("timed@example.org");
-    let count = |name: &str| figures(server.http.unwrap())[&format!("stentor_{name}_seconds_count")] as u64;
-    let _unbound = Client::authenticated(&server, address("timed"), "timed@example.org");
-    let mut client = Client::online(&server, address("timed"), "timed@example.org/a");
-    let id = client.enable();
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("timed@example.org");
+    let count = |name: &str| values(server.http.unwrap())[&format!("stentor_{name}_seconds_count")] as u64;
+    let _unbound = TestClient::authenticated(&server, address("timed"), "timed@example.org");
+    let mut client = TestClient::online(&server, address("timed"), "timed@example.org/a");
+    let id = client.enable_sm();
     assert_eq!((count("login"), count("acknowledgement")), (1, 0));
     let commits = count("store_commit");
     for _ in 0..3 {
         client.send("<message to='timed@example.org/a' type='chat'><body>1</body></message>");
         client.send("<r xmlns='urn:xmpp:sm:3'/>");
-        client.until("<a ");
+        client.read_until("<a ");
     }
     assert_eq!(count("acknowledgement"), 3);
     assert!(count("store_commit") >= commits + 3);
 
-    client.cut();
-    let mut client = Client::authenticated(&server, address("timed"), "timed@example.org");
+    client.reset();
+    let mut client = TestClient::authenticated(&server, address("timed"), "timed@example.org");
     client.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='0'/><r xmlns='urn:xmpp:sm:3'/>"));
-    client.until("<a ");
+    client.read_until("<a ");
     assert_eq!((count("login"), count("acknowledgement")), (2, 4));
-    assert!(figures(server.http.unwrap())["stentor_login_seconds_sum"] > 0.0);
+    assert!(values(server.http.unwrap())["stentor_login_seconds_sum"] > 0.0);
 }
 
 /// Some further commits remove settled entries.
 #[test]
 fn lone_message_makes_one_commit() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let [mut juliet, mut romeo] = ["juliet", "romeo"].map(|name| {
-        server.account(&format!("{name}@example.org"));
-        Client::online(&server, address(name), &format!("{name}@example.org/a"))
+        server.ensure_account(&format!("{name}@example.org"));
+        TestClient::online(&server, address(name), &format!("{name}@example.org/a"))
     });
-    romeo.enable();
-    let commits = || figures(server.http.unwrap())["stentor_store_commit_seconds_count"];
+    romeo.enable_sm();
+    let commits = || values(server.http.unwrap())["stentor_store_commit_seconds_count"];
     let before = commits();
     for _ in 0..100 {
         juliet.send("<message to='romeo@example.org' type='chat'><body>1</body></message>");
-        romeo.until("</message>");
+        romeo.read_until("</message>");
     }
     let made = commits() - before;
     assert!(made < 170.0, "{made} commits for 100 messages");
@@ -94,20 +94,20 @@ fn lone_message_makes_one_commit() {
 
 #[test]
 fn operator_port_is_off_by_default() {
-    let server = Server::start(&[("STENTOR__HTTP__LISTEN", "[]")]);
+    let server = CheckedServer::start(&[("STENTOR__HTTP__LISTEN", "[]")]);
     assert_eq!(server.http, None);
 }
 
 /// When the server starts to stop, it is no longer ready, although some clients are still connected.
 #[test]
 fn metrics_do_not_name_users() {
-    let mut server = Server::start(&[]);
+    let mut server = CheckedServer::start(&[]);
     let http = server.http.unwrap();
     let ok = |body: &str| ("200".to_owned(), body.to_owned());
     assert_eq!(get(http, "/health"), ok("ok\n"));
     assert_eq!(get(http, "/ready"), ok("ready\n"));
-    server.account("metered@example.org");
-    let client = Client::online(&server, address("metered"), "metered@example.org/a");
+    server.ensure_account("metered@example.org");
+    let client = TestClient::online(&server, address("metered"), "metered@example.org/a");
     let (status, metrics) = get(http, "/metrics");
     assert_eq!(status, "200");
     for line in [
@@ -138,29 +138,29 @@ fn metrics_do_not_name_users() {
     server.signal(Signal::TERM);
     // The client has been notified, and has not closed its stream yet.
     let mut client = client;
-    client.until("</stream:stream>");
+    client.read_until("</stream:stream>");
     assert_eq!(get(http, "/health"), ok("ok\n"));
     assert_eq!(get(http, "/ready"), ("503".to_owned(), "the server ends\n".to_owned()));
     drop(client);
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     assert!(TcpStream::connect(http).is_err());
 }
 
 /// S020: stanzas to names without an account are answered. These names do not stay in memory.
 #[test]
 fn missing_accounts_do_not_stay_loaded() {
-    let server = Server::start(&[]);
-    let _healthy = Healthy::start(&server);
-    server.account("asks@example.org");
-    let mut client = Client::online(&server, address("asks"), "asks@example.org/a");
+    let server = CheckedServer::start(&[]);
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("asks@example.org");
+    let mut client = TestClient::online(&server, address("asks"), "asks@example.org/a");
     for n in 0..1_500 {
         client.send(&format!(
             "<iq type='get' id='{n}' to='nobody{n}@example.org'><ping xmlns='urn:xmpp:ping'/></iq>\
              <message type='chat' id='m{n}' to='noone{n}@example.org'><body>are you there?</body></message>"
         ));
         for _ in 0..2 {
-            let answer = client.until("</error>");
-            assert!(answer.contains("<service-unavailable"), "{answer}");
+            let response = client.read_until("</error>");
+            assert!(response.contains("<service-unavailable"), "{response}");
         }
     }
     // The sender, the healthy client, and perhaps the host.
@@ -170,9 +170,9 @@ fn missing_accounts_do_not_stay_loaded() {
 /// A command that lists accounts does not load users.
 #[test]
 fn listing_accounts_loads_no_users() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let jids = ["juliet@example.org", "romeo@example.org"];
-    jids.iter().for_each(|jid| server.account(jid));
+    jids.iter().for_each(|jid| server.ensure_account(jid));
     let server = server.kill_and_restart();
     for list in ["user", "session"] {
         let listed = server.command(&[list, "list"]);
@@ -185,16 +185,16 @@ fn listing_accounts_loads_no_users() {
 #[test]
 fn push_by_a_component_passes_the_check() {
     // Any private file can be the secret of a component that never connects.
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__COMPONENTS__SECRETS", "{ 'push.example.org' = 'example.org.key' }"),
         ("STENTOR__COMPONENTS__LISTEN", "['127.0.0.1:0']"),
     ]);
-    server.account("pushed@example.org");
-    let mut phone = Client::online(&server, address("pushed"), "pushed@example.org/phone");
+    server.ensure_account("pushed@example.org");
+    let mut phone = TestClient::online(&server, address("pushed"), "pushed@example.org/phone");
     phone.send(
         "<iq type='set' id='push'><enable xmlns='urn:xmpp:push:0' jid='push.example.org' node='n'/></iq>",
     );
-    phone.until("id='push'");
+    phone.read_until("id='push'");
     let checked = server.command(&["check", "push", "pushed@example.org"]);
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
 }
@@ -202,19 +202,20 @@ fn push_by_a_component_passes_the_check() {
 #[test]
 fn health_check_may_begin_with_a_proxy_header() {
     for (balancers, is_named) in [("['127.0.0.1']", true), ("['192.0.2.1']", false)] {
-        let server = Server::start(&[
+        let server = CheckedServer::start(&[
             ("STENTOR__LISTEN__LOAD_BALANCERS", balancers),
             ("STENTOR__LISTEN__LOAD_BALANCED", "['components']"),
         ]);
         let is_ready = |header: &str| {
-            let (mut stream, mut answer) = (TcpStream::connect(server.http.unwrap()).unwrap(), String::new());
+            let (mut stream, mut response) =
+                (TcpStream::connect(server.http.unwrap()).unwrap(), String::new());
             stream
                 .write_all(
                     format!("{header}GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").as_bytes(),
                 )
                 .unwrap();
-            let _ = stream.read_to_string(&mut answer);
-            answer.starts_with("HTTP/1.1 200")
+            let _ = stream.read_to_string(&mut response);
+            response.starts_with("HTTP/1.1 200")
         };
         assert!(is_ready(""));
         // A header that comes after a pause is not looked for, so a busy machine may need another attempt.

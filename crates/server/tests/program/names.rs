@@ -1,11 +1,11 @@
 //! The names of accounts that an operator creates.
 
-use stentor_testkit::program::{Instance, initialised, run};
+use stentor_testkit::program::{ServerProcess, initialised, run};
 
 #[test]
 fn name_that_other_servers_respell_gets_a_warning() {
     let folder = initialised();
-    let _server = Instance::start(folder.path());
+    let _server = ServerProcess::start(folder.path());
     for (name, is_warned) in [("stra\u{df}e@example.org", true), ("zo\u{eb}@example.org", false)] {
         let output = run(folder.path(), &["user", "add", name, "--password", "secret"]);
         let said = String::from_utf8_lossy(&output.stderr);

@@ -1,10 +1,10 @@
 //! Every entrance to an account, against every way of stopping it.
 
-use crate::console::{Console, JULIET, encoded};
+use crate::console::{ConsoleFixture, JULIET, encoded};
 use crate::domains;
 use crate::providers::{by_device_token, device_token};
 use stentor_testkit::checked::{PASSWORD, address, wait_for, web};
-use stentor_testkit::client::{Client, ask};
+use stentor_testkit::client::{TestClient, send_iq};
 
 const ITEM: &str = "<entry xmlns='urn:example'/>";
 
@@ -19,30 +19,30 @@ fn no_entrance_outlasts_the_end_of_its_account() {
         (&["user passwd --password-stdin"], true),
     ];
     for (commands, may_act) in ways {
-        let console = Console::start();
+        let console = ConsoleFixture::start();
         let server = &console.server;
         let succeeds = |command: &str, input: &str| {
             let words: Vec<_> = command.split('|').collect();
             server.command_with(&words, input.as_bytes()).status.success()
         };
-        server.account("nurse@example.org");
+        server.ensure_account("nurse@example.org");
         console.run(&format!("admin grant {JULIET} --role read"), "");
         console.run(&format!("invite {JULIET}"), "");
         let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
         let login = console.log_in("/console/login", &form).expect("a login");
-        let mut juliet = Client::online(server, address("permits"), &format!("{JULIET}/a"));
+        let mut juliet = TestClient::online(server, address("permits"), &format!("{JULIET}/a"));
         let create = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><create node='news'/></pubsub>";
-        ask(&mut juliet, "pubsub.example.org", "set", create);
+        send_iq(&mut juliet, "pubsub.example.org", "set", create);
         let slots = ["a", "b"].map(|name| web::slot(&mut juliet, name, 5).0);
         let uploads = |slot: &str| web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
-        let invitations = || server.told(&["invitation", "list"]).as_array().unwrap().len();
+        let invitations = || server.run_json(&["invitation", "list"]).as_array().unwrap().len();
         let device = device_token(server, "example.org", "PLAIN", &format!("\0juliet\0{PASSWORD}"));
         let has_device = || by_device_token(server, "example.org", &device).contains("<success");
         let send = format!("message|send|{JULIET}|nurse@example.org|hello");
         let publish = format!("node|publish|{JULIET}|news|{ITEM}");
         let acts = || [succeeds(&send, ""), succeeds(&publish, "")];
         assert_eq!(
-            (console.is_in(&login), uploads(&slots[0]), has_device(), invitations(), acts()),
+            (console.is_logged_in(&login), uploads(&slots[0]), has_device(), invitations(), acts()),
             (true, true, true, 1, [true; 2])
         );
 
@@ -50,8 +50,12 @@ fn no_entrance_outlasts_the_end_of_its_account() {
             // The same password again, with a new salt.
             assert!(succeeds(&format!("{}|{JULIET}", command.replace(' ', "|")), PASSWORD), "{command}");
         }
-        juliet.until("</stream:error>");
-        assert_eq!([console.is_in(&login), uploads(&slots[1]), has_device()], [false; 3], "{commands:?}");
+        juliet.read_until("</stream:error>");
+        assert_eq!(
+            [console.is_logged_in(&login), uploads(&slots[1]), has_device()],
+            [false; 3],
+            "{commands:?}"
+        );
         wait_for("the end of the invitation", || invitations() == 0);
         assert_eq!(acts(), [may_act; 2], "{commands:?}");
         assert_eq!(console.log_in("/console/login", &form).is_some(), may_act, "{commands:?}");
@@ -64,36 +68,36 @@ fn no_entrance_outlasts_the_end_of_its_account() {
 #[test]
 fn no_entrance_is_open_at_a_closed_domain() {
     const ANN: &str = "ann@shop.example";
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     let server = &console.server;
     domains::change_file(server, |text| text + domains::PROFILE);
-    domains::runs(server, "reload");
+    domains::assert_succeeds(server, "reload");
     domains::add(server, "shop.example", "");
-    server.account(ANN);
+    server.ensure_account(ANN);
     console.run(&format!("admin grant {ANN} --role read"), "");
     let login = console.log_in("/console/login", &format!("address={ANN}&password={}", encoded(PASSWORD)));
-    let mut ann = Client::online(server, address("permits"), &format!("{ANN}/a"));
+    let mut ann = TestClient::online(server, address("permits"), &format!("{ANN}/a"));
     let slots = ["a", "b"].map(|name| web::slot(&mut ann, name, 5).0);
     let entrances = |slot: &str| {
         let uploads = web::status(&web::exchange(server, &web::put(slot, "hello"))) == "201";
         let sends = server.command(&["message", "send", ANN, JULIET, "hello"]).status.success();
-        [console.is_in(login.as_ref().expect("a login")), uploads, sends]
+        [console.is_logged_in(login.as_ref().expect("a login")), uploads, sends]
     };
     assert_eq!(entrances(&slots[0]), [true; 3]);
-    domains::runs(server, "domain close shop.example");
-    ann.until("<host-gone");
+    domains::assert_succeeds(server, "domain close shop.example");
+    ann.read_until("<host-gone");
     assert_eq!(entrances(&slots[1]), [false; 3]);
 }
 
 #[test]
 fn login_does_not_return_with_its_role() {
-    let console = Console::start();
+    let console = ConsoleFixture::start();
     let grant = format!("admin grant {JULIET} --role read");
     console.run(&grant, "");
     let form = format!("address={JULIET}&password={}", encoded(PASSWORD));
     let login = console.log_in("/console/login", &form).expect("a login");
     console.run(&format!("admin revoke {JULIET}"), "");
     console.run(&grant, "");
-    assert!(!console.is_in(&login));
+    assert!(!console.is_logged_in(&login));
     console.stop(&[PASSWORD]);
 }

@@ -5,18 +5,18 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
-use stentor_testkit::database::{Database, MEMBER, SCRIPT};
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::database::{MEMBER, SCRIPT, TestDatabase};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// The program with this database and further settings.
-fn on(postgres: &Database, folder: &Path, arguments: &[&str], more: &[(&str, &str)]) -> Command {
+fn on(postgres: &TestDatabase, folder: &Path, arguments: &[&str], more: &[(&str, &str)]) -> Command {
     let mut command = stentor(folder, arguments);
     command.envs(postgres.settings(folder)).envs(more.iter().copied());
     command
 }
 
 /// Changes a setting of the database, and waits until new connections have it.
-fn set(postgres: &Database, name: &str, value: &str) {
+fn set(postgres: &TestDatabase, name: &str, value: &str) {
     let sql = |statement: &str| {
         let output =
             Command::new("psql").args([&postgres.url, "-XAtc", statement]).output().expect("it runs");
@@ -53,17 +53,20 @@ fn member_reports_that_it_waits_for_the_store() {
     let address = free.local_addr().expect("it has one");
     drop(free);
     let listen = format!("['{address}']");
-    let mut server = Instance::of(waiting(folder.path()).env("STENTOR__LISTEN__C2S", listen));
+    let mut server = ServerProcess::spawn(waiting(folder.path()).env("STENTOR__LISTEN__C2S", listen));
     server.wait_for("opening the store");
     for command in [&["status"][..], &["cluster", "status"], &["cluster", "drain"], &["user", "list"]] {
-        let told = run(folder.path(), command);
-        assert_eq!(told.status.code(), Some(1), "{command:?}");
-        let told = String::from_utf8_lossy(&told.stderr);
-        assert!(told.contains("the server is starting: it waits for its database"), "{command:?}: {told}");
+        let run_json = run(folder.path(), command);
+        assert_eq!(run_json.status.code(), Some(1), "{command:?}");
+        let run_json = String::from_utf8_lossy(&run_json.stderr);
+        assert!(
+            run_json.contains("the server is starting: it waits for its database"),
+            "{command:?}: {run_json}"
+        );
     }
     assert!(TcpStream::connect(address).is_err(), "nobody could be served");
     assert!(run(folder.path(), &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     assert!(!folder.path().join("data/control.sock").exists());
 }
 
@@ -71,44 +74,45 @@ fn member_reports_that_it_waits_for_the_store() {
 #[test]
 fn member_waiting_for_the_store_can_stop() {
     let folder = with_certificates();
-    let mut server = Instance::of(waiting(folder.path()).env("STENTOR__HTTP__LISTEN", "['127.0.0.1:0']"));
+    let mut server =
+        ServerProcess::spawn(waiting(folder.path()).env("STENTOR__HTTP__LISTEN", "['127.0.0.1:0']"));
     let listening = server.wait_for("listening");
     server.wait_for("opening the store");
     let mut http = TcpStream::connect(listening["address"].as_str().expect("text")).expect("it is there");
     http.write_all(b"GET /ready HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").expect("it reads");
-    let mut answer = String::new();
-    http.read_to_string(&mut answer).expect("it answers");
+    let mut response = String::new();
+    http.read_to_string(&mut response).expect("it answers");
     assert!(
-        answer.starts_with("HTTP/1.1 503") && answer.ends_with("\r\n\r\nthe server starts\n"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 503") && response.ends_with("\r\n\r\nthe server starts\n"),
+        "{response}"
     );
     server.signal(Signal::TERM);
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// The member ends whatever the state of its database. A second signal ends it at once.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn member_stops_without_its_database() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = with_certificates();
     let mut settings = MEMBER.to_vec();
     settings.push(("STENTOR__CONTROL__DRAIN_SECONDS", "1"));
-    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], &settings));
+    let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], &settings));
     server.wait_for("ready");
     drop(postgres);
     server.signal(Signal::TERM);
     server.wait_for("stopping");
     server.signal(Signal::TERM);
     server.wait_for("got a second signal; stopping at once (acknowledged messages are on disk)");
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// The accounts stay when a single server becomes a member of a cluster, and when it becomes a single server again.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn accounts_survive_joining_and_leaving_a_cluster() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = with_certificates();
     let folder = folder.path();
     let accounts = |expected: &[&str]| {
@@ -119,7 +123,7 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
     };
     let mut expected = Vec::new();
     for (name, settings) in [("a@example.org", &[][..]), ("b@example.org", MEMBER), ("c@example.org", &[])] {
-        let mut server = Instance::of(&mut on(&postgres, folder, &["serve"], settings));
+        let mut server = ServerProcess::spawn(&mut on(&postgres, folder, &["serve"], settings));
         server.wait_for("ready");
         accounts(&expected);
         let added = run(folder, &["user", "add", name, "--password", "secret"]);
@@ -127,7 +131,7 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
         expected.push(name);
         accounts(&expected);
         assert!(run(folder, &["stop"]).status.success());
-        assert_eq!(server.end(), Some(0));
+        assert_eq!(server.wait_for_exit(), Some(0));
     }
     assert!(!folder.join("data/secret").exists(), "it is in the database");
 }
@@ -136,11 +140,11 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn single_server_stops_when_a_member_joins() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let (one, other) = (initialised(), with_certificates());
-    let mut first = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
+    let mut first = ServerProcess::spawn(&mut on(&postgres, one.path(), &["serve"], &[]));
     first.wait_for("ready");
-    let mut second = Instance::of(&mut on(&postgres, other.path(), &["serve"], MEMBER));
+    let mut second = ServerProcess::spawn(&mut on(&postgres, other.path(), &["serve"], MEMBER));
     second.wait_for("ready");
     let added = run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]);
     assert!(!added.status.success());
@@ -153,7 +157,7 @@ fn single_server_stops_when_a_member_joins() {
         "{why}"
     );
     assert!(run(other.path(), &["stop"]).status.success());
-    assert_eq!(second.end(), Some(0));
+    assert_eq!(second.wait_for_exit(), Some(0));
 }
 
 /// A stand-by takes over, and lacks the last account. The server restarts by itself, and continues with the data that is
@@ -161,13 +165,14 @@ fn single_server_stops_when_a_member_joins() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn single_server_continues_on_a_promoted_standby() {
-    let first = Database::postgres();
+    let first = TestDatabase::postgres();
     let second = first.standby().expect("the first one runs too");
     let folder = initialised();
     let folder = folder.path();
     let [one, other] = [&first, &second].map(|server| server.url.split(['@', '/']).nth(3).expect("a port"));
     let url = format!("postgresql://stentor@{one},{other}/postgres");
-    let mut server = Instance::of(&mut on(&first, folder, &["serve"], &[("STENTOR__STORE__URL", &url)]));
+    let mut server =
+        ServerProcess::spawn(&mut on(&first, folder, &["serve"], &[("STENTOR__STORE__URL", &url)]));
     server.wait_for("ready");
     let add = |name: &str| run(folder, &["user", "add", name, "--password", "secret"]).status.success();
     let change = |how: &str, folders: &[&Path]| {
@@ -184,33 +189,33 @@ fn single_server_continues_on_a_promoted_standby() {
     assert!(!add("kept@example.org"), "it exists");
     assert!(add("lost@example.org"));
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// A machine without a server only reads the database, so the running server must stay connected.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_backup_from_elsewhere_shuts_nobody_out() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let (one, other) = (initialised(), initialised());
-    let mut server = Instance::of(&mut on(&postgres, one.path(), &["serve"], &[]));
+    let mut server = ServerProcess::spawn(&mut on(&postgres, one.path(), &["serve"], &[]));
     server.wait_for("ready");
     let kept = on(&postgres, other.path(), &["backup", "kept"], &[]).output().expect("it runs");
     assert!(kept.status.success(), "{}", String::from_utf8_lossy(&kept.stderr));
     let added = run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]);
     assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
     assert!(run(one.path(), &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// The store has the accounts of another cluster, even while none of its members runs.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn store_of_another_cluster_is_refused() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = with_certificates();
     let serves = |settings: &[(&str, &str)]| {
-        let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], settings));
+        let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], settings));
         server.wait_for("ready");
         server
     };
@@ -227,7 +232,7 @@ fn store_of_another_cluster_is_refused() {
     for settings in [MEMBER, &other] {
         let server = serves(settings);
         assert!(run(folder.path(), &["stop"]).status.success());
-        assert_eq!(server.end(), Some(0));
+        assert_eq!(server.wait_for_exit(), Some(0));
     }
 }
 
@@ -235,7 +240,7 @@ fn store_of_another_cluster_is_refused() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn both_readings_of_the_password_file_work() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = initialised();
     let settings = postgres.settings(folder.path());
     let file = folder.path().join("password");
@@ -256,7 +261,7 @@ fn both_readings_of_the_password_file_work() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn too_few_connections_are_reported() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = with_certificates();
     let run_with = |arguments: &[&str], readers, name| {
         let more = [("STENTOR__STORE__READERS", readers), ("STENTOR__CLUSTER__NAME", name)];
@@ -272,26 +277,27 @@ fn too_few_connections_are_reported() {
     let fine =
         "this server opens up to 15 connections to the database; it allows 57, which is enough for 3\n";
     assert_eq!(check("4", "a"), (Some(0), fine.to_owned()));
-    let mut server = Instance::of(&mut run_with(&["serve"], "40", "a"));
-    let log = format!("{:?}", server.until("ready"));
+    let mut server = ServerProcess::spawn(&mut run_with(&["serve"], "40", "a"));
+    let log = format!("{:?}", server.events_until("ready"));
     assert!(log.contains("Raise max_connections by at least 12"), "{log}");
-    let (code, told) = check("14", "b");
-    assert_eq!(code, Some(1), "{told}");
+    let (code, run_json) = check("14", "b");
+    assert_eq!(code, Some(1), "{run_json}");
     assert!(
-        told.contains("2 members open up to 60 connections to the database, 30 each, but it allows only 57"),
-        "{told}"
+        run_json
+            .contains("2 members open up to 60 connections to the database, 30 each, but it allows only 57"),
+        "{run_json}"
     );
     assert!(run(folder.path(), &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// As in a failover, no host accepts writes for longer than a lease. Each connection tries again many times.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn outage_logs_three_lines() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = with_certificates();
-    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
+    let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
     server.wait_for("ready");
     let add =
         |name: &str| run(folder.path(), &["user", "add", name, "--password", "secret"]).status.success();
@@ -304,11 +310,11 @@ fn outage_logs_three_lines() {
         "the database answers again",
     ];
     set(&postgres, "default_transaction_read_only", "on");
-    let mut log = server.until(expected[1]);
+    let mut log = server.events_until(expected[1]);
     set(&postgres, "default_transaction_read_only", "off");
-    log.extend(server.until(expected[2]));
+    log.extend(server.events_until(expected[2]));
     assert!(add("after@example.org"));
-    log.extend(server.until("the operator ran a command"));
+    log.extend(server.events_until("the operator ran a command"));
     log.pop();
     assert_eq!(log.iter().map(|event| &event["message"]).collect::<Vec<_>>(), expected);
 }
@@ -317,7 +323,7 @@ fn outage_logs_three_lines() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn database_that_could_lose_writes_is_reported() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let folder = initialised();
     let warnings = |arguments: &[&str], more: &[(&str, &str)]| {
         let checked = on(&postgres, folder.path(), arguments, more).output().expect("it runs");
@@ -338,7 +344,7 @@ fn database_that_could_lose_writes_is_reported() {
         );
     }
     assert!(warnings(&["check", "--json"], &[]).starts_with(r#"{"warning":"database: fsync is off"#));
-    let mut server = Instance::of(&mut on(&postgres, folder.path(), &["serve"], &[]));
-    let log = format!("{:?}", server.until("ready"));
+    let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], &[]));
+    let log = format!("{:?}", server.events_until("ready"));
     assert!(log.contains("could lose acknowledged messages") && log.contains("fsync is off"), "{log}");
 }

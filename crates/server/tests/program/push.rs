@@ -5,11 +5,11 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::chores::prints;
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE, ask};
+use crate::admin_tasks::assert_output;
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::{TIMEOUT, TestClient, send_iq};
 use stentor_testkit::mock_service::MockService;
-use stentor_testkit::process::until;
+use stentor_testkit::process::poll_until;
 use stentor_testkit::tools::require;
 
 const JULIET: &str = "juliet@example.org";
@@ -22,43 +22,43 @@ fn key(algorithm: &str) -> String {
 }
 
 /// Replaces the settings of the one app, and reloads.
-fn configure(server: &Server, settings: &str, code: i32, expected: &str) {
+fn configure(server: &CheckedServer, settings: &str, code: i32, expected: &str) {
     let file = server.folder().join("stentor.toml");
     let text = fs::read_to_string(&file).unwrap();
     let rest = text.split("[[push_app]]").next().unwrap();
     fs::write(file, format!("{rest}\n[[push_app]]\nname = 'app'\nkey_file = 'key'\n{settings}\n")).unwrap();
-    prints(server, "reload", code, expected);
+    assert_output(server, "reload", code, expected);
 }
 
 /// Juliet's phone registers, and goes offline.
-fn registers(server: &Server, fields: &[(&str, &str)]) {
-    server.account(JULIET);
-    let mut phone = Client::online(server, address("push"), &format!("{JULIET}/phone"));
+fn register_phone(server: &CheckedServer, fields: &[(&str, &str)]) {
+    server.ensure_account(JULIET);
+    let mut phone = TestClient::online(server, address("push"), &format!("{JULIET}/phone"));
     let field = |(name, value): &(&str, &str)| format!("<field var='{name}'><value>{value}</value></field>");
     let form = fields.iter().map(field).collect::<Vec<_>>().concat();
     let enable = format!(
         "<enable xmlns='urn:xmpp:push:0' jid='pubsub.example.org' node='n'><x xmlns='jabber:x:data' type='submit'>{form}</x></enable>"
     );
-    assert!(ask(&mut phone, "", "set", &enable).contains("type='result'"));
+    assert!(send_iq(&mut phone, "", "set", &enable).contains("type='result'"));
     phone.send("</stream:stream>");
-    phone.rest();
+    phone.read_to_end();
 }
 
-fn with_fcm() -> (Server, MockService) {
-    let (server, google) = (Server::start(&[]), MockService::start());
+fn with_fcm() -> (CheckedServer, MockService) {
+    let (server, google) = (CheckedServer::start(&[]), MockService::start());
     let account = json!({ "project_id": "p", "client_email": "a@b.example", "token_uri": google.url, "private_key": key("RSA") });
     fs::write(server.folder().join("key"), account.to_string()).unwrap();
     let url = google.url.strip_suffix("/auth").unwrap();
     configure(&server, &format!("service = 'fcm'\ncontent = true\nurl = '{url}'"), 0, "");
-    registers(&server, &[("service", "fcm"), ("device_id", "token")]);
-    server.account("romeo@example.org");
+    register_phone(&server, &[("service", "fcm"), ("device_id", "token")]);
+    server.ensure_account("romeo@example.org");
     (server, google)
 }
 
 /// Accepts the login, and gives each notification this answer.
-fn answers(google: &MockService, status: u16, code: &str) {
+fn respond_with(google: &MockService, status: u16, code: &str) {
     let error = json!({ "error": { "details": [{ "errorCode": code }] } }).to_string();
-    google.answers(move |request| match request.starts_with("POST /auth ") {
+    google.respond_with(move |request| match request.starts_with("POST /auth ") {
         true => Some((200, json!({ "access_token": "bearer-1", "expires_in": 3600 }).to_string())),
         false => Some((status, error.clone())),
     });
@@ -73,17 +73,17 @@ fn notifications(google: &MockService) -> Vec<Value> {
         .collect()
 }
 
-fn romeo_writes(server: &Server, text: &str) {
-    let mut romeo = Client::online(server, address("push"), "romeo@example.org/a");
+fn romeo_writes(server: &CheckedServer, text: &str) {
+    let mut romeo = TestClient::online(server, address("push"), "romeo@example.org/a");
     romeo.send(&format!("<message to='{JULIET}' type='chat' id='m'><body>{text}</body></message>"));
-    romeo.settle();
+    romeo.sync();
 }
 
 #[test]
 #[ignore = "needs OpenSSL"]
 fn message_is_shown_and_fits() {
     let (server, google) = with_fcm();
-    answers(&google, 200, "");
+    respond_with(&google, 200, "");
     romeo_writes(&server, &"\"ü".repeat(3_000));
     wait_for("the notification", || !notifications(&google).is_empty());
     let message = notifications(&google).remove(0);
@@ -98,20 +98,20 @@ fn message_is_shown_and_fits() {
 #[ignore = "needs OpenSSL"]
 fn notification_is_repeated_after_a_kill() {
     let (server, google) = with_fcm();
-    answers(&google, 503, "UNAVAILABLE");
+    respond_with(&google, 503, "UNAVAILABLE");
     romeo_writes(&server, "Hello");
     wait_for("the first call", || !notifications(&google).is_empty());
-    let says = |command: &[&str]| String::from_utf8(server.command(command).stdout).unwrap();
+    let send_chat = |command: &[&str]| String::from_utf8(server.command(command).stdout).unwrap();
     wait_for("the answer in the trace", || {
-        says(&["trace", JULIET, "romeo@example.org"]).contains("UNAVAILABLE")
+        send_chat(&["trace", JULIET, "romeo@example.org"]).contains("UNAVAILABLE")
     });
-    assert!(says(&["push", "list"]).contains("UNAVAILABLE"));
+    assert!(send_chat(&["push", "list"]).contains("UNAVAILABLE"));
 
-    answers(&google, 200, "");
+    respond_with(&google, 200, "");
     let before = notifications(&google).len();
     let _server = server.kill_and_restart();
     // After a start, a client has 20 seconds to return by itself.
-    until(3 * DEADLINE, || (notifications(&google).len() > before).then_some(())).expect("the repeat");
+    poll_until(3 * TIMEOUT, || (notifications(&google).len() > before).then_some(())).expect("the repeat");
     assert_eq!(notifications(&google).pop().unwrap()["data"]["last-message-sender"], "romeo@example.org");
 }
 
@@ -120,14 +120,14 @@ fn notification_is_repeated_after_a_kill() {
 fn only_an_unregistered_device_is_forgotten() {
     let (server, google) = with_fcm();
     for (status, code) in [(403, "SENDER_ID_MISMATCH"), (404, "NOT_FOUND"), (400, "INVALID_ARGUMENT")] {
-        answers(&google, status, code);
-        prints(&server, PUSH_TEST, 1, code);
+        respond_with(&google, status, code);
+        assert_output(&server, PUSH_TEST, 1, code);
     }
     configure(&server, "service = 'apns'", 1, "key");
-    answers(&google, 200, "");
-    prints(&server, PUSH_TEST, 0, "accepted");
+    respond_with(&google, 200, "");
+    assert_output(&server, PUSH_TEST, 0, "accepted");
 
-    answers(&google, 404, "UNREGISTERED");
+    respond_with(&google, 404, "UNREGISTERED");
     romeo_writes(&server, "Hello");
     let is_forgotten =
         || String::from_utf8_lossy(&server.command(&["push", "test", JULIET]).stderr).contains("no client");
@@ -137,19 +137,19 @@ fn only_an_unregistered_device_is_forgotten() {
 #[test]
 #[ignore = "needs OpenSSL"]
 fn web_push_calls_no_private_address_unless_allowed() {
-    let (server, service) = (Server::start(&[]), MockService::start());
-    service.always(201, "");
+    let (server, service) = (CheckedServer::start(&[]), MockService::start());
+    service.respond_always(201, "");
     fs::write(server.folder().join("key"), key("EC -pkeyopt ec_paramgen_curve:P-256")).unwrap();
     let settings = "service = 'webpush'\ncontact = 'mailto:admin@example.org'";
     configure(&server, settings, 0, "");
     // Any point of the curve will do as the browser's key.
-    let listed = server.told(&["push", "list"]);
+    let listed = server.run_json(&["push", "list"]);
     let point = listed["entries"][0]["public_key"].as_str().unwrap();
     let url = service.url.replace("http://127.0.0.1", "https://localhost");
-    registers(
+    register_phone(
         &server,
         &[("app", "app"), ("endpoint", &url), ("p256dh", point), ("auth", "AAAAAAAAAAAAAAAAAAAAAA")],
     );
-    prints(&server, PUSH_TEST, 1, "a public address");
+    assert_output(&server, PUSH_TEST, 1, "a public address");
     assert_eq!(service.requests(), [""; 0]);
 }

@@ -9,9 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
 
 use stentor_testkit::certificates::write_private;
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 use stentor_testkit::mock_service::MockService;
 
 use crate::domains::{PROFILE, change_file};
@@ -21,16 +21,16 @@ const NODES: &str = "pubsub.example.org";
 const ALICE: &str = "alice@example.org";
 
 #[track_caller]
-fn has(text: &str, expected: &[&str]) {
+fn assert_contains(text: &str, expected: &[&str]) {
     for expected in expected {
         assert!(text.contains(expected), "{expected}: {text}");
     }
 }
 
 /// Sends a request. Returns all that arrives up to the end of its answer.
-fn ask(client: &mut Client, kind: &str, to: &str, payload: &str) -> String {
+fn send_iq(client: &mut TestClient, kind: &str, to: &str, payload: &str) -> String {
     client.send(&format!("<iq type='{kind}' id='old' to='{to}'>{payload}</iq>"));
-    client.until("id='old'") + &client.settle()
+    client.read_until("id='old'") + &client.sync()
 }
 
 fn items(node: &str) -> String {
@@ -39,22 +39,22 @@ fn items(node: &str) -> String {
 
 #[test]
 fn data_of_the_last_release_is_used() {
-    uses(Server::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz")));
+    check_golden_data(CheckedServer::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz")));
 }
 
 #[test]
 fn backup_of_the_last_release_is_used() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let backup = server.folder().join("backup");
     let unpacked = Command::new("gzip").arg("-dc").arg(golden("2da2d77/rooms.jsonl.gz")).output().unwrap();
     std::fs::write(&backup, unpacked.stdout).unwrap();
-    uses(server.kill_and_restore(&backup));
+    check_golden_data(server.kill_and_restore(&backup));
 }
 
 /// A server on the store of `f7c30a5`, and the receiver of its webhook.
-pub(crate) fn on_data_of_level_2() -> (Server, MockService) {
-    let (server, receiver) = (Server::start(&[]), MockService::start());
-    receiver.always(200, "");
+pub(crate) fn on_data_of_level_2() -> (CheckedServer, MockService) {
+    let (server, receiver) = (CheckedServer::start(&[]), MockService::start());
+    receiver.respond_always(200, "");
     let secret = STANDARD.encode([1; 32]);
     write_private(&server.folder().join("secrets"), &secret);
     write_private(&server.folder().join("hook"), &format!("whsec_{secret}"));
@@ -80,39 +80,39 @@ fn data_of_format_level_2_is_used() {
         ("archive export ivy@example.net", &["moved along"]),
     ] {
         let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        has(&String::from_utf8_lossy(&output.stdout), expected);
+        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
     }
     wait_for("the stored events arrive", || receiver.requests().concat().contains("hugo@example.org"));
-    uses(server);
+    check_golden_data(server);
 }
 
 pub(crate) fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
 }
 
-fn uses(mut server: Server) {
-    let mut alice = Client::bound(&server, address("released"), "alice@example.org/new");
+fn check_golden_data(mut server: CheckedServer) {
+    let mut alice = TestClient::bound(&server, address("released"), "alice@example.org/new");
     accounts(&server, &mut alice);
     waiting(&server);
     rooms(&server, &mut alice);
-    has(&ask(&mut alice, "get", NODES, &items("News")), &["item one", "item two"]);
+    assert_contains(&send_iq(&mut alice, "get", NODES, &items("News")), &["item one", "item two"]);
     let subscribers =
         "<pubsub xmlns='http://jabber.org/protocol/pubsub#owner'><subscriptions node='News'/></pubsub>";
-    has(&ask(&mut alice, "get", NODES, subscribers), &["bob@example.org"]);
+    assert_contains(&send_iq(&mut alice, "get", NODES, subscribers), &["bob@example.org"]);
     let list = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
-    has(&ask(&mut alice, "get", NODES, list), &["News", "orders", "brief"]);
-    has(&ask(&mut alice, "get", "rooms.example.org", list), &["The Hall", "yard@"]);
+    assert_contains(&send_iq(&mut alice, "get", NODES, list), &["News", "orders", "brief"]);
+    assert_contains(&send_iq(&mut alice, "get", "rooms.example.org", list), &["The Hall", "yard@"]);
     directories(&mut alice);
 
-    let figures = figures(server.http.unwrap());
-    let unreadable = figures.iter().filter(|(name, _)| name.starts_with("stentor_store_unreadable_total"));
+    let metrics = values(server.http.unwrap());
+    let unreadable = metrics.iter().filter(|(name, _)| name.starts_with("stentor_store_unreadable_total"));
     assert_eq!(unreadable.map(|(_, count)| *count).reduce(f64::max), Some(0.0), "{:#?}", server.log());
     server.signal(Signal::TERM);
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 /// The services have built their indexes, and a person's list has earlier and new nodes.
-fn directories(alice: &mut Client) {
+fn directories(alice: &mut TestClient) {
     let page = "<set xmlns='http://jabber.org/protocol/rsm'><max>1</max><before/></set>";
     let last = format!("<query xmlns='http://jabber.org/protocol/disco#items'>{page}</query>");
     let form = "<x xmlns='jabber:x:data' type='submit'><field var='q'><value>for all</value></field></x>";
@@ -125,11 +125,11 @@ fn directories(alice: &mut Client) {
         ("get", NODES, &last, &["orders", "<count>4</count>"]),
         ("get", NODES, &pubsub("<affiliations/>"), &["News", "added", "orders"]),
     ] {
-        has(&ask(alice, kind, to, payload), expected);
+        assert_contains(&send_iq(alice, kind, to, payload), expected);
     }
 }
 
-fn accounts(server: &Server, alice: &mut Client) {
+fn accounts(server: &CheckedServer, alice: &mut TestClient) {
     let (archive, preferences) = ("<query xmlns='urn:xmpp:mam:2'/>", "<prefs xmlns='urn:xmpp:mam:2'/>");
     let private = "<query xmlns='jabber:iq:private'><notes xmlns='urn:example:notes'/></query>";
     for (kind, payload, expected) in [
@@ -142,46 +142,46 @@ fn accounts(server: &Server, alice: &mut Client) {
         ("get", &items("urn:example:diary"), &["personal item"]),
         ("get", &items("urn:xmpp:bookmarks:1"), &[HALL]),
     ] {
-        has(&ask(alice, kind, ALICE, payload), expected);
+        assert_contains(&send_iq(alice, kind, ALICE, payload), expected);
     }
-    has(&ask(alice, "get", "bob@example.org", &items("urn:xmpp:vcard4")), &["Bob Example"]);
-    has(&server.told(&["client", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
-    has(
+    assert_contains(&send_iq(alice, "get", "bob@example.org", &items("urn:xmpp:vcard4")), &["Bob Example"]);
+    assert_contains(&server.run_json(&["client", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
+    assert_contains(
         &String::from_utf8_lossy(&server.command(&["check", "push", "bob@example.org"]).stdout),
         &["bridge.example.org"],
     );
-    let users = server.told(&["user", "list"]);
+    let users = server.run_json(&["user", "list"]);
     for name in ["alice", "bob", "carol", "dave", "erin", "frank"] {
         let jid = format!("{name}@example.org");
         let user = users.as_array().unwrap().iter().find(|user| user["jid"] == jid).unwrap();
         assert_eq!(user["is_disabled"], name == "frank", "{user}");
         assert!(user["seen_seconds"].is_u64() || !["carol", "frank"].contains(&name), "{user}");
-        assert_eq!(server.told(&["user", "show", &jid])["jid"], jid);
+        assert_eq!(server.run_json(&["user", "show", &jid])["jid"], jid);
     }
 }
 
-fn waiting(server: &Server) {
-    let mut carol = Client::bound(server, address("released"), "carol@example.org/sensor");
+fn waiting(server: &CheckedServer) {
+    let mut carol = TestClient::bound(server, address("released"), "carol@example.org/sensor");
     carol.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq><presence/>");
-    let got = carol.until("for a device") + &carol.settle();
-    has(&got, &["waits 1", "waits 2", "type='subscribe'", "Dave here"]);
+    let got = carol.read_until("for a device") + &carol.sync();
+    assert_contains(&got, &["waits 1", "waits 2", "type='subscribe'", "Dave here"]);
 }
 
-fn rooms(server: &Server, alice: &mut Client) {
-    let hall = server.told(&["room", "show", HALL]);
+fn rooms(server: &CheckedServer, alice: &mut TestClient) {
+    let hall = server.run_json(&["room", "show", HALL]);
     assert_eq!(hall["settings"]["roomname"], "The Hall", "{hall}");
     assert_eq!(hall["settings"]["moderatedroom"], "1", "{hall}");
     let people = hall["people"].as_array().unwrap().iter();
-    let people: Vec<_> = people.map(|person| person["affiliation"].as_str().unwrap()).collect();
+    let people: Vec<_> = people.map(|user| user["affiliation"].as_str().unwrap()).collect();
     assert_eq!(people, ["owner", "member", "outcast"]);
     alice
         .send(&format!("<presence to='{HALL}/Alice'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    has(&alice.until("<subject>Plans"), &["said 1", "said 2"]);
-    let archive = ask(alice, "set", HALL, "<query xmlns='urn:xmpp:mam:2'/>");
-    has(&archive, &["said 1", "said 2", "retracted"]);
+    assert_contains(&alice.read_until("<subject>Plans"), &["said 1", "said 2"]);
+    let archive = send_iq(alice, "set", HALL, "<query xmlns='urn:xmpp:mam:2'/>");
+    assert_contains(&archive, &["said 1", "said 2", "retracted"]);
     assert!(!archive.contains("rude"), "{archive}");
-    has(&ask(alice, "get", HALL, "<vCard xmlns='vcard-temp'/>"), &["image/png"]);
-    assert_eq!(server.told(&["room", "show", HALL])["nicknames"]["alice@example.org/new"], "Alice");
+    assert_contains(&send_iq(alice, "get", HALL, "<vCard xmlns='vcard-temp'/>"), &["image/png"]);
+    assert_eq!(server.run_json(&["room", "show", HALL])["nicknames"]["alice@example.org/new"], "Alice");
     // These only have to load. `gate` ends once its occupants are gone.
     for room in ["yard@rooms.example.org", "gate@rooms.example.org"] {
         server.command(&["room", "show", room]);

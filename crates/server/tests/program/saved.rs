@@ -4,16 +4,16 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// A backup with an account of example.org.
 fn backup(folder: &Path) -> String {
-    let server = Instance::start(folder);
+    let server = ServerProcess::start(folder);
     let added = run(folder, &["user", "add", "romeo@example.org", "--password", "grün"]);
     assert!(added.status.success());
     assert!(run(folder, &["backup", "kept"]).status.success());
     assert!(run(folder, &["stop"]).status.success());
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
     fs::read_to_string(folder.join("kept")).expect("it is there")
 }
 
@@ -55,8 +55,8 @@ fn restore_names_accounts_without_a_host() {
     assert!(run(folder, &["init", "example.net", "--folder", "other"]).status.success());
     let restored = run(&other, &["restore", "../kept"]);
     assert!(restored.status.success());
-    let told = String::from_utf8(restored.stderr).expect("text");
-    assert!(told.starts_with("stentor: the backup has accounts of example.org (1)"), "{told}");
+    let run_json = String::from_utf8(restored.stderr).expect("text");
+    assert!(run_json.starts_with("stentor: the backup has accounts of example.org (1)"), "{run_json}");
 }
 
 #[test]

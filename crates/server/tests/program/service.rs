@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use stentor_testkit::program::{Instance, initialised, run, stentor};
+use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// Only a limit against hanging.
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn service_manager_is_notified_of_each_state() {
@@ -16,30 +16,30 @@ fn service_manager_is_notified_of_each_state() {
     let folder = folder.path();
     let socket = folder.join("notify.sock");
     let manager = UnixDatagram::bind(&socket).expect("bound");
-    manager.set_read_timeout(Some(DEADLINE)).expect("set");
-    let told = || {
+    manager.set_read_timeout(Some(TIMEOUT)).expect("set");
+    let run_json = || {
         let mut bytes = [0; 1_024];
         let length = manager.recv(&mut bytes).expect("the server tells something");
         String::from_utf8_lossy(&bytes[..length]).into_owned()
     };
 
-    let mut server = Instance::of(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
-    assert_eq!(told(), "STATUS=the server is starting: it opens its store");
-    assert_eq!(told(), "READY=1\nSTATUS=serves example.org");
+    let mut server = ServerProcess::spawn(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
+    assert_eq!(run_json(), "STATUS=the server is starting: it opens its store");
+    assert_eq!(run_json(), "READY=1\nSTATUS=serves example.org");
     server.wait_for("ready");
 
     assert!(run(folder, &["reload"]).status.success());
-    assert!(told().starts_with("RELOADING=1\nMONOTONIC_USEC="));
-    assert_eq!(told(), "READY=1");
+    assert!(run_json().starts_with("RELOADING=1\nMONOTONIC_USEC="));
+    assert_eq!(run_json(), "READY=1");
     // The server continues with the old configuration.
     std::fs::write(folder.join("stentor.toml"), "nonsense").expect("written");
     server.signal(Signal::HUP);
-    assert!(told().starts_with("RELOADING=1\n"));
-    assert_eq!(told(), "READY=1");
+    assert!(run_json().starts_with("RELOADING=1\n"));
+    assert_eq!(run_json(), "READY=1");
 
     server.signal(Signal::TERM);
-    assert_eq!(told(), "STOPPING=1\nSTATUS=the server ends");
-    assert_eq!(server.end(), Some(0));
+    assert_eq!(run_json(), "STOPPING=1\nSTATUS=the server ends");
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 #[test]

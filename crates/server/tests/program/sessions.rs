@@ -1,8 +1,8 @@
 //! Sessions of clients: through a reload, a stop and `kill -9`, between threads, and in the lists for operators.
 
 use rustix::process::Signal;
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::{Client, TlsSetup};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::{TestClient, TestTlsConfig};
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
@@ -14,10 +14,10 @@ fn message(to: &str, body: &str) -> String {
 /// use TLS. Existing streams stay. The next reload ends this.
 #[test]
 fn moved_host_redirects_new_streams() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let from = address("4.9.3.19");
-    server.account("stays@example.org");
-    let mut stays = Client::online(&server, from, "stays@example.org/a");
+    server.ensure_account("stays@example.org");
+    let mut stays = TestClient::online(&server, from, "stays@example.org/a");
     let file = server.folder().join("stentor.toml");
     let text = std::fs::read_to_string(&file).unwrap();
     let key = "key = \"example.org.key\"\n";
@@ -30,56 +30,56 @@ fn moved_host_redirects_new_streams() {
 
     let error = "<stream:error><see-other-host xmlns='urn:ietf:params:xml:ns:xmpp-streams'>[2001:db8::7]:15222\
                  </see-other-host></stream:error></stream:stream>";
-    let mut direct = Client::direct(&server, from, &TlsSetup::new("example.org")).unwrap();
-    direct.open();
-    let told = direct.rest();
-    assert!(told.ends_with(error) && told.contains("<stream:stream "), "{told}");
+    let mut direct = TestClient::connect_tls(&server, from, &TestTlsConfig::new("example.org")).unwrap();
+    direct.open_stream();
+    let run_json = direct.read_to_end();
+    assert!(run_json.ends_with(error) && run_json.contains("<stream:stream "), "{run_json}");
     // Without TLS, an attacker on the network could send this error.
-    let mut clear = Client::clear(&server, from);
-    clear.open();
-    let features = clear.until("</stream:features>");
+    let mut clear = TestClient::connect_plain(&server, from);
+    clear.open_stream();
+    let features = clear.read_until("</stream:features>");
     assert!(!features.contains("see-other-host"), "{features}");
     clear.send("<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>");
-    clear.until("<proceed");
-    clear.until(">");
-    clear.secure(&TlsSetup::new("example.org")).unwrap();
-    clear.open();
-    assert!(clear.rest().ends_with(error));
-    Client::starttls(&server, from, "example.net");
-    stays.settle();
+    clear.read_until("<proceed");
+    clear.read_until(">");
+    clear.tls_handshake(&TestTlsConfig::new("example.org")).unwrap();
+    clear.open_stream();
+    assert!(clear.read_to_end().ends_with(error));
+    TestClient::starttls(&server, from, "example.net");
+    stays.sync();
 
     std::fs::write(&file, text).unwrap();
     assert!(server.command(&["reload"]).status.success());
-    Client::online(&server, from, "stays@example.org/b");
+    TestClient::online(&server, from, "stays@example.org/b");
 }
 
 /// After `kill -9`, every acknowledged stanza is still there, and the client gets the exact count.
 #[test]
 fn after_kill_9_the_count_is_exact() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let from = address("kill");
-    server.account("kill@example.org");
-    server.account("away@example.org");
-    let mut client = Client::online(&server, from, "kill@example.org/a");
-    let id = client.enable();
+    server.ensure_account("kill@example.org");
+    server.ensure_account("away@example.org");
+    let mut client = TestClient::online(&server, from, "kill@example.org/a");
+    let id = client.enable_sm();
     for n in 0..150 {
         client.send(&message("away@example.org", &format!("n{n}.")));
     }
     client.send(&format!("<r {SM}/>"));
-    client.until("h='150'");
+    client.read_until("h='150'");
     let server = server.kill_and_restart();
-    let mut again = Client::authenticated(&server, from, "kill@example.org");
+    let mut again = TestClient::authenticated(&server, from, "kill@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
-    let failed = again.until("<failed") + &again.until("</failed>");
+    let failed = again.read_until("<failed") + &again.read_until("</failed>");
     assert!(failed.contains("h='150'") && failed.contains("<item-not-found"), "{failed}");
     again.bind("a");
-    let mut away = Client::bound(&server, from, "away@example.org/a");
+    let mut away = TestClient::bound(&server, from, "away@example.org/a");
     away.send("<presence/>");
     for n in 0..150 {
-        let text = away.until("</body>");
+        let text = away.read_until("</body>");
         assert!(text.contains(&format!("<body>n{n}.</body>")), "{n}: {text}");
     }
-    let rest = away.settle();
+    let rest = away.sync();
     assert!(!rest.contains("<body>"), "{rest}");
 }
 
@@ -87,46 +87,46 @@ fn after_kill_9_the_count_is_exact() {
 /// `kill -9`.
 #[test]
 fn sigterm_ends_streams_and_keeps_everything() {
-    let mut server = Server::start(&[]);
+    let mut server = CheckedServer::start(&[]);
     let from = address("term");
-    server.account("term@example.org");
-    server.account("away@example.org");
-    let mut client = Client::online(&server, from, "term@example.org/a");
-    let mut stranger = Client::clear(&server, from);
-    stranger.open();
-    stranger.until("</stream:features>");
-    let id = client.enable();
+    server.ensure_account("term@example.org");
+    server.ensure_account("away@example.org");
+    let mut client = TestClient::online(&server, from, "term@example.org/a");
+    let mut stranger = TestClient::connect_plain(&server, from);
+    stranger.open_stream();
+    stranger.read_until("</stream:features>");
+    let id = client.enable_sm();
     for n in 0..20 {
         client.send(&message("away@example.org", &n.to_string()));
     }
     client.send(&format!("<r {SM}/>"));
-    client.until("h='20'");
+    client.read_until("h='20'");
     client.send("<iq type='get' id='1'><ping xmlns='urn:xmpp:ping'/></iq>");
-    client.until("id='1'");
-    client.until(">");
+    client.read_until("id='1'");
+    client.read_until(">");
     server.signal(Signal::TERM);
-    let end = stranger.rest();
+    let end = stranger.read_to_end();
     assert!(end.contains("<system-shutdown") && end.ends_with("</stream:stream>"), "{end}");
     // The server does not close this stream, because a closed stream could not be resumed.
-    assert_eq!(client.rest(), "");
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(client.read_to_end(), "");
+    assert_eq!(server.wait_for_exit(), Some(0));
     let server = server.restart();
-    let mut again = Client::authenticated(&server, from, "term@example.org");
+    let mut again = TestClient::authenticated(&server, from, "term@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
-    let resumed = again.until("<resumed") + &again.until(">");
+    let resumed = again.read_until("<resumed") + &again.read_until(">");
     assert!(resumed.contains("h='21'"), "20 messages and a ping: {resumed}");
 }
 
 /// Users and sessions on all arbiters send messages to each other. Each pair gets them in order.
 #[test]
 fn messages_between_arbiters_stay_in_order() {
-    let server = Server::start(&[]);
-    let mut clients: Vec<(String, Client)> = (0..8)
+    let server = CheckedServer::start(&[]);
+    let mut clients: Vec<(String, TestClient)> = (0..8)
         .map(|n| {
             let jid = format!("arbiter{n}@example.org");
-            server.account(&jid);
+            server.ensure_account(&jid);
             let full = format!("{jid}/a");
-            let client = Client::online(&server, address(&full), &full);
+            let client = TestClient::online(&server, address(&full), &full);
             (full, client)
         })
         .collect();
@@ -142,7 +142,7 @@ fn messages_between_arbiters_stay_in_order() {
         let mut next: std::collections::HashMap<String, u32> =
             jids.iter().map(|jid| (jid.clone(), 0)).collect();
         for _ in 0..jids.len() * 50 {
-            let text = client.until("</body>");
+            let text = client.read_until("</body>");
             let (from, n) = text.rsplit("<body>").next().unwrap().split_once(' ').unwrap();
             let expected = next.get_mut(from).unwrap();
             assert!(n.starts_with(&format!("{expected}.")), "{jid} from {from}: {n}, not {expected}");
@@ -154,12 +154,12 @@ fn messages_between_arbiters_stay_in_order() {
 /// The lists show each account with its sessions, also accounts that are not loaded.
 #[test]
 fn accounts_and_sessions_are_listed() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let jids = ["away@example.org", "juliet@example.net", "juliet@example.org", "romeo@example.org"];
-    jids.iter().for_each(|jid| server.account(jid));
+    jids.iter().for_each(|jid| server.ensure_account(jid));
     let server = server.kill_and_restart();
     let here = ["juliet@example.net/b", "juliet@example.org/a", "juliet@example.org/c"];
-    let _clients = here.map(|jid| Client::online(&server, address("lists"), jid));
+    let _clients = here.map(|jid| TestClient::online(&server, address("lists"), jid));
     let list = |arguments: &[&str]| {
         let output = server.command(&[arguments, &["--json"]].concat());
         let list: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();

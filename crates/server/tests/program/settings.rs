@@ -4,9 +4,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use stentor_config::{Config, Listed, Reload};
+use stentor_config::{Config, ReloadMode, SettingInfo};
 
-const ALONE: &str = include_str!("../../../../config/stentor.toml");
+const STANDALONE: &str = include_str!("../../../../config/stentor.toml");
 const MEMBER: &str = include_str!("../../../../config/cluster.toml");
 
 const BEGINNING: &str = "\
@@ -26,7 +26,7 @@ An environment variable can also set each setting, and overrides the file: `STEN
 ";
 
 /// Adds the settings that `example` explains to the page. Settings that are already on the page are left out.
-fn describe(example: &str, page: &mut String, left: &mut Vec<Listed>) {
+fn describe(example: &str, page: &mut String, left: &mut Vec<SettingInfo>) {
     let (mut section, mut heading, mut text) = (String::new(), String::new(), Vec::new());
     let mut is_example = false;
     for line in example.lines() {
@@ -59,7 +59,7 @@ fn describe(example: &str, page: &mut String, left: &mut Vec<Listed>) {
                     is_example = false;
                     page.push('\n');
                 }
-                let restart = if setting.reload == Reload::Restart { " *restart*" } else { "" };
+                let restart = if setting.reload == ReloadMode::Restart { " *restart*" } else { "" };
                 let example = if is_example { " *example*" } else { "" };
                 writeln!(page, "- `{key} = {value}`{example}{restart}  \n  Allowed: {}", setting.allowed)
                     .expect("a string takes all");
@@ -73,7 +73,7 @@ fn describe(example: &str, page: &mut String, left: &mut Vec<Listed>) {
 fn manual_has_every_setting() {
     let mut left = Config::settings();
     let mut page = BEGINNING.to_owned();
-    describe(ALONE, &mut page, &mut left);
+    describe(STANDALONE, &mut page, &mut left);
     describe(MEMBER, &mut page, &mut left);
     assert_eq!(left, [], "settings that no example has");
 

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::database::{Database, MEMBER};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::database::{MEMBER, TestDatabase};
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
-fn messages(client: &mut Client, bodies: std::ops::Range<u32>) {
+fn messages(client: &mut TestClient, bodies: std::ops::Range<u32>) {
     for n in bodies {
         client.send(&format!("<message to='away@example.org' type='chat'><body>n{n}.</body></message>"));
     }
@@ -18,12 +18,12 @@ fn messages(client: &mut Client, bodies: std::ops::Range<u32>) {
 }
 
 /// Checks that the client gets exactly these messages, in order.
-fn takes(client: &mut Client, bodies: std::ops::Range<u32>) {
+fn expect_messages(client: &mut TestClient, bodies: std::ops::Range<u32>) {
     for n in bodies {
-        let text = client.until("</body>");
+        let text = client.read_until("</body>");
         assert!(text.contains(&format!("<body>n{n}.</body>")), "{n}: {text}");
     }
-    let rest = client.settle();
+    let rest = client.sync();
     assert!(!rest.contains("<body>"), "{rest}");
 }
 
@@ -31,38 +31,38 @@ fn takes(client: &mut Client, bodies: std::ops::Range<u32>) {
 /// everything that it acknowledged, and tells the client the count.
 #[test]
 fn full_disk_loses_no_acknowledged_message() {
-    let mut server = Server::start(&[]);
+    let mut server = CheckedServer::start(&[]);
     let from = address("disk");
-    server.account("disk@example.org");
-    server.account("away@example.org");
-    let mut client = Client::online(&server, from, "disk@example.org/a");
-    let id = client.enable();
+    server.ensure_account("disk@example.org");
+    server.ensure_account("away@example.org");
+    let mut client = TestClient::online(&server, from, "disk@example.org/a");
+    let id = client.enable_sm();
     messages(&mut client, 0..20);
-    client.until("h='20'");
+    client.read_until("h='20'");
     server.fill_disk();
     messages(&mut client, 20..25);
-    let end = client.rest();
+    let end = client.read_to_end();
     assert!(!end.contains("<a "), "nothing else was acknowledged: {end}");
-    assert_eq!(server.ended(), Some(1));
+    assert_eq!(server.wait_for_exit(), Some(1));
     wait_for("it says what to do", || {
         server.log().iter().any(|line| line.contains("start the server again"))
     });
 
     let server = server.kill_and_restart();
-    let mut again = Client::authenticated(&server, from, "disk@example.org");
+    let mut again = TestClient::authenticated(&server, from, "disk@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
-    let failed = again.until("<failed") + &again.until("</failed>");
+    let failed = again.read_until("<failed") + &again.read_until("</failed>");
     // A refused write may still be on disk as a whole. The count shows whether it is.
     let handled = failed.split("h='").nth(1).and_then(|h| h.split('\'').next()).unwrap();
     let handled: u32 = handled.parse().unwrap();
     assert!((20..=25).contains(&handled), "{failed}");
     again.bind("a");
-    again.enable();
+    again.enable_sm();
     messages(&mut again, handled..25);
-    again.until(&format!("h='{}'", 25 - handled));
-    let mut away = Client::bound(&server, from, "away@example.org/a");
+    again.read_until(&format!("h='{}'", 25 - handled));
+    let mut away = TestClient::bound(&server, from, "away@example.org/a");
     away.send("<presence/>");
-    takes(&mut away, 0..25);
+    expect_messages(&mut away, 0..25);
 }
 
 /// A backup of an embedded store is restored into the database of a cluster. The database refuses writes for a while.
@@ -70,15 +70,15 @@ fn full_disk_loses_no_acknowledged_message() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn database_outage_loses_no_acknowledged_message() {
-    let postgres = Database::postgres();
-    let server = Server::start(&[]);
+    let postgres = TestDatabase::postgres();
+    let server = CheckedServer::start(&[]);
     let from = address("database");
-    server.account("writer@example.org");
-    server.account("away@example.org");
-    let mut client = Client::online(&server, from, "writer@example.org/a");
-    client.enable();
+    server.ensure_account("writer@example.org");
+    server.ensure_account("away@example.org");
+    let mut client = TestClient::online(&server, from, "writer@example.org/a");
+    client.enable_sm();
     messages(&mut client, 0..3);
-    client.until("h='3'");
+    client.read_until("h='3'");
     let (before, after) = (server.folder().join("before"), server.folder().join("after"));
     assert!(server.command(&["backup", before.to_str().unwrap()]).status.success());
     assert!(server.command(&["cluster", "init", "cluster", "--member", "a"]).status.success());
@@ -89,13 +89,13 @@ fn database_outage_loses_no_acknowledged_message() {
     assert!(server.command(&["backup", after.to_str().unwrap()]).status.success());
     assert_eq!(accounts(&before), accounts(&after));
     let running = server.command(&["restore", before.to_str().unwrap()]);
-    let told = String::from_utf8_lossy(&running.stderr);
-    assert!(!running.status.success() && told.contains("the server is running"), "{told}");
+    let run_json = String::from_utf8_lossy(&running.stderr);
+    assert!(!running.status.success() && run_json.contains("the server is running"), "{run_json}");
 
-    let mut client = Client::online(&server, from, "writer@example.org/a");
-    client.enable();
+    let mut client = TestClient::online(&server, from, "writer@example.org/a");
+    client.enable_sm();
     messages(&mut client, 3..6);
-    client.until("h='3'");
+    client.read_until("h='3'");
     let refusals = || server.log().iter().filter(|line| line.contains("does not allow writes")).count();
     execute(&postgres, "ALTER SYSTEM SET default_transaction_read_only = on");
     wait_for("the database refuses", || refusals() > 0);
@@ -103,10 +103,10 @@ fn database_outage_loses_no_acknowledged_message() {
     let so_far = refusals();
     wait_for("it goes on refusing", || refusals() > so_far);
     execute(&postgres, "ALTER SYSTEM RESET default_transaction_read_only");
-    client.until("h='6'");
-    let mut away = Client::bound(&server, from, "away@example.org/a");
+    client.read_until("h='6'");
+    let mut away = TestClient::bound(&server, from, "away@example.org/a");
     away.send("<presence/>");
-    takes(&mut away, 0..9);
+    expect_messages(&mut away, 0..9);
 }
 
 /// The rows of accounts in an export. Messages are only checked to be there. Each is with its sender or with its
@@ -124,7 +124,7 @@ fn accounts(export: &Path) -> Vec<String> {
 }
 
 /// Runs a statement, and makes the database reload its settings.
-fn execute(postgres: &Database, statement: &str) {
+fn execute(postgres: &TestDatabase, statement: &str) {
     for sql in [statement, "SELECT pg_reload_conf()"] {
         let output =
             Command::new("psql").args([&*postgres.url, "--quiet", "--command", sql]).output().unwrap();

@@ -5,20 +5,20 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use stentor_net::limits::STANZA_TURNS;
-use stentor_runtime::limits::{BACKLOG_BYTES_EACH, BACKLOG_MAX};
+use stentor_net::limits::STANZA_PERMITS;
+use stentor_runtime::limits::{BACKLOG_BYTES_PER_UNIT, BACKLOG_MAX};
 
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, DEADLINE};
-use stentor_testkit::database::{Database, MEMBER};
-use stentor_testkit::metrics::{figures, get};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::{TIMEOUT, TestClient};
+use stentor_testkit::database::{MEMBER, TestDatabase};
+use stentor_testkit::metrics::{get, values};
 
 const ACCOUNTS: usize = 48;
 
 /// A member with these settings, and with accounts of which none is loaded.
-fn member(postgres: &Database, more: &[(&'static str, &str)]) -> Server {
-    let server = Server::start(&[("STENTOR__RUNTIME__THREADS", "1")]);
-    (0..ACCOUNTS).for_each(|n| server.account(&format!("u{n}@example.org")));
+fn member(postgres: &TestDatabase, more: &[(&'static str, &str)]) -> CheckedServer {
+    let server = CheckedServer::start(&[("STENTOR__RUNTIME__THREADS", "1")]);
+    (0..ACCOUNTS).for_each(|n| server.ensure_account(&format!("u{n}@example.org")));
     let backup = server.folder().join("backup");
     assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
     assert!(server.command(&["cluster", "init", "cluster", "--member", "a"]).status.success());
@@ -27,33 +27,33 @@ fn member(postgres: &Database, more: &[(&'static str, &str)]) -> Server {
     server.kill_and_move(settings, &backup)
 }
 
-fn stop(mut server: Server) {
+fn stop(mut server: CheckedServer) {
     assert!(server.command(&["stop", "--now"]).status.success());
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
-fn figure(server: &Server, name: &str) -> usize {
-    figures(server.http.unwrap())[name] as usize
+fn metric(server: &CheckedServer, name: &str) -> usize {
+    values(server.http.unwrap())[name] as usize
 }
 
 /// Statements that use this table wait until this is dropped.
-struct Locked(Child);
+struct TableLock(Child);
 
-impl Locked {
-    fn table(postgres: &Database, table: &str) -> Self {
+impl TableLock {
+    fn table(postgres: &TestDatabase, table: &str) -> Self {
         let mut psql = Command::new("psql");
         psql.args([&*postgres.url, "-qtA"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut psql = psql.spawn().unwrap();
         writeln!(psql.stdin.as_mut().unwrap(), "BEGIN; LOCK TABLE stentor.{table}; SELECT 'locked';")
             .unwrap();
-        let mut answer = String::new();
-        BufReader::new(psql.stdout.as_mut().unwrap()).read_line(&mut answer).unwrap();
-        assert_eq!(answer, "locked\n");
+        let mut response = String::new();
+        BufReader::new(psql.stdout.as_mut().unwrap()).read_line(&mut response).unwrap();
+        assert_eq!(response, "locked\n");
         Self(psql)
     }
 }
 
-impl Drop for Locked {
+impl Drop for TableLock {
     fn drop(&mut self) {
         drop(self.0.stdin.take());
         let _ = self.0.wait();
@@ -61,22 +61,26 @@ impl Drop for Locked {
 }
 
 /// Logs in from the address that all clients share, and sends presence.
-fn online(server: &Server, n: usize) -> Client {
+fn online(server: &CheckedServer, n: usize) -> TestClient {
     use base64::Engine as _;
-    let (mut client, _) = Client::starttls(server, address("storm"), "example.org");
+    let (mut client, _) = TestClient::starttls(server, address("storm"), "example.org");
     let plain = base64::engine::general_purpose::STANDARD.encode(format!("\0u{n}\0{PASSWORD}"));
     client.send(&format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{plain}</auth>"));
-    client.until("<success");
-    client.open();
-    client.until("</stream:features>");
+    client.read_until("<success");
+    client.open_stream();
+    client.read_until("</stream:features>");
     assert!(client.bind("a").contains("type='result'"));
     client.send("<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq><presence/>");
-    client.settle();
+    client.sync();
     client
 }
 
 /// The clients of these accounts log in at once. `meanwhile` runs when they have begun.
-fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOnce()) -> Vec<Client> {
+fn storm(
+    server: &CheckedServer,
+    accounts: std::ops::Range<usize>,
+    meanwhile: impl FnOnce(),
+) -> Vec<TestClient> {
     std::thread::scope(|scope| {
         let clients: Vec<_> = accounts.map(|n| scope.spawn(move || online(server, n))).collect();
         meanwhile();
@@ -87,7 +91,7 @@ fn storm(server: &Server, accounts: std::ops::Range<usize>, meanwhile: impl FnOn
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn storm_is_admitted_with_few_statements() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let limits = [
         ("STENTOR__LIMITS__UNAUTHENTICATED_PER_ADDRESS_MAX", "6"),
         ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5"),
@@ -95,36 +99,36 @@ fn storm_is_admitted_with_few_statements() {
     let server = member(&postgres, &limits);
     let mut inside = Vec::new();
     for accounts in [0..8, 8..36] {
-        let (logins, before) = (accounts.len(), figure(&server, "stentor_store_statements_total"));
+        let (logins, before) = (accounts.len(), metric(&server, "stentor_store_statements_total"));
         inside.extend(storm(&server, accounts, || {}));
-        let statements = figure(&server, "stentor_store_statements_total") - before;
+        let statements = metric(&server, "stentor_store_statements_total") - before;
         println!("{statements} statements for {logins} logins");
         assert!((1..=4 * logins).contains(&statements), "{statements} statements for {logins} logins");
     }
 
     // The database keeps clients waiting for longer than a login may take, and others wait behind them.
-    let locked = Locked::table(&postgres, "records");
+    let table_lock = TableLock::table(&postgres, "records");
     storm(&server, 36..ACCOUNTS, || {
-        wait_for("all have connected", || figure(&server, "stentor_connections") == ACCOUNTS);
-        let mut silent = Client::clear(&server, address("silent"));
-        inside.iter_mut().for_each(|client| drop(client.settle()));
-        assert!(silent.rest().contains("<connection-timeout"), "it came later, and its time is over");
-        drop(locked);
+        wait_for("all have connected", || metric(&server, "stentor_connections") == ACCOUNTS);
+        let mut silent = TestClient::connect_plain(&server, address("silent"));
+        inside.iter_mut().for_each(|client| drop(client.sync()));
+        assert!(silent.read_to_end().contains("<connection-timeout"), "it came later, and its time is over");
+        drop(table_lock);
     });
-    inside.iter_mut().for_each(|client| drop(client.settle()));
+    inside.iter_mut().for_each(|client| drop(client.sync()));
     drop(inside);
     stop(server);
 }
 
 /// Sends messages to the partner, and reads those of the partner. Answers the server's pings.
-fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
+fn chat(mut client: TestClient, n: usize, messages: usize, may_begin: &AtomicBool) {
     let begun = Instant::now();
     while !may_begin.load(Ordering::Relaxed) {
-        assert!(begun.elapsed() < 9 * DEADLINE, "the test has failed before");
+        assert!(begun.elapsed() < 9 * TIMEOUT, "the test has failed before");
         client.send(" ");
         std::thread::park_timeout(Duration::from_millis(100));
     }
-    let text = "x".repeat(BACKLOG_BYTES_EACH);
+    let text = "x".repeat(BACKLOG_BYTES_PER_UNIT);
     for m in 0..messages {
         client.send(&format!(
             "<message to='u{}@example.org' type='chat'><body>{m}.{text}</body></message>",
@@ -133,9 +137,9 @@ fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
     }
     let mut next = 0;
     while next < messages {
-        assert!(begun.elapsed() < 12 * DEADLINE, "only {next} messages have arrived");
-        let tag = client.until(">");
-        assert!(!tag.contains("error"), "{tag}{}", client.until(">"));
+        assert!(begun.elapsed() < 12 * TIMEOUT, "only {next} messages have arrived");
+        let tag = client.read_until(">");
+        assert!(!tag.contains("error"), "{tag}{}", client.read_until(">"));
         if tag.contains("urn:xmpp:ping") {
             client.send(" ");
         } else if tag.ends_with("</body>") {
@@ -150,12 +154,12 @@ fn chat(mut client: Client, n: usize, messages: usize, may_begin: &AtomicBool) {
 fn overload_slows_senders_and_drops_nobody() {
     const MESSAGES: usize = 56;
     /// Each message counts twice, for its size. A turn hands over one read, which has four of them.
-    const ACCEPTED_MAX: usize = BACKLOG_MAX / 2 + 2 * 4 * STANZA_TURNS;
+    const ACCEPTED_MAX: usize = BACKLOG_MAX / 2 + 2 * 4 * STANZA_PERMITS;
     const _: () = assert!(ACCEPTED_MAX < (ACCOUNTS - 2) * MESSAGES);
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     let limits = [("STENTOR__LIMITS__IDLE_SECONDS", "5"), ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "3")];
     let server = member(&postgres, &limits);
-    let accepted = || figure(&server, "stentor_stanzas_received_total{kind=\"message\"}");
+    let accepted = || metric(&server, "stentor_stanzas_received_total{kind=\"message\"}");
     let (senders, may_begin) = (ACCOUNTS - 2, &AtomicBool::new(false));
     std::thread::scope(|scope| {
         for n in 0..senders {
@@ -163,20 +167,20 @@ fn overload_slows_senders_and_drops_nobody() {
             scope.spawn(move || chat(client, n, MESSAGES, may_begin));
         }
         let mut silent = online(&server, senders);
-        let locked = Locked::table(&postgres, "log");
+        let table_lock = TableLock::table(&postgres, "log");
         may_begin.store(true, Ordering::Relaxed);
         wait_for("the member is behind", || accepted() >= BACKLOG_MAX / 4);
         // The senders are as silent as this client, because the server does not read them.
-        assert!(silent.rest().contains("urn:xmpp:ping"), "it does not answer, and is given up");
+        assert!(silent.read_to_end().contains("urn:xmpp:ping"), "it does not answer, and is given up");
         assert!(accepted() <= ACCEPTED_MAX, "{} messages wait in the server", accepted());
         assert_eq!(
             get(server.http.unwrap(), "/ready").0,
             "200",
             "the member has its lease, and reads credentials"
         );
-        drop(locked);
+        drop(table_lock);
     });
     assert_eq!(accepted(), senders * MESSAGES);
-    assert_eq!(figure(&server, "stentor_events_refused_total"), 0);
+    assert_eq!(metric(&server, "stentor_events_refused_total"), 0);
     stop(server);
 }

@@ -5,9 +5,9 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::json;
 
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 
 use crate::released::{golden, on_data_of_level_2};
 
@@ -18,15 +18,15 @@ const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
 
 /// Checks the level in each place that has it. Returns a backup.
 #[track_caller]
-fn has_level(server: &Server, level: u8) -> String {
-    let status = server.told(&STATUS);
+fn has_level(server: &CheckedServer, level: u8) -> String {
+    let status = server.run_json(&STATUS);
     assert_eq!(
         [&status["level"], &status["is_finished"]],
         [&json!(level), &json!(level == NEWEST)],
         "{status}"
     );
-    assert_eq!(server.told(&["status"])["is_upgrading"], level < NEWEST);
-    assert_eq!(figures(server.http.unwrap())["stentor_format_level"], f64::from(level));
+    assert_eq!(server.run_json(&["status"])["is_upgrading"], level < NEWEST);
+    assert_eq!(values(server.http.unwrap())["stentor_format_level"], f64::from(level));
     let marker = fs::read_to_string(server.folder().join("data/store/store.json")).unwrap();
     assert!(marker.starts_with(&format!("{{\"format\":{},", level + 3)), "{marker}");
     let backup = String::from_utf8(server.command(&["backup", "-"]).stdout).unwrap();
@@ -36,24 +36,27 @@ fn has_level(server: &Server, level: u8) -> String {
 
 #[test]
 fn existing_store_waits_for_finish() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     has_level(&server, NEWEST);
     let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
 
     let refused = server.command(&ADD_DOMAIN);
-    let told = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(1) && told.contains("`stentor cluster upgrade finish`"), "{told}");
-    server.account("new@example.org");
+    let run_json = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        refused.status.code() == Some(1) && run_json.contains("`stentor cluster upgrade finish`"),
+        "{run_json}"
+    );
+    server.ensure_account("new@example.org");
     assert!(server.command(&["reload"]).status.success());
     let before = has_level(&server, 1);
     assert!(!before.contains("stentor.invalid"), "the server's own entities have no rows");
 
-    let mut client = Client::online(&server, address("upgrade"), "new@example.org/a");
+    let mut client = TestClient::online(&server, address("upgrade"), "new@example.org/a");
     for _ in 0..2 {
-        assert_eq!(server.told(&FINISH)["level"], NEWEST);
+        assert_eq!(server.run_json(&FINISH)["level"], NEWEST);
     }
-    client.settle();
+    client.sync();
     assert!(server.command(&ADD_DOMAIN).status.success());
     let server = server.kill_and_restart();
     has_level(&server, NEWEST);
@@ -63,7 +66,7 @@ fn existing_store_waits_for_finish() {
     let mut server = server.kill_and_restore(&backup);
     has_level(&server, 1);
     server.signal(Signal::TERM);
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -72,6 +75,6 @@ fn level_2_keeps_its_features_until_finish() {
     assert!(server.command(&ADD_DOMAIN).status.success());
     let server = server.kill_and_restart();
     has_level(&server, 2);
-    assert_eq!(server.told(&FINISH)["level"], NEWEST);
+    assert_eq!(server.run_json(&FINISH)["level"], NEWEST);
     has_level(&server.kill_and_restart(), NEWEST);
 }

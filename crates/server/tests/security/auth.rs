@@ -4,12 +4,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
-use crate::Row;
-use stentor_testkit::checked::{PASSWORD, Server, address};
-use stentor_testkit::client::{Client, SASL, TlsSetup};
-use stentor_testkit::scram::{self, Binding};
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
+use stentor_testkit::client::{SASL, TestClient, TestTlsConfig};
+use stentor_testkit::scram::{self, ClientChannelBinding};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S050 PLAIN for somebody else", plain_for_another),
     ("S052 mechanisms that are not offered", mechanisms_not_offered),
     ("S053 a user who does not exist", unknown_user),
@@ -20,15 +20,15 @@ pub(crate) const ROWS: &[Row] = &[
     ("S060 brute force", brute_force),
 ];
 
-fn plain(client: &mut Client, authzid: &str, authcid: &str, password: &str) -> Result<String, String> {
+fn plain(client: &mut TestClient, authzid: &str, authcid: &str, password: &str) -> Result<String, String> {
     let text = BASE64.encode(format!("{authzid}\0{authcid}\0{password}"));
     client.send(&format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{text}</auth>"));
-    scram::answer(client)
+    scram::response(client)
 }
 
-fn plain_for_another(server: &Server) {
-    server.account("s050@example.org");
-    server.account("victim@example.org");
+fn plain_for_another(server: &CheckedServer) {
+    server.ensure_account("s050@example.org");
+    server.ensure_account("victim@example.org");
     for (n, (authzid, is_accepted)) in [
         ("", true),
         ("s050@example.org", true),
@@ -45,19 +45,19 @@ fn plain_for_another(server: &Server) {
     .enumerate()
     {
         let from = address(&format!("S050 {n}"));
-        let (mut client, _) = Client::starttls(server, from, "example.org");
-        let answer = plain(&mut client, authzid, "s050", PASSWORD);
-        assert_eq!(answer.is_ok(), is_accepted, "{authzid:?}: {answer:?}");
+        let (mut client, _) = TestClient::starttls(server, from, "example.org");
+        let response = plain(&mut client, authzid, "s050", PASSWORD);
+        assert_eq!(response.is_ok(), is_accepted, "{authzid:?}: {response:?}");
         if is_accepted {
-            client.open();
-            client.until("</stream:features>");
+            client.open_stream();
+            client.read_until("</stream:features>");
             let bound = client.bind("a");
             assert!(bound.contains(">s050@example.org/a<"), "{bound}");
         }
     }
 }
 
-fn mechanisms_not_offered(server: &Server) {
+fn mechanisms_not_offered(server: &CheckedServer) {
     let names = [
         "ANONYMOUS",
         "DIGEST-MD5",
@@ -70,21 +70,23 @@ fn mechanisms_not_offered(server: &Server) {
         "PLAIN ",
     ];
     for (n, name) in names.into_iter().enumerate() {
-        let (mut client, features) = Client::starttls(server, address(&format!("S052 {n}")), "example.org");
+        let (mut client, features) =
+            TestClient::starttls(server, address(&format!("S052 {n}")), "example.org");
         assert!(!features.contains(&format!("<mechanism>{name}</mechanism>")), "{features}");
         client.send(&format!("<auth xmlns='{SASL}' mechanism='{name}'>AGEAYg==</auth>"));
-        let failure = scram::answer(&mut client).unwrap_err();
+        let failure = scram::response(&mut client).unwrap_err();
         assert!(failure.contains("<invalid-mechanism"), "{name}: {failure}");
     }
 }
 
-fn unknown_user(server: &Server) {
-    server.account("s053@example.org");
+fn unknown_user(server: &CheckedServer) {
+    server.ensure_account("s053@example.org");
     let ask = |local: &str| {
         let (mut client, features) =
-            Client::starttls(server, address(&format!("S053 {local}")), "example.org");
-        let challenge = scram::begin(&mut client, "SCRAM-SHA-256", local, &Binding::None).unwrap();
-        let message = scram::finish(&challenge, local, "wrong", &Binding::None);
+            TestClient::starttls(server, address(&format!("S053 {local}")), "example.org");
+        let challenge =
+            scram::begin(&mut client, "SCRAM-SHA-256", local, &ClientChannelBinding::None).unwrap();
+        let message = scram::finish(&challenge, local, "wrong", &ClientChannelBinding::None);
         let failure = scram::respond(&mut client, &message).unwrap_err();
         let fields: Vec<String> = challenge.split(',').skip(1).map(str::to_owned).collect();
         let mechanisms = features.split("<mechanisms").nth(1).unwrap().split("</mechanisms>").next().unwrap();
@@ -100,85 +102,101 @@ fn unknown_user(server: &Server) {
     assert_eq!((known.1, known.2), (unknown.1, unknown.2));
 }
 
-fn scram_done_wrong(server: &Server) {
-    server.account("s055@example.org");
+fn scram_done_wrong(server: &CheckedServer) {
+    server.ensure_account("s055@example.org");
     let mut n = 0;
-    let mut check = |expected: &str, run: &dyn Fn(&mut Client) -> Result<(), String>| {
+    let mut check = |expected: &str, run: &dyn Fn(&mut TestClient) -> Result<(), String>| {
         n += 1;
-        let (mut client, _) = Client::starttls(server, address(&format!("S055 {n}")), "example.org");
+        let (mut client, _) = TestClient::starttls(server, address(&format!("S055 {n}")), "example.org");
         let failure = run(&mut client).unwrap_err();
         assert!(failure.contains(expected), "{n}: {failure}");
     };
-    let exchange =
-        |client: &mut Client, mechanism: &str, binding: &Binding, change: &dyn Fn(String) -> String| {
-            let challenge = scram::begin(client, mechanism, "s055", binding)?;
-            let message = change(scram::finish(&challenge, "s055", PASSWORD, binding));
-            scram::respond(client, &message)
-        };
+    let exchange = |client: &mut TestClient,
+                    mechanism: &str,
+                    binding: &ClientChannelBinding,
+                    change: &dyn Fn(String) -> String| {
+        let challenge = scram::begin(client, mechanism, "s055", binding)?;
+        let message = change(scram::finish(&challenge, "s055", PASSWORD, binding));
+        scram::respond(client, &message)
+    };
     let (sha, plus) = ("SCRAM-SHA-256", "SCRAM-SHA-256-PLUS");
     // The server offered channel binding. The client claims that it did not.
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::Unused, &|m| m));
-    check("<not-authorized", &|c| exchange(c, plus, &Binding::To("tls-exporter", vec![1; 32]), &|m| m));
-    check("<not-authorized", &|c| exchange(c, plus, &Binding::To("tls-unique", vec![1; 12]), &|m| m));
+    check("<not-authorized", &|c| exchange(c, sha, &ClientChannelBinding::Unused, &|m| m));
+    check("<not-authorized", &|c| {
+        exchange(c, plus, &ClientChannelBinding::To("tls-exporter", vec![1; 32]), &|m| m)
+    });
+    check("<not-authorized", &|c| {
+        exchange(c, plus, &ClientChannelBinding::To("tls-unique", vec![1; 12]), &|m| m)
+    });
     // The mechanism and the channel binding flag contradict each other.
-    check("<malformed-request", &|c| exchange(c, plus, &Binding::None, &|m| m));
-    check("<malformed-request", &|c| exchange(c, sha, &Binding::To("tls-exporter", vec![1; 32]), &|m| m));
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::None, &|m| m.replace("c=biws", "c=eSws")));
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::None, &|m| m.replace("r=fyko", "r=fyka")));
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::None, &|m| m.replace(",p=", "x,p=")));
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::None, &|m| m.replace(",p=", ",m=x,p=")));
+    check("<malformed-request", &|c| exchange(c, plus, &ClientChannelBinding::None, &|m| m));
+    check("<malformed-request", &|c| {
+        exchange(c, sha, &ClientChannelBinding::To("tls-exporter", vec![1; 32]), &|m| m)
+    });
+    check("<not-authorized", &|c| {
+        exchange(c, sha, &ClientChannelBinding::None, &|m| m.replace("c=biws", "c=eSws"))
+    });
+    check("<not-authorized", &|c| {
+        exchange(c, sha, &ClientChannelBinding::None, &|m| m.replace("r=fyko", "r=fyka"))
+    });
+    check("<not-authorized", &|c| {
+        exchange(c, sha, &ClientChannelBinding::None, &|m| m.replace(",p=", "x,p="))
+    });
+    check("<not-authorized", &|c| {
+        exchange(c, sha, &ClientChannelBinding::None, &|m| m.replace(",p=", ",m=x,p="))
+    });
     let no_proof = |m: String| m.split(",p=").next().unwrap().to_owned();
-    check("<malformed-request", &|c| exchange(c, sha, &Binding::None, &no_proof));
+    check("<malformed-request", &|c| exchange(c, sha, &ClientChannelBinding::None, &no_proof));
     // A valid message of one stream is not valid on another.
-    let (mut client, _) = Client::starttls(server, address("S055"), "example.org");
-    let challenge = scram::begin(&mut client, sha, "s055", &Binding::None).unwrap();
-    let right = scram::finish(&challenge, "s055", PASSWORD, &Binding::None);
+    let (mut client, _) = TestClient::starttls(server, address("S055"), "example.org");
+    let challenge = scram::begin(&mut client, sha, "s055", &ClientChannelBinding::None).unwrap();
+    let right = scram::finish(&challenge, "s055", PASSWORD, &ClientChannelBinding::None);
     scram::respond(&mut client, &right).unwrap();
-    check("<not-authorized", &|c| exchange(c, sha, &Binding::None, &|_| right.clone()));
+    check("<not-authorized", &|c| exchange(c, sha, &ClientChannelBinding::None, &|_| right.clone()));
 }
 
-fn channel_binding(server: &Server) {
-    server.account("s056@example.org");
-    let open = |setup: &TlsSetup| {
-        let mut client = Client::direct(server, address("S056"), setup).unwrap();
-        client.open();
-        let features = client.until("</stream:features>");
+fn channel_binding(server: &CheckedServer) {
+    server.ensure_account("s056@example.org");
+    let open = |setup: &TestTlsConfig| {
+        let mut client = TestClient::connect_tls(server, address("S056"), setup).unwrap();
+        client.open_stream();
+        let features = client.read_until("</stream:features>");
         (client, features)
     };
-    let setup = TlsSetup::new("example.org");
+    let setup = TestTlsConfig::new("example.org");
     let (mut client, features) = open(&setup);
     for expected in ["-PLUS<", "urn:xmpp:sasl-cb:0", "'tls-exporter'", "'tls-server-end-point'"] {
         assert!(features.contains(expected), "{expected}: {features}");
     }
     assert!(!features.contains("tls-unique"), "{features}");
-    let bound = Binding::exporter(&mut client);
+    let bound = ClientChannelBinding::exporter(&mut client);
     client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
     let (mut client, _) = open(&setup);
-    let bound = Binding::end_point(&mut client);
+    let bound = ClientChannelBinding::end_point(&mut client);
     client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
     // S058: a channel binding of one connection is not valid on another.
     let (mut other, _) = open(&setup);
-    let bound = Binding::exporter(&mut other);
+    let bound = ClientChannelBinding::exporter(&mut other);
     let (mut client, _) = open(&setup);
     client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap_err();
     // With TLS 1.2, clients would bind to tls-unique. The server does not support that, so it offers no mechanism
     // with channel binding.
     const TLS12: &[&rustls::SupportedProtocolVersion] = &[&rustls::version::TLS12];
-    let (mut client, features) = open(&TlsSetup { versions: TLS12, ..setup });
+    let (mut client, features) = open(&TestTlsConfig { versions: TLS12, ..setup });
     assert!(!features.contains("-PLUS<") && !features.contains("urn:xmpp:sasl-cb:0"), "{features}");
-    client.authenticate("SCRAM-SHA-256", "s056", PASSWORD, &Binding::Unused).unwrap();
+    client.authenticate("SCRAM-SHA-256", "s056", PASSWORD, &ClientChannelBinding::Unused).unwrap();
     // The same over STARTTLS, on the second host.
-    server.account("s056@example.net");
-    let (mut client, _) = Client::starttls(server, address("S056"), "example.net");
-    let bound = Binding::end_point(&mut client);
+    server.ensure_account("s056@example.net");
+    let (mut client, _) = TestClient::starttls(server, address("S056"), "example.net");
+    let bound = ClientChannelBinding::end_point(&mut client);
     client.authenticate("SCRAM-SHA-256-PLUS", "s056", PASSWORD, &bound).unwrap();
 }
 
 /// XEP-0474: the server signs a hash of its offer. If somebody shortens the list on the way, the client notices.
 /// Nobody can change the hash either.
-fn offer_is_signed(server: &Server) {
-    server.account("s057@example.org");
-    let (mut client, features) = Client::starttls(server, address("S057"), "example.org");
+fn offer_is_signed(server: &CheckedServer) {
+    server.ensure_account("s057@example.org");
+    let (mut client, features) = TestClient::starttls(server, address("S057"), "example.org");
     let named = |begin: &str, end: char| -> Vec<String> {
         let names = features.split(begin).skip(1).map(|rest| rest.split(end).next().unwrap().to_owned());
         names.collect()
@@ -195,31 +213,37 @@ fn offer_is_signed(server: &Server) {
         let text = mechanisms.join("\u{1e}") + "\u{1f}" + &bindings.join("\u{1e}");
         format!("h={}", BASE64.encode(Sha256::digest(text)))
     };
-    let challenge = scram::begin(&mut client, "SCRAM-SHA-256", "s057", &Binding::None).unwrap();
+    let challenge = scram::begin(&mut client, "SCRAM-SHA-256", "s057", &ClientChannelBinding::None).unwrap();
     let right = hash(&mechanisms, &bindings);
     assert!(challenge.split(',').any(|field| field == right), "{challenge}");
     let stripped: Vec<String> = mechanisms.iter().filter(|name| !name.ends_with("-PLUS")).cloned().collect();
     for altered in [hash(&stripped, &bindings), hash(&mechanisms, &bindings[1..])] {
         assert_ne!(altered, right);
         // The client's proof covers the challenge as the client received it.
-        let (mut client, _) = Client::starttls(server, address("S057"), "example.org");
-        let challenge = scram::begin(&mut client, "SCRAM-SHA-256", "s057", &Binding::None).unwrap();
-        let message = scram::finish(&challenge.replace(&right, &altered), "s057", PASSWORD, &Binding::None);
+        let (mut client, _) = TestClient::starttls(server, address("S057"), "example.org");
+        let challenge =
+            scram::begin(&mut client, "SCRAM-SHA-256", "s057", &ClientChannelBinding::None).unwrap();
+        let message = scram::finish(
+            &challenge.replace(&right, &altered),
+            "s057",
+            PASSWORD,
+            &ClientChannelBinding::None,
+        );
         let failure = scram::respond(&mut client, &message).unwrap_err();
         assert!(failure.contains("<not-authorized"), "{failure}");
     }
-    let message = scram::finish(&challenge, "s057", PASSWORD, &Binding::None);
+    let message = scram::finish(&challenge, "s057", PASSWORD, &ClientChannelBinding::None);
     scram::respond(&mut client, &message).unwrap();
 }
 
-fn out_of_order(server: &Server) {
+fn out_of_order(server: &CheckedServer) {
     let mut n = 0;
     let mut check = |sent: &str, expected: &[&str]| {
         n += 1;
-        let (mut client, _) = Client::starttls(server, address(&format!("S059 {n}")), "example.org");
+        let (mut client, _) = TestClient::starttls(server, address(&format!("S059 {n}")), "example.org");
         let _ = client.send_bytes(sent.as_bytes());
         let _ = client.send_bytes(b"</stream:stream>");
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(expected.iter().any(|expected| end.contains(expected)), "{n}: {end}");
     };
     let auth = |text: &str| format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{text}</auth>");
@@ -246,22 +270,22 @@ fn out_of_order(server: &Server) {
         check(&format!("{begun}<response xmlns='{SASL}'>{response}</response>"), &[expected]);
     }
     // The fifth failure ends the stream.
-    let (mut client, _) = Client::starttls(server, address("S059"), "example.org");
+    let (mut client, _) = TestClient::starttls(server, address("S059"), "example.org");
     let mut end = String::new();
     for _ in 0..5 {
         client.send(&auth("!!!!"));
-        end = client.until("</failure>");
+        end = client.read_until("</failure>");
     }
-    end += &client.rest();
+    end += &client.read_to_end();
     assert!(end.contains("<policy-violation") && end.ends_with("</stream:stream>"), "{end}");
 }
 
-fn brute_force(server: &Server) {
-    server.account("s060@example.org");
+fn brute_force(server: &CheckedServer) {
+    server.ensure_account("s060@example.org");
     let (stranger, user) = (address("S060 stranger"), address("S060 user"));
     let attempt = |from, local: &str, password: &str| {
-        let (mut client, _) = Client::starttls(server, from, "example.org");
-        client.authenticate("SCRAM-SHA-256", local, password, &Binding::None)
+        let (mut client, _) = TestClient::starttls(server, from, "example.org");
+        client.authenticate("SCRAM-SHA-256", local, password, &ClientChannelBinding::None)
     };
     for _ in 0..10 {
         let failure = attempt(stranger, "s060", "wrong").unwrap_err();
@@ -276,26 +300,27 @@ fn brute_force(server: &Server) {
     for n in 0..30 {
         attempt(crowd, &format!("s060-{n}"), "123456").unwrap_err();
     }
-    server.account("s060-other@example.org");
+    server.ensure_account("s060-other@example.org");
     let failure = attempt(crowd, "s060-other", PASSWORD).unwrap_err();
     assert_postponed(&failure);
     attempt(user, "s060-other", PASSWORD).unwrap();
     // Exchanges that began before the limit was reached are no further guesses.
     let begin = |_| {
-        let (mut client, _) = Client::starttls(server, address("S060 many"), "example.org");
-        let challenge = scram::begin(&mut client, "SCRAM-SHA-256", "s060", &Binding::None).unwrap();
+        let (mut client, _) = TestClient::starttls(server, address("S060 many"), "example.org");
+        let challenge =
+            scram::begin(&mut client, "SCRAM-SHA-256", "s060", &ClientChannelBinding::None).unwrap();
         (client, challenge)
     };
     let begun: Vec<_> = (0..11).map(begin).collect();
     for (n, (mut client, challenge)) in begun.into_iter().enumerate() {
         let password = if n < 10 { "wrong" } else { PASSWORD };
-        let message = scram::finish(&challenge, "s060", password, &Binding::None);
+        let message = scram::finish(&challenge, "s060", password, &ClientChannelBinding::None);
         let failure = scram::respond(&mut client, &message).unwrap_err();
         assert_eq!(failure.contains("<policy-violation"), n == 10, "{n}: {failure}");
     }
 }
 
 /// The refusal is no SASL failure, at which apps ask for another password or disable the account.
-fn assert_postponed(answer: &str) {
-    assert!(answer.contains("<policy-violation") && !answer.contains("<failure"), "{answer}");
+fn assert_postponed(response: &str) {
+    assert!(response.contains("<policy-violation") && !response.contains("<failure"), "{response}");
 }

@@ -3,9 +3,9 @@
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use stentor_testkit::checked::{Healthy, Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CanaryClient, CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
@@ -16,14 +16,14 @@ fn message(to: &str, body: &str) -> String {
 /// A rate limit slows an honest client down, and loses none of its stanzas.
 #[test]
 fn rate_limit_delays_without_losing_stanzas() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__LIMITS__BYTES_PER_SECOND", "50000"),
         ("STENTOR__LIMITS__BURST_BYTES", "20000"),
     ]);
-    let _healthy = Healthy::start(&server);
-    server.account("rate@example.org");
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("rate@example.org");
     let from = address("rate");
-    let mut client = Client::online(&server, from, "rate@example.org/a");
+    let mut client = TestClient::online(&server, from, "rate@example.org/a");
     let body = "x".repeat(1_000);
     let mut sent = 0;
     let begun = Instant::now();
@@ -33,7 +33,7 @@ fn rate_limit_delays_without_losing_stanzas() {
         client.send(&text);
     }
     for n in 0..120 {
-        let text = client.until("</body>");
+        let text = client.read_until("</body>");
         assert!(text.contains(&format!("<body>{n}.")), "{n}: {text}");
     }
     // The client sends 130 kB. The server accepts a burst of 20 kB, and reads up to 16 kB more. The rest takes two
@@ -41,13 +41,13 @@ fn rate_limit_delays_without_losing_stanzas() {
     assert!(sent > 120_000);
     assert!(begun.elapsed() > Duration::from_secs(1), "{:?}", begun.elapsed());
     // S044: bytes outside stanzas count too.
-    client.enable();
+    client.enable_sm();
     for flood in
         [" ".repeat(120_000), format!("<r {SM}/>").repeat(4_800), format!("<a {SM} h='0'/>").repeat(3_500)]
     {
         let begun = Instant::now();
         client.send(&flood);
-        client.settle();
+        client.sync();
         assert!(begun.elapsed() > Duration::from_secs(1), "{:?} for {:?}", begun.elapsed(), &flood[..9]);
     }
 }
@@ -56,36 +56,36 @@ fn rate_limit_delays_without_losing_stanzas() {
 /// can resume, and nothing is lost.
 #[test]
 fn s042_client_that_does_not_read_can_resume() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__LIMITS__OFFLINE_BYTES_MAX", "67108864"),
         ("STENTOR__STREAM_MANAGEMENT__UNACKNOWLEDGED_MAX", "100000"),
         ("STENTOR__STREAM_MANAGEMENT__UNACKNOWLEDGED_BYTES_MAX", "67108864"),
     ]);
-    let _healthy = Healthy::start(&server);
-    server.account("deaf@example.org");
-    server.account("talker@example.org");
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("deaf@example.org");
+    server.ensure_account("talker@example.org");
     let from = address("S042");
-    let before = server.resident();
+    let before = server.resident_bytes();
 
     // The client sends requests and does not read the answers. The server stops reading from it.
-    let mut asking = Client::online(&server, from, "talker@example.org/asking");
+    let mut asking = TestClient::online(&server, from, "talker@example.org/asking");
     asking.socket().set_write_timeout(Some(Duration::from_secs(2))).unwrap();
-    let question =
+    let query =
         "<iq type='get' id='q'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>".repeat(100);
     let mut asked = 0;
-    while asked < 200_000_000 && asking.send_bytes(question.as_bytes()).is_ok() {
-        asked += question.len();
+    while asked < 200_000_000 && asking.send_bytes(query.as_bytes()).is_ok() {
+        asked += query.len();
     }
     assert!(asked < 100_000_000, "the server read on: {asked}");
-    let grown = server.resident().saturating_sub(before);
+    let grown = server.resident_bytes().saturating_sub(before);
     assert!(grown < 32 * 1024 * 1024, "{grown} bytes for one client that does not read");
     drop(asking);
 
     // Others send headlines to the client, which no log keeps. Its connection is ended. After resuming, it gets all
     // that it has missed.
-    let mut deaf = Client::online(&server, from, "deaf@example.org/a");
-    let id = deaf.enable();
-    let mut talker = Client::online(&server, from, "talker@example.org/a");
+    let mut deaf = TestClient::online(&server, from, "deaf@example.org/a");
+    let id = deaf.enable_sm();
+    let mut talker = TestClient::online(&server, from, "talker@example.org/a");
     let body = "x".repeat(10_000);
     let mut count = 0;
     while !server.log().iter().any(|line| line.contains("a client does not read")) {
@@ -95,13 +95,13 @@ fn s042_client_that_does_not_read_can_resume() {
             talker.send(&text.replace("chat", "headline"));
             count += 1;
         }
-        talker.settle();
+        talker.sync();
     }
-    let mut again = Client::authenticated(&server, from, "deaf@example.org");
+    let mut again = TestClient::authenticated(&server, from, "deaf@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
-    again.until("<resumed");
+    again.read_until("<resumed");
     for n in 0..count {
-        let text = again.until("</body>");
+        let text = again.read_until("</body>");
         assert!(text.contains(&format!("<body>{n}.")), "{n} of {count}: {}", &text[..200]);
     }
     drop((deaf, again, talker));
@@ -111,41 +111,41 @@ fn s042_client_that_does_not_read_can_resume() {
 /// client does not read the answers to its requests.
 #[test]
 fn s042_half_closed_connection_ends() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__LIMITS__IDLE_SECONDS", "5"),
         ("STENTOR__LIMITS__ANSWER_SECONDS_MAX", "1"),
     ]);
-    let _healthy = Healthy::start(&server);
-    server.account("half@example.org");
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("half@example.org");
     let from = address("S042 half");
-    let is_over = || figures(server.http.unwrap())["stentor_connections"] <= 1.0;
-    let mut features = Client::clear(&server, from);
-    features.open();
-    features.until("</stream:features>");
-    let mut managed = Client::online(&server, from, "half@example.org/managed");
-    let id = managed.enable();
+    let is_over = || values(server.http.unwrap())["stentor_connections"] <= 1.0;
+    let mut features = TestClient::connect_plain(&server, from);
+    features.open_stream();
+    features.read_until("</stream:features>");
+    let mut managed = TestClient::online(&server, from, "half@example.org/managed");
+    let id = managed.enable_sm();
     let stages = [
-        Client::clear(&server, from),
+        TestClient::connect_plain(&server, from),
         features,
-        Client::starttls(&server, from, "example.org").0,
-        Client::authenticated(&server, from, "half@example.org"),
-        Client::online(&server, from, "half@example.org/plain"),
+        TestClient::starttls(&server, from, "example.org").0,
+        TestClient::authenticated(&server, from, "half@example.org"),
+        TestClient::online(&server, from, "half@example.org/plain"),
         managed,
     ];
     stages.iter().for_each(|client| client.socket().shutdown(Shutdown::Write).unwrap());
     wait_for("the server lets go of them", is_over);
     drop(stages);
-    let mut again = Client::authenticated(&server, from, "half@example.org");
+    let mut again = TestClient::authenticated(&server, from, "half@example.org");
     again.send(&format!("<resume {SM} previd='{id}' h='0'/>"));
-    again.until("<resumed");
+    again.read_until("<resumed");
     drop(again);
 
     // The server has stopped reading from this client. So it does not see that the client has closed its sending
     // side.
-    let question =
+    let query =
         "<iq type='get' id='q'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>".repeat(100);
-    let mut deaf = Client::online(&server, from, "half@example.org/deaf");
-    while deaf.send_some(question.as_bytes()) == question.len() {}
+    let mut deaf = TestClient::online(&server, from, "half@example.org/deaf");
+    while deaf.send_some(query.as_bytes()) == query.len() {}
     deaf.socket().shutdown(Shutdown::Write).unwrap();
     wait_for("it is given up", is_over);
     drop(deaf);
@@ -154,19 +154,19 @@ fn s042_half_closed_connection_ends() {
 /// The server accepts 64 unconfirmed stanzas at a time. Clients send more in one write, and all are acknowledged.
 #[test]
 fn stanzas_beyond_the_window_are_acknowledged() {
-    let server = Server::start(&[]);
-    let _healthy = Healthy::start(&server);
-    server.account("window@example.org");
-    server.account("away@example.org");
+    let server = CheckedServer::start(&[]);
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("window@example.org");
+    server.ensure_account("away@example.org");
     let from = address("window");
-    let mut client = Client::online(&server, from, "window@example.org/a");
-    client.enable();
+    let mut client = TestClient::online(&server, from, "window@example.org/a");
+    client.enable_sm();
     let mut sent = 0;
     for size in [63, 64, 65, 129, 1_000] {
         let burst = message("away@example.org", "x").repeat(size);
         sent += size;
         client.send(&(burst + &format!("<r {SM}/>")));
-        client.until(&format!("h='{sent}'"));
+        client.read_until(&format!("h='{sent}'"));
     }
     // Large stanzas that reach the limit in bytes.
     let large = message("away@example.org", &"x".repeat(100_000));
@@ -175,7 +175,7 @@ fn stanzas_beyond_the_window_are_acknowledged() {
         sent += 1;
     }
     client.send(&format!("<r {SM}/>"));
-    client.until(&format!("h='{sent}'"));
+    client.read_until(&format!("h='{sent}'"));
 }
 
 /// S113, S114: when an account's storage is full, each further message gets one error and is not stored.
@@ -185,12 +185,12 @@ fn s113_message_beyond_the_quota_is_refused() {
         ("STENTOR__LIMITS__OFFLINE_MESSAGES_MAX", "10", 10),
         ("STENTOR__LIMITS__OFFLINE_BYTES_MAX", "50000", 4_800),
     ] {
-        let server = Server::start(&[(setting, value)]);
-        let _healthy = Healthy::start(&server);
-        server.account("flooder@example.org");
-        server.account("away@example.org");
+        let server = CheckedServer::start(&[(setting, value)]);
+        let _healthy = CanaryClient::start(&server);
+        server.ensure_account("flooder@example.org");
+        server.ensure_account("away@example.org");
         let from = address("S113");
-        let mut flooder = Client::online(&server, from, "flooder@example.org/a");
+        let mut flooder = TestClient::online(&server, from, "flooder@example.org/a");
         let body = "x".repeat(body);
         for n in 0..40 {
             flooder.send(&format!(
@@ -199,18 +199,18 @@ fn s113_message_beyond_the_quota_is_refused() {
         }
         let mut refused = Vec::new();
         while refused.last().is_none_or(|last| last != "m39") {
-            let text = flooder.until("</message>");
+            let text = flooder.read_until("</message>");
             assert!(text.contains("type='error'") && text.contains("<service-unavailable"), "{text}");
             refused.push(text.split(" id='").nth(1).unwrap().split('\'').next().unwrap().to_owned());
         }
-        let mut away = Client::bound(&server, from, "away@example.org/a");
+        let mut away = TestClient::bound(&server, from, "away@example.org/a");
         away.send("<presence/>");
         for n in 0..40 - refused.len() {
-            let text = away.until("</body>");
+            let text = away.read_until("</body>");
             assert!(text.contains(&format!("<body>{n}.")), "{setting} {n}: {text}");
             assert!(!refused.contains(&format!("m{n}")), "{n}: delivered, and refused");
         }
-        let rest = away.settle();
+        let rest = away.sync();
         assert!(!rest.contains("<body"), "{rest}");
         assert!((9..=10).contains(&(40 - refused.len())), "{setting}: {} were kept", 40 - refused.len());
     }
@@ -219,23 +219,23 @@ fn s113_message_beyond_the_quota_is_refused() {
 /// S113: more messages wait for a client than it may leave unread or unacknowledged. It gets all of them in order.
 #[test]
 fn s113_long_backlog_arrives_in_order() {
-    let server = Server::start(&[]);
-    let _healthy = Healthy::start(&server);
-    server.account("writer@example.org");
-    server.account("reader@example.org");
+    let server = CheckedServer::start(&[]);
+    let _healthy = CanaryClient::start(&server);
+    server.ensure_account("writer@example.org");
+    server.ensure_account("reader@example.org");
     let from = address("S113 backlog");
-    let mut writer = Client::online(&server, from, "writer@example.org/a");
+    let mut writer = TestClient::online(&server, from, "writer@example.org/a");
     let body = "x".repeat(20_000);
     let mut write = |from: usize, to: usize| {
         for n in from..to {
             writer.send(&message("reader@example.org", &format!("{n}.{body}")));
         }
-        writer.settle();
+        writer.sync();
     };
     // For a client with stream management, `before` is the count that it has already acknowledged.
-    let expect = |reader: &mut Client, numbers: std::ops::Range<usize>, before: Option<usize>| {
+    let expect = |reader: &mut TestClient, numbers: std::ops::Range<usize>, before: Option<usize>| {
         for n in numbers {
-            let text = reader.until("</body>");
+            let text = reader.read_until("</body>");
             assert!(text.contains(&format!("<body>{n}.")), "{n}: {}", &text[..text.len().min(300)]);
             if let Some(before) = before {
                 reader.send(&format!("<a {SM} h='{}'/>", before + n + 1));
@@ -244,23 +244,23 @@ fn s113_long_backlog_arrives_in_order() {
     };
     // At login, 2 MB of messages wait. One client uses stream management, and one does not.
     write(0, 100);
-    let mut managed = Client::bound(&server, from, "reader@example.org/a");
-    managed.enable();
+    let mut managed = TestClient::bound(&server, from, "reader@example.org/a");
+    managed.enable_sm();
     managed.send("<presence/>");
-    managed.until("<presence");
-    managed.until(">");
+    managed.read_until("<presence");
+    managed.read_until(">");
     managed.send(&format!("<a {SM} h='1'/>"));
     expect(&mut managed, 0..100, Some(1));
     // The messages arrive in one burst while the client is online.
     write(100, 200);
     expect(&mut managed, 100..200, Some(1));
-    managed.settle();
+    managed.sync();
     managed.send("</stream:stream>");
-    managed.rest();
+    managed.read_to_end();
     write(0, 100);
-    let mut plain = Client::bound(&server, from, "reader@example.org/b");
+    let mut plain = TestClient::bound(&server, from, "reader@example.org/b");
     plain.send("<presence/>");
     expect(&mut plain, 0..100, None);
-    let rest = plain.settle();
+    let rest = plain.sync();
     assert!(!rest.contains("<body"), "{}", rest.len());
 }

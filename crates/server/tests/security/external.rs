@@ -1,88 +1,94 @@
 //! Login by certificate.
 
-use crate::Row;
-use stentor_testkit::certificates::Certified;
-use stentor_testkit::checked::{PASSWORD, Server, address, external, wait_for};
-use stentor_testkit::client::{Client, TlsSetup};
-use stentor_testkit::scram::Binding;
+use crate::SecurityCase;
+use stentor_testkit::certificates::UserCertificate;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, external, wait_for};
+use stentor_testkit::client::{TestClient, TestTlsConfig};
+use stentor_testkit::scram::ClientChannelBinding;
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S061 S062 certificates of clients", certificates_of_clients),
     ("S062 certificates that are revoked", revoked_certificates),
 ];
 
-fn certificates_of_clients(server: &Server) {
-    server.account("s061@example.org");
-    server.account("s061@example.net");
-    server.account("other61@example.org");
+fn certificates_of_clients(server: &CheckedServer) {
+    server.ensure_account("s061@example.org");
+    server.ensure_account("s061@example.net");
+    server.ensure_account("other61@example.org");
     let mut n = 0;
-    let mut check = |certified: Certified, domain: &str, authzid: &str, is_accepted: bool| {
+    let mut check = |certified: UserCertificate, domain: &str, authzid: &str, is_accepted: bool| {
         n += 1;
         for server_name in ["example.org", "elsewhere.example"] {
             let certificate = Some((certified.certificate.clone(), certified.key.clone()));
-            let setup = TlsSetup { certificate, ..TlsSetup::new(server_name) };
+            let setup = TestTlsConfig { certificate, ..TestTlsConfig::new(server_name) };
             let from = address(&format!("S061 {n} {server_name}"));
-            let answer = external(server, from, &setup, domain, authzid);
-            assert_eq!(answer.is_ok(), is_accepted, "{n} {server_name}: {answer:?}");
+            let response = external(server, from, &setup, domain, authzid);
+            assert_eq!(response.is_ok(), is_accepted, "{n} {server_name}: {response:?}");
         }
     };
-    let by = server.authority();
-    check(by.user(&["s061@example.org"], |_| {}), "example.org", "", true);
-    check(by.user(&["s061@example.org"], |_| {}), "example.org", "s061@example.org", true);
-    check(by.user(&["s061@example.org"], |_| {}), "example.org", "other61@example.org", false);
-    check(by.user(&["s061@example.org", "x@example.org"], |_| {}), "example.org", "s061@example.org", true);
-    check(by.user(&["s061@example.org", "x@example.org"], |_| {}), "example.org", "", false);
-    check(by.user(&["nobody61@example.org"], |_| {}), "example.org", "", false);
+    let by = server.ca();
+    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "", true);
+    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "s061@example.org", true);
+    check(by.issue_user(&["s061@example.org"], |_| {}), "example.org", "other61@example.org", false);
+    check(
+        by.issue_user(&["s061@example.org", "x@example.org"], |_| {}),
+        "example.org",
+        "s061@example.org",
+        true,
+    );
+    check(by.issue_user(&["s061@example.org", "x@example.org"], |_| {}), "example.org", "", false);
+    check(by.issue_user(&["nobody61@example.org"], |_| {}), "example.org", "", false);
     // The common name does not count, even if it contains an address.
     let named = |name: &str| {
         let name = name.to_owned();
-        by.user(&[], move |params| params.distinguished_name.push(rcgen::DnType::CommonName, name))
+        by.issue_user(&[], move |params| params.distinguished_name.push(rcgen::DnType::CommonName, name))
     };
     check(named("s061@example.org"), "example.org", "s061@example.org", false);
     check(named("x,OU=CN=s061@example.org,"), "example.org", "s061@example.org", false);
     // The account is on another host, for which this authority may not issue certificates.
-    check(by.user(&["s061@example.net"], |_| {}), "example.org", "", false);
-    check(by.user(&["s061@example.net"], |_| {}), "example.net", "s061@example.net", false);
+    check(by.issue_user(&["s061@example.net"], |_| {}), "example.org", "", false);
+    check(by.issue_user(&["s061@example.net"], |_| {}), "example.net", "s061@example.net", false);
     // Certificates that have expired, that are not valid yet, that are for servers, or that another authority has
     // issued.
     let ymd = rcgen::date_time_ymd;
-    check(by.user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1)), "example.org", "", false);
-    check(by.user(&["s061@example.org"], |p| p.not_before = ymd(2090, 1, 1)), "example.org", "", false);
+    check(by.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1)), "example.org", "", false);
+    check(by.issue_user(&["s061@example.org"], |p| p.not_before = ymd(2090, 1, 1)), "example.org", "", false);
     let for_servers = |p: &mut rcgen::CertificateParams| {
         p.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
     };
-    check(by.user(&["s061@example.org"], for_servers), "example.org", "", false);
-    let stranger = stentor_testkit::certificates::Authority::generate();
-    check(stranger.user(&["s061@example.org"], |_| {}), "example.org", "", false);
+    check(by.issue_user(&["s061@example.org"], for_servers), "example.org", "", false);
+    let stranger = stentor_testkit::certificates::TestCa::generate();
+    check(stranger.issue_user(&["s061@example.org"], |_| {}), "example.org", "", false);
     // A client with an unusable certificate can still log in by password.
-    let expired = by.user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
-    for certified in [stranger.user(&["s061@example.org"], |_| {}), expired] {
+    let expired = by.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
+    for certified in [stranger.issue_user(&["s061@example.org"], |_| {}), expired] {
         let certificate = Some((certified.certificate, certified.key));
-        let setup = TlsSetup { certificate, ..TlsSetup::new("example.org") };
-        let mut client = Client::direct(server, address("S061"), &setup).unwrap();
-        client.open();
-        client.until("</stream:features>");
-        client.authenticate("SCRAM-SHA-256", "s061", PASSWORD, &Binding::None).unwrap();
+        let setup = TestTlsConfig { certificate, ..TestTlsConfig::new("example.org") };
+        let mut client = TestClient::connect_tls(server, address("S061"), &setup).unwrap();
+        client.open_stream();
+        client.read_until("</stream:features>");
+        client.authenticate("SCRAM-SHA-256", "s061", PASSWORD, &ClientChannelBinding::None).unwrap();
     }
 }
 
 /// The authority's list of revoked certificates counts, as it was at the last reload.
-fn revoked_certificates(server: &Server) {
-    server.account("s062@example.org");
-    let by = server.authority();
-    let numbered = |serial: u64| by.user(&["s062@example.org"], |p| p.serial_number = Some(serial.into()));
+fn revoked_certificates(server: &CheckedServer) {
+    server.ensure_account("s062@example.org");
+    let by = server.ca();
+    let numbered =
+        |serial: u64| by.issue_user(&["s062@example.org"], |p| p.serial_number = Some(serial.into()));
     let (one, other) = (numbered(4_711), numbered(4_712));
     let mut n = 0;
-    let mut check = |certified: &Certified, is_accepted: bool| {
+    let mut check = |certified: &UserCertificate, is_accepted: bool| {
         n += 1;
         // The server must check the list for a client that names the host in its handshake, and for one that does
         // not.
         for server_name in ["example.org", "elsewhere.example"] {
             let certificate = Some((certified.certificate.clone(), certified.key.clone()));
-            let setup = TlsSetup { certificate, ..TlsSetup::new(server_name) };
+            let setup = TestTlsConfig { certificate, ..TestTlsConfig::new(server_name) };
             let from = address(&format!("S062 {n} {server_name}"));
-            let answer = external(server, from, &setup, "example.org", "");
-            assert_eq!(answer.is_ok(), is_accepted, "{n} {server_name}: {answer:?}");
+            let response = external(server, from, &setup, "example.org", "");
+            assert_eq!(response.is_ok(), is_accepted, "{n} {server_name}: {response:?}");
         }
     };
     let list = server.folder().join("clients.crl");
@@ -95,7 +101,7 @@ fn revoked_certificates(server: &Server) {
     check(&other, true);
     // A list from another authority does not cover these certificates, so both are refused. If the file contains no
     // list, the reload fails and the last one stays in force.
-    stentor_testkit::certificates::Authority::generate().write_crl(&list, &[4_712], 2090);
+    stentor_testkit::certificates::TestCa::generate().write_crl(&list, &[4_712], 2090);
     assert!(server.command(&["reload"]).status.success());
     check(&one, false);
     check(&other, false);
@@ -107,14 +113,14 @@ fn revoked_certificates(server: &Server) {
     by.write_crl(&list, &[], 2021);
     let reloaded = server.command(&["reload"]);
     assert!(reloaded.status.success());
-    let told = String::from_utf8_lossy(&reloaded.stdout) + String::from_utf8_lossy(&reloaded.stderr);
-    assert!(told.contains("is out of date since"), "{told}");
+    let run_json = String::from_utf8_lossy(&reloaded.stdout) + String::from_utf8_lossy(&reloaded.stderr);
+    assert!(run_json.contains("is out of date since"), "{run_json}");
     check(&other, false);
     by.write_crl(&list, &[], 2090);
     server.signal(rustix::process::Signal::HUP);
     wait_for("the newest list", || {
         let certificate = Some((one.certificate.clone(), one.key.clone()));
-        let setup = TlsSetup { certificate, ..TlsSetup::new("example.org") };
+        let setup = TestTlsConfig { certificate, ..TestTlsConfig::new("example.org") };
         external(server, address("S062"), &setup, "example.org", "").is_ok()
     });
 }

@@ -9,12 +9,13 @@
 mod accounts;
 mod auth;
 mod backlog;
+mod connection_load;
 mod counts;
-mod crowds;
 mod external;
 mod limits;
 mod lookalikes;
 mod nodes;
+mod non_contacts;
 mod output;
 mod peers;
 #[path = "../../../xml/tests/support/programs.rs"]
@@ -29,7 +30,6 @@ mod said;
 mod scan;
 mod secrets;
 mod spoofs;
-mod strangers;
 mod streams;
 #[path = "../../../xml/tests/support/mod.rs"]
 mod support;
@@ -42,16 +42,16 @@ mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use stentor_testkit::checked::{Healthy, Server};
+use stentor_testkit::checked::{CanaryClient, CheckedServer};
 
 /// A row of docs/security.md: its number with its subject, and its test.
-type Row = (&'static str, fn(&Server));
+type SecurityCase = (&'static str, fn(&CheckedServer));
 
-const TABLES: &[&[Row]] = &[
+const TABLES: &[&[SecurityCase]] = &[
     xml::ROWS,
     text::ROWS,
     output::ROWS,
-    crowds::ROWS,
+    connection_load::ROWS,
     tls::ROWS,
     auth::ROWS,
     external::ROWS,
@@ -59,7 +59,7 @@ const TABLES: &[&[Row]] = &[
     tokens::ROWS,
     accounts::ROWS,
     routing::ROWS,
-    strangers::ROWS,
+    non_contacts::ROWS,
     spoofs::ROWS,
     counts::ROWS,
     streams::ROWS,
@@ -71,23 +71,23 @@ const TABLES: &[&[Row]] = &[
 /// healthy client must still be served. After the last row, its memory must be free too.
 #[test]
 fn rows() {
-    let mut server = Server::start(&[]);
+    let mut server = CheckedServer::start(&[]);
     let baseline = server.baseline();
-    let healthy = Healthy::start(&server);
+    let canary_client = CanaryClient::start(&server);
     let mut failed = Vec::new();
     for (row, test) in TABLES.iter().copied().flatten() {
-        let ticks = server.ticks();
+        let ticks = server.cpu_ticks();
         if catch_unwind(AssertUnwindSafe(|| test(&server))).is_err() {
             failed.push(*row);
         }
-        assert!(server.runs(), "the server did not outlive {row}: {:#?}", server.log());
-        baseline.returns(&server, 1);
-        let within = healthy.has_talked(1);
-        let kept = baseline.kept(&server) / 1_024;
-        let cpu = 10 * (server.ticks() - ticks);
+        assert!(server.is_running(), "the server did not outlive {row}: {:#?}", server.log());
+        baseline.wait_until_restored(&server, 1);
+        let within = canary_client.wait_for_messages(1);
+        let kept = baseline.memory_growth(&server) / 1_024;
+        let cpu = 10 * (server.cpu_ticks() - ticks);
         println!("{row}: {cpu} ms of CPU, {kept} kB more than at first; a healthy client: {within:?}");
     }
-    drop(healthy);
+    drop(canary_client);
     let log = server.log();
     assert!(failed.is_empty(), "failed: {failed:#?}\n{:#?}", log.iter().rev().take(20).collect::<Vec<_>>());
 }

@@ -1,10 +1,10 @@
 //! Nodes with restricted access, and invalid requests.
 
-use crate::Row;
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::{Client, ask};
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::{TestClient, send_iq};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S135 a node that is not for everybody", whitelisted),
     ("S136 publish options that do not hold", options),
     ("S137 events that a stranger makes up", made_up_events),
@@ -13,9 +13,9 @@ pub(crate) const ROWS: &[Row] = &[
 
 const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
 
-fn person(server: &Server, account: &str) -> Client {
-    server.account(account);
-    Client::online(server, address(account), &format!("{account}/a"))
+fn user(server: &CheckedServer, account: &str) -> TestClient {
+    server.ensure_account(account);
+    TestClient::online(server, address(account), &format!("{account}/a"))
 }
 
 fn form(kind: &str, fields: &[(&str, &str)]) -> String {
@@ -38,18 +38,18 @@ fn publish(node: &str, text: &str) -> String {
 
 /// Nodes of a service and of an account: a person who is not on the whitelist can neither read nor write, and learns
 /// nothing.
-fn whitelisted(server: &Server) {
-    let mut owner = person(server, "owner135@example.org");
-    let mut stranger = person(server, "stranger135@example.org");
-    server.keeps("the part of the service that lists the owner's nodes");
+fn whitelisted(server: &CheckedServer) {
+    let mut owner = user(server, "owner135@example.org");
+    let mut stranger = user(server, "stranger135@example.org");
+    server.allow_loaded("the part of the service that lists the owner's nodes");
     for (service, own) in [("pubsub.example.org", "pubsub.example.org"), ("owner135@example.org", "")] {
         let config = form("node_config", &[("access_model", "whitelist")]);
         let create = format!(
             "<pubsub xmlns='{PUBSUB}'><create node='diary'/><configure>{config}</configure></pubsub>"
         );
-        let created = ask(&mut owner, own, "set", &create);
+        let created = send_iq(&mut owner, own, "set", &create);
         assert!(created.contains("type='result'"), "{created}");
-        let published = ask(&mut owner, own, "set", &publish("diary", "dear diary"));
+        let published = send_iq(&mut owner, own, "set", &publish("diary", "dear diary"));
         assert!(published.contains("type='result'"), "{published}");
         let items = format!("<pubsub xmlns='{PUBSUB}'><items node='diary'/></pubsub>");
         let attempts = [
@@ -85,64 +85,67 @@ fn whitelisted(server: &Server) {
             ),
         ];
         for (kind, payload) in attempts {
-            let answer = ask(&mut stranger, service, kind, &payload);
-            assert!(answer.contains("type='error'") && !answer.contains("dear diary"), "{payload}: {answer}");
+            let response = send_iq(&mut stranger, service, kind, &payload);
+            assert!(
+                response.contains("type='error'") && !response.contains("dear diary"),
+                "{payload}: {response}"
+            );
         }
-        let still = ask(&mut owner, own, "get", &items);
+        let still = send_iq(&mut owner, own, "get", &items);
         assert!(still.contains("dear diary") && !still.contains("forged"), "{still}");
-        ask(
+        send_iq(
             &mut owner,
             own,
             "set",
             &format!("<pubsub xmlns='{PUBSUB}#owner'><delete node='diary'/></pubsub>"),
         );
     }
-    let heard = stranger.settle();
-    assert!(!heard.contains("diary"), "{heard}");
+    let received = stranger.sync();
+    assert!(!received.contains("diary"), "{received}");
 }
 
 /// A client that asks for a private node must not get a public one (XEP-0060 7.1.5, XEP-0223).
-fn options(server: &Server) {
-    let mut owner = person(server, "owner136@example.org");
-    let answer = ask(&mut owner, "", "set", &publish("notes", "first"));
-    assert!(answer.contains("type='result'"), "{answer}");
+fn options(server: &CheckedServer) {
+    let mut owner = user(server, "owner136@example.org");
+    let response = send_iq(&mut owner, "", "set", &publish("notes", "first"));
+    assert!(response.contains("type='result'"), "{response}");
     for (name, value) in [("access_model", "whitelist"), ("no_such_option", "1")] {
         let options = form("publish-options", &[(name, value)]);
         let private = publish("notes", "private").replace("</pubsub>", "")
             + &format!("<publish-options>{options}</publish-options></pubsub>");
-        let answer = ask(&mut owner, "", "set", &private);
-        assert!(answer.contains("type='error'"), "{name}: {answer}");
+        let response = send_iq(&mut owner, "", "set", &private);
+        assert!(response.contains("type='error'"), "{name}: {response}");
         let items = format!("<pubsub xmlns='{PUBSUB}'><items node='notes'/></pubsub>");
-        let items = ask(&mut owner, "", "get", &items);
+        let items = send_iq(&mut owner, "", "get", &items);
         assert!(items.contains("first") && !items.contains("private"), "{name}: {items}");
     }
 }
 
 /// Clients trust an event without a sender, or one from their own account.
-fn made_up_events(server: &Server) {
-    let mut victim = person(server, "victim137@example.org");
+fn made_up_events(server: &CheckedServer) {
+    let mut victim = user(server, "victim137@example.org");
     let event = format!(
         "<event xmlns='{PUBSUB}#event'><items node='urn:xmpp:bookmarks:1'><item id='trap@rooms.example.org'/></items></event>"
     );
     // Each stanza gets its own client, because a stanza with another sender ends the stream.
     for from in ["", " from='victim137@example.org'", " from='example.org'"] {
-        let mut mallory = person(server, "mallory137@example.org");
+        let mut mallory = user(server, "mallory137@example.org");
         mallory
             .send(&format!("<message to='victim137@example.org/a' type='headline'{from}>{event}</message>"));
         mallory.send("</stream:stream>");
-        mallory.rest();
+        mallory.read_to_end();
     }
-    let mut last = person(server, "last137@example.org");
+    let mut last = user(server, "last137@example.org");
     last.send("<message to='victim137@example.org/a' type='headline'><body>that was all</body></message>");
-    let seen = victim.until("that was all");
+    let seen = victim.read_until("that was all");
     for message in seen.split("<message").filter(|message| message.contains("trap@")) {
         assert!(message.contains("from='mallory137@example.org/a'"), "{seen}");
     }
 }
 
 /// Each of these requests gets one error, and the service continues.
-fn incomplete(server: &Server) {
-    let mut client = person(server, "s138@example.org");
+fn incomplete(server: &CheckedServer) {
+    let mut client = user(server, "s138@example.org");
     let long = "n".repeat(5_000);
     let verbs = [
         "<publish/>".to_owned(),
@@ -166,10 +169,10 @@ fn incomplete(server: &Server) {
     {
         for verb in &verbs {
             let payload = format!("<pubsub xmlns='{PUBSUB}{namespace}'>{verb}</pubsub>");
-            let answer = ask(&mut client, service, "set", &payload);
+            let response = send_iq(&mut client, service, "set", &payload);
             let shown = verb.get(..60.min(verb.len())).unwrap_or_default();
-            assert!(answer.contains("type='error'"), "{service}{namespace} {shown}: {answer}");
-            assert_eq!(client.settle().matches("asked").count(), 0, "{shown}: answered once");
+            assert!(response.contains("type='error'"), "{service}{namespace} {shown}: {response}");
+            assert_eq!(client.sync().matches("asked").count(), 0, "{shown}: answered once");
         }
     }
 }

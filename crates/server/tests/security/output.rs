@@ -2,17 +2,17 @@
 //! clients keeps its meaning. Text that the server itself writes is well-formed, whatever it contains.
 
 use roxmltree::Document;
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 
-use crate::Row;
+use crate::SecurityCase;
 use crate::programs::{PARSERS, line_of, read, takes};
-use crate::said::{Said, roxmltree, walk};
-use crate::support::{HEADER, Random, damage, stanza};
-use stentor_testkit::checked::{PASSWORD, Server, address};
-use stentor_testkit::client::Client;
-use stentor_testkit::scram::{self, Binding};
+use crate::said::{ParserEvent, roxmltree, walk};
+use crate::support::{HEADER, SeededRng, damage, stanza};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::scram::{self, ClientChannelBinding};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S010 what is sent on, as clients read it", sent_on),
     ("S010 what is refused is not sent on", refused),
 ];
@@ -31,18 +31,18 @@ fn header() -> String {
 }
 
 /// A client with a resource, and everything that it got since its stream was opened again.
-fn bound(server: &Server, local: &str) -> (Client, String) {
-    let (mut client, _) = Client::starttls(server, address("S010"), "example.org");
-    scram::run(&mut client, "SCRAM-SHA-256", local, PASSWORD, &Binding::None).unwrap();
+fn bound(server: &CheckedServer, local: &str) -> (TestClient, String) {
+    let (mut client, _) = TestClient::starttls(server, address("S010"), "example.org");
+    scram::run(&mut client, "SCRAM-SHA-256", local, PASSWORD, &ClientChannelBinding::None).unwrap();
     client.send(&header());
-    let mut received = client.until("</stream:features>");
+    let mut received = client.read_until("</stream:features>");
     received += &client.bind("a");
     (client, received)
 }
 
-fn end(client: &mut Client) -> String {
+fn end(client: &mut TestClient) -> String {
     let _ = client.send_bytes(b"</stream:stream>");
-    client.rest()
+    client.read_to_end()
 }
 
 /// A headline with this content, from the client to itself.
@@ -52,20 +52,20 @@ fn headline(id: u64, content: &str) -> String {
 
 /// Checks that our framer reads exactly one complete element. The error is `None` if more input could still make it
 /// complete.
-fn framed(text: &[u8]) -> Result<(), Option<stentor_xml::Error>> {
+fn framed(text: &[u8]) -> Result<(), Option<stentor_xml::XmlError>> {
     let document = [header().as_bytes(), text].concat();
     let mut input = document.as_slice();
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     framer.next(&mut input).expect("a header");
     match framer.next(&mut input) {
-        Ok(Some(Frame::Element(_))) if input.is_empty() => Ok(()),
+        Ok(Some(XmlFrame::Element(_))) if input.is_empty() => Ok(()),
         Ok(_) => Err(None),
         Err(error) => Err(Some(error)),
     }
 }
 
 /// The content of the stanza with this id.
-fn content(document: &Document<'_>, id: &str) -> Vec<Said> {
+fn content(document: &Document<'_>, id: &str) -> Vec<ParserEvent> {
     let mut stanzas = document.root_element().children().filter(|child| child.is_element());
     let stanza = stanzas.find(|stanza| stanza.attribute("id") == Some(id));
     let mut said = Vec::new();
@@ -79,27 +79,27 @@ fn content(document: &Document<'_>, id: &str) -> Vec<Said> {
 #[test]
 #[ignore = "needs Java, lxml"]
 fn s010_parsers_of_clients_read_the_same() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     check_forwarded(&server, &PARSERS);
     check_refused(&server, &PARSERS);
 }
 
-fn sent_on(server: &Server) {
+fn sent_on(server: &CheckedServer) {
     check_forwarded(server, &[REFERENCE_PARSER]);
 }
 
-fn refused(server: &Server) {
+fn refused(server: &CheckedServer) {
     check_refused(server, &[]);
 }
 
 /// Checks that each of these parsers reads from the server what a client has sent.
-fn check_forwarded(server: &Server, parsers: &[&str]) {
-    server.account("s010@example.org");
+fn check_forwarded(server: &CheckedServer, parsers: &[&str]) {
+    server.ensure_account("s010@example.org");
     for parser in parsers {
         let (mut client, mut received) = bound(server, "s010");
         let mut sent = Vec::new();
         for seed in 0..STANZAS {
-            let text = headline(seed, &stanza(&mut Random::new(seed), false));
+            let text = headline(seed, &stanza(&mut SeededRng::new(seed), false));
             // roxmltree, the reference parser, accepts the prefix `xml` only for attributes.
             if framed(text.as_bytes()).is_ok() && takes(parser, &text) && !text.contains("<xml:") {
                 client.send(&text);
@@ -127,7 +127,7 @@ fn check_forwarded(server: &Server, parsers: &[&str]) {
             client.send(&own);
         }
         client.send("<iq type='get' id='last'><ping xmlns='urn:xmpp:ping'/></iq>");
-        received += &client.until("id='last'");
+        received += &client.read_until("id='last'");
         received += &end(&mut client);
         if *parser != REFERENCE_PARSER {
             agree(parser, &received);
@@ -151,11 +151,11 @@ fn agree(parser: &str, received: &str) {
 }
 
 /// The end of a stream is well-formed too. It does not contain the text that caused the error.
-fn check_refused(server: &Server, parsers: &[&str]) {
-    server.account("s010@example.org");
+fn check_refused(server: &CheckedServer, parsers: &[&str]) {
+    server.ensure_account("s010@example.org");
     let mut received = Vec::new();
     for seed in 0.. {
-        let mut random = Random::new(seed);
+        let mut random = SeededRng::new(seed);
         let mut text = headline(seed, &stanza(&mut random, true)).into_bytes();
         if seed % 3 == 0 {
             damage(&mut random, &mut text);

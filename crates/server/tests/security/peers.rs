@@ -7,13 +7,13 @@ use rustls_pki_types::PrivateKeyDer;
 use tempfile::TempPath;
 
 use stentor_testkit::certificates::{certificate, write_certificate};
-use stentor_testkit::checked::peer::{DOMAIN, ROMEO, message, proved};
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::{Client, TlsSetup};
+use stentor_testkit::checked::peer::{DOMAIN, ROMEO, authenticated_stream, message};
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::{TestClient, TestTlsConfig};
 
 /// Starts a server that trusts one certificate of [`DOMAIN`], and that cannot connect to that domain. The file has
 /// the certificate of the authority.
-fn start(settings: &[(&'static str, &str)]) -> (Server, TlsSetup, TempPath) {
+fn start(settings: &[(&'static str, &str)]) -> (CheckedServer, TestTlsConfig, TempPath) {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new([DOMAIN.to_owned()]).expect("a name");
     let certified = params.self_signed(&key).expect("signed");
@@ -28,20 +28,20 @@ fn start(settings: &[(&'static str, &str)]) -> (Server, TlsSetup, TempPath) {
         ("STENTOR__FEDERATION__SERVERS", "{ \"capulet.example\" = \"127.0.0.1:1\" }"),
     ];
     all.extend(settings);
-    let server = Server::start(&all);
-    let mut setup = TlsSetup::new("example.org");
+    let server = CheckedServer::start(&all);
+    let mut setup = TestTlsConfig::new("example.org");
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
     setup.certificate = Some((certified.der().clone(), Arc::new(key)));
-    server.account("romeo@example.org");
+    server.ensure_account("romeo@example.org");
     (server, setup, authority.into_temp_path())
 }
 
 /// Answers the server's ping, so that its messages count as delivered.
-fn answer(peer: &mut Client) {
-    let ping = peer.until("<ping");
+fn respond_to_ping(peer: &mut TestClient) {
+    let ping = peer.read_until("<ping");
     let id =
         ping.rsplit_once(" id='").and_then(|(_, rest)| rest.split('\'').next()).expect("an id").to_owned();
-    peer.until(">");
+    peer.read_until(">");
     peer.send(&format!("<iq type='result' id='{id}' from='{DOMAIN}' to='example.org'/>"));
 }
 
@@ -50,15 +50,15 @@ fn answer(peer: &mut Client) {
 #[test]
 fn newer_connections_wait_for_older_ones() {
     let (server, setup, _authority) = start(&[("STENTOR__FEDERATION__BYTES_PER_SECOND_MAX", "20_000")]);
-    let mut romeo = Client::online(&server, address("romeo"), ROMEO);
-    let mut older = proved(&server, &setup, "");
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let mut older = authenticated_stream(&server, &setup, "");
     // This is more than the rate limit allows at once, so a part of it stays unread.
     let long = "x".repeat(9_000);
     let many: String = (0..14).map(|_| message(&long)).collect();
     older.send(&(many + &message("old")));
-    let mut newer = proved(&server, &setup, "");
+    let mut newer = authenticated_stream(&server, &setup, "");
     newer.send(&message("new"));
-    let before = romeo.until("<body>new</body>");
+    let before = romeo.read_until("<body>new</body>");
     assert!(before.contains("<body>old</body>"), "the newer one was quicker");
 }
 
@@ -68,30 +68,30 @@ fn newer_connections_wait_for_older_ones() {
 #[test]
 fn messages_outlive_the_streams_by_which_they_go() {
     let (server, setup, _authority) = start(&[]);
-    let mut romeo = Client::online(&server, address("romeo"), ROMEO);
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
     // Some servers request bidirectional streams in the namespace of the offer.
     for (number, ask) in ["urn:xmpp:bidi", "urn:xmpp:features:bidi"].into_iter().enumerate() {
         let ask = format!("<bidi xmlns='{ask}'/>");
-        let mut peer = proved(&server, &setup, &ask);
+        let mut peer = authenticated_stream(&server, &setup, &ask);
         romeo.send(&format!(
             "<message to='juliet@{DOMAIN}' type='chat' id='m{number}'><body>m{number}</body></message>"
         ));
-        peer.until(&format!("<body>m{number}</body>"));
+        peer.read_until(&format!("<body>m{number}</body>"));
         if number == 0 {
             peer.send("</stream:stream>");
-            peer.until("</stream:stream>");
+            peer.read_until("</stream:stream>");
         } else {
-            peer.cut();
+            peer.reset();
         }
-        let mut next = proved(&server, &setup, &ask);
-        next.until(&format!("<body>m{number}</body>"));
-        answer(&mut next);
+        let mut next = authenticated_stream(&server, &setup, &ask);
+        next.read_until(&format!("<body>m{number}</body>"));
+        respond_to_ping(&mut next);
         // Stanzas that arrive after the server has closed its direction are still accepted.
         assert!(server.command(&["s2s", "close", DOMAIN]).status.success());
-        next.until("</stream:stream>");
+        next.read_until("</stream:stream>");
         next.send(&message("late"));
         next.send("</stream:stream>");
-        romeo.until("<body>late</body>");
+        romeo.read_until("<body>late</body>");
     }
 }
 
@@ -100,38 +100,39 @@ fn messages_outlive_the_streams_by_which_they_go() {
 #[test]
 fn acknowledgements_do_not_wait_for_the_store() {
     let (mut server, setup, _authority) = start(&[]);
-    let mut peer = proved(&server, &setup, "");
+    let mut peer = authenticated_stream(&server, &setup, "");
     peer.send("<enable xmlns='urn:xmpp:sm:3'/>");
-    peer.until("<enabled");
+    peer.read_until("<enabled");
     peer.send(&(message("kept") + "<r xmlns='urn:xmpp:sm:3'/>"));
-    while !peer.until("/>").contains("h='1'") {}
+    while !peer.read_until("/>").contains("h='1'") {}
     server.signal(rustix::process::Signal::STOP);
     // All of this has arrived when the process continues. So the server reads the request before the store can have
     // answered.
     peer.send(&(message("not yet") + "<r xmlns='urn:xmpp:sm:3'/>"));
     server.signal(rustix::process::Signal::CONT);
-    let first = peer.until("/>");
+    let first = peer.read_until("/>");
     assert!(first.contains("h='1'"), "{first}");
-    while !peer.until("/>").contains("h='2'") {}
+    while !peer.read_until("/>").contains("h='2'") {}
     drop(peer);
-    assert!(server.runs());
+    assert!(server.is_running());
 }
 
 /// A renewed certificate is used for new connections. Open streams stay.
 #[test]
 fn renewed_certificates_are_shown_to_other_servers() {
     let (server, setup, _authority) = start(&[]);
-    let mut romeo = Client::online(&server, address("romeo"), ROMEO);
-    let shown = |peer: &mut Client| peer.tls().conn.peer_certificates().expect("one")[0].clone().into_owned();
-    let mut older = proved(&server, &setup, "");
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let shown =
+        |peer: &mut TestClient| peer.tls().conn.peer_certificates().expect("one")[0].clone().into_owned();
+    let mut older = authenticated_stream(&server, &setup, "");
     assert_eq!(shown(&mut older), certificate(server.folder(), "example.org"));
     write_certificate(server.folder(), "example.org");
     assert!(server.command(&["reload"]).status.success());
-    let mut newer = proved(&server, &setup, "");
+    let mut newer = authenticated_stream(&server, &setup, "");
     assert_eq!(shown(&mut newer), certificate(server.folder(), "example.org"));
     assert_ne!(shown(&mut newer), shown(&mut older));
     older.send(&message("by the older"));
-    romeo.until("<body>by the older</body>");
+    romeo.read_until("<body>by the older</body>");
 }
 
 /// The settings block a domain that is connected in both directions. Nothing more is accepted from it or sent to it,
@@ -139,17 +140,17 @@ fn renewed_certificates_are_shown_to_other_servers() {
 #[test]
 fn blocking_a_domain_ends_its_connections() {
     let (server, setup, _authority) = start(&[]);
-    let mut romeo = Client::online(&server, address("romeo"), ROMEO);
-    let mut peer = proved(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let mut peer = authenticated_stream(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
     romeo.send(&format!("<message to='juliet@{DOMAIN}' type='chat' id='m'><body>waits</body></message>"));
-    peer.until("<body>waits</body>");
+    peer.read_until("<body>waits</body>");
     let path = server.folder().join("stentor.toml");
     let text = std::fs::read_to_string(&path).expect("settings");
     std::fs::write(&path, text.replace("[federation]\n", &format!("[federation]\nblocked = ['{DOMAIN}']\n")))
         .expect("written");
     assert!(server.command(&["reload"]).status.success());
-    peer.until("<policy-violation");
-    let refused = romeo.until("</message>");
+    peer.read_until("<policy-violation");
+    let refused = romeo.read_until("</message>");
     assert!(refused.contains("<policy-violation") && refused.contains("id='m'"), "{refused}");
 }
 
@@ -157,14 +158,14 @@ fn blocking_a_domain_ends_its_connections() {
 #[test]
 fn lists_of_addresses_multiply_nothing() {
     let (server, setup, _authority) = start(&[]);
-    let mut romeo = Client::online(&server, address("romeo"), ROMEO);
-    let mut peer = proved(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
+    let mut romeo = TestClient::online(&server, address("romeo"), ROMEO);
+    let mut peer = authenticated_stream(&server, &setup, "<bidi xmlns='urn:xmpp:bidi'/>");
     let others = "<address type='to' jid='romeo@example.org/a'/>".repeat(20);
     let list = format!("<addresses xmlns='http://jabber.org/protocol/address'>{others}</addresses>");
     peer.send(&format!(
         "<message from='juliet@{DOMAIN}/b' to='example.org' id='many'>{list}<body>many</body></message>"
     ));
     peer.send(&message("one"));
-    let before = romeo.until("<body>one</body>");
+    let before = romeo.read_until("<body>one</body>");
     assert!(!before.contains("many"), "{before}");
 }

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use sha2::{Digest, Sha256};
 
-use stentor_testkit::checked::{Healthy, Server, address};
-use stentor_testkit::client::Client;
+use stentor_testkit::checked::{CanaryClient, CheckedServer, address};
+use stentor_testkit::client::TestClient;
 
 /// Replacements for the bodies of messages in an export.
 const HOSTILE: &[&str] = &[
@@ -21,21 +21,21 @@ const HOSTILE: &[&str] = &[
 
 #[test]
 fn s003_restored_xml_is_read_strictly() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let from = address("S003");
     for local in ["writer", "away", "other"] {
-        server.account(&format!("{local}@example.org"));
+        server.ensure_account(&format!("{local}@example.org"));
     }
-    let mut writer = Client::online(&server, from, "writer@example.org/a");
-    writer.enable();
+    let mut writer = TestClient::online(&server, from, "writer@example.org/a");
+    writer.enable_sm();
     for n in 0..HOSTILE.len() {
         writer.send(&format!("<message to='away@example.org' type='chat'><body>body {n}</body></message>"));
     }
     writer.send(
         "<message to='away@example.org' type='chat'><body>good</body></message><r xmlns='urn:xmpp:sm:3'/>",
     );
-    writer.until("<a ");
-    writer.until(&format!("h='{}'", HOSTILE.len() + 1));
+    writer.read_until("<a ");
+    writer.read_until(&format!("h='{}'", HOSTILE.len() + 1));
     // The outbox is empty, because all messages are confirmed. They are now in the log of the recipient, who is away.
     let path = server.folder().join("export");
     assert!(server.command(&["backup", path.to_str().unwrap()]).status.success());
@@ -54,14 +54,14 @@ fn s003_restored_xml_is_read_strictly() {
     std::fs::write(&path, export).unwrap();
 
     let server = server.kill_and_restore(&path);
-    let _healthy = Healthy::start(&server);
-    let mut other = Client::online(&server, from, "other@example.org/a");
-    let mut away = Client::bound(&server, from, "away@example.org/a");
+    let _healthy = CanaryClient::start(&server);
+    let mut other = TestClient::online(&server, from, "other@example.org/a");
+    let mut away = TestClient::bound(&server, from, "away@example.org/a");
     away.send("<presence/>");
-    let got = away.until("<body>good</body>") + &away.settle();
+    let got = away.read_until("<body>good</body>") + &away.sync();
     assert!(!got.contains("laugh") && !got.contains("DOCTYPE"), "{got}");
     assert_eq!(got.matches("<body").count(), 1, "{got}");
     // Other accounts are not affected, and this one still works.
     other.send("<message to='away@example.org/a' type='chat'><body>next</body></message>");
-    away.until("<body>next</body>");
+    away.read_until("<body>next</body>");
 }

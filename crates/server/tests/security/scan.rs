@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::IpAddr;
 
-use stentor_testkit::checked::{Server, address};
+use stentor_testkit::checked::{CheckedServer, address};
 use stentor_testkit::client::connect;
 
 /// The permitted cipher suites of TLS 1.2: AEAD with forward secrecy, of RFC 5289 and RFC 7905. The first three are
@@ -15,7 +15,7 @@ const TLS_1_2: u16 = 0x0303;
 const TLS_1_3: u16 = 0x0304;
 
 /// A ClientHello.
-struct Hello<'a> {
+struct RawClientHello<'a> {
     version: u16,
     suites: &'a [u16],
     /// The versions in the extension of RFC 8446 4.2.1. Without the extension, `version` counts.
@@ -23,7 +23,7 @@ struct Hello<'a> {
     has_extended_master_secret: bool,
 }
 
-pub(crate) fn scan(server: &Server) {
+pub(crate) fn scan(server: &CheckedServer) {
     // Every cipher suite that was ever assigned for TLS 1.2 and earlier, and those of TLS 1.3.
     let numbered = (0x0000..=0x00ff).chain(0xc000..=0xc0ff).chain(0xcc13..=0xcc15).chain(0xcca8..=0xccae);
     let suites: Vec<u16> = numbered.chain(0xd001..=0xd005).chain(0x1301..=0x1307).collect();
@@ -42,7 +42,7 @@ pub(crate) fn scan(server: &Server) {
     let from = address("S034 1.3");
     let mut accepted = Vec::new();
     for suite in 0x1301..=0x1307 {
-        let hello = Hello { versions: &[TLS_1_3], ..hello(std::slice::from_ref(&suite)) };
+        let hello = RawClientHello { versions: &[TLS_1_3], ..hello(std::slice::from_ref(&suite)) };
         accepted.extend(offer(server, from, &hello));
     }
     // AES-GCM and ChaCha20-Poly1305 (RFC 8446 B.4).
@@ -51,33 +51,33 @@ pub(crate) fn scan(server: &Server) {
     // SSL 3.0, TLS 1.0 and TLS 1.1, each in its original form and in the present one, with all cipher suites.
     let all: Vec<u16> = suites.iter().copied().chain([0x5600, 0x00ff]).collect();
     for version in [0x0200, 0x0300, 0x0301, 0x0302] {
-        let old = Hello { version, ..hello(&all) };
+        let old = RawClientHello { version, ..hello(&all) };
         assert_eq!(offer(server, from, &old), None, "{version:#x}");
-        let old = Hello { versions: &[version], ..hello(&all) };
+        let old = RawClientHello { versions: &[version], ..hello(&all) };
         assert_eq!(offer(server, from, &old), None, "{version:#x}");
     }
     // RFC 9266 4.2: channel binding with TLS 1.2 needs the extended master secret.
-    let without = Hello { has_extended_master_secret: false, ..hello(&all) };
+    let without = RawClientHello { has_extended_master_secret: false, ..hello(&all) };
     assert_eq!(offer(server, from, &without), None);
     // The same hello is accepted with it. So the refusals have no other cause.
     assert!(offer(server, from, &hello(&all)).is_some());
     // A hello in the format of SSL 2.0, which had no TLS records.
     let mut old = vec![0x80, 0x2e, 0x01, 0x00, 0x02, 0x00, 0x15, 0x00, 0x00, 0x00, 0x10];
     old.extend([7; 37]);
-    assert_eq!(answer(server, from, &old), None);
+    assert_eq!(response(server, from, &old), None);
 }
 
-fn hello(suites: &[u16]) -> Hello<'_> {
-    Hello { version: TLS_1_2, suites, versions: &[], has_extended_master_secret: true }
+fn hello(suites: &[u16]) -> RawClientHello<'_> {
+    RawClientHello { version: TLS_1_2, suites, versions: &[], has_extended_master_secret: true }
 }
 
 /// The cipher suite that the server chooses. `None` if it refuses the hello.
-fn offer(server: &Server, from: IpAddr, hello: &Hello<'_>) -> Option<u16> {
-    answer(server, from, &hello.record())
+fn offer(server: &CheckedServer, from: IpAddr, hello: &RawClientHello<'_>) -> Option<u16> {
+    response(server, from, &hello.record())
 }
 
-fn answer(server: &Server, from: IpAddr, sent: &[u8]) -> Option<u16> {
-    let mut socket = connect(server.direct, from);
+fn response(server: &CheckedServer, from: IpAddr, sent: &[u8]) -> Option<u16> {
+    let mut socket = connect(server.direct_tls_address, from);
     socket.write_all(sent).unwrap();
     // The client sends nothing more. A server that accepts the hello answers before it notices that.
     socket.shutdown(std::net::Shutdown::Write).unwrap();
@@ -94,7 +94,7 @@ fn answer(server: &Server, from: IpAddr, sent: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes([*rest.first()?, *rest.get(1)?]))
 }
 
-impl Hello<'_> {
+impl RawClientHello<'_> {
     fn record(&self) -> Vec<u8> {
         let words = |words: &[u16]| words.iter().flat_map(|word| word.to_be_bytes()).collect::<Vec<u8>>();
         let mut body = words(&[self.version]);

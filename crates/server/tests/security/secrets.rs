@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustix::process::Signal;
 
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::scram::{self, Binding};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::scram::{self, ClientChannelBinding};
 
 const SASL: &str = "urn:ietf:params:xml:ns:xmpp-sasl";
 const NEW: &str = "crayon-51d7e2";
@@ -18,52 +18,52 @@ const BODY: &str = "meet-me-at-nine";
 /// The server learns a password from the command line, from PLAIN, from a registration and from a password change.
 #[test]
 fn s046_secrets_are_not_logged() {
-    let mut server = Server::start(&[("STENTOR__LOG__FILTER", "trace")]);
+    let mut server = CheckedServer::start(&[("STENTOR__LOG__FILTER", "trace")]);
     let from = address("S046 log");
-    server.account("secret@example.org");
-    let (mut plain, _) = Client::starttls(&server, from, "example.org");
+    server.ensure_account("secret@example.org");
+    let (mut plain, _) = TestClient::starttls(&server, from, "example.org");
     let right = BASE64.encode(format!("\0secret\0{PASSWORD}"));
     let wrong = BASE64.encode(format!("\0secret\0{NEW}"));
     plain.send(&format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{wrong}</auth>"));
-    scram::answer(&mut plain).unwrap_err();
+    scram::response(&mut plain).unwrap_err();
     plain.send(&format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{right}</auth>"));
-    scram::answer(&mut plain).unwrap();
+    scram::response(&mut plain).unwrap();
 
-    let (mut stranger, _) = Client::starttls(&server, from, "example.net");
+    let (mut stranger, _) = TestClient::starttls(&server, from, "example.net");
     stranger.send(&format!(
         "<iq type='set' id='reg'><query xmlns='jabber:iq:register'><username>secret</username>\
          <password>{PASSWORD}</password></query></iq>"
     ));
-    stranger.until("type='result'");
-    stranger.until(">");
-    stranger.authenticate("SCRAM-SHA-256", "secret", PASSWORD, &Binding::None).unwrap();
+    stranger.read_until("type='result'");
+    stranger.read_until(">");
+    stranger.authenticate("SCRAM-SHA-256", "secret", PASSWORD, &ClientChannelBinding::None).unwrap();
     stranger.bind("a");
     stranger.send(&format!(
         "<iq type='set' id='change'><query xmlns='jabber:iq:register'><username>secret</username>\
          <password>{NEW}</password></query></iq>"
     ));
-    stranger.until("id='change'");
+    stranger.read_until("id='change'");
 
-    let (mut first, _) = Client::starttls(&server, from, "example.org");
-    let challenge = scram::begin(&mut first, "SCRAM-SHA-256", "secret", &Binding::None).unwrap();
-    let message = scram::finish(&challenge, "secret", PASSWORD, &Binding::None);
+    let (mut first, _) = TestClient::starttls(&server, from, "example.org");
+    let challenge = scram::begin(&mut first, "SCRAM-SHA-256", "secret", &ClientChannelBinding::None).unwrap();
+    let message = scram::finish(&challenge, "secret", PASSWORD, &ClientChannelBinding::None);
     scram::respond(&mut first, &message).unwrap();
     let proof = message.rsplit(",p=").next().unwrap().to_owned();
 
-    let mut client = Client::online(&server, from, "secret@example.org/a");
-    let id = client.enable();
+    let mut client = TestClient::online(&server, from, "secret@example.org/a");
+    let id = client.enable_sm();
     client.send(&format!("<message to='secret@example.org' type='chat'><body>{BODY}</body></message>"));
-    client.until(BODY);
+    client.read_until(BODY);
     client.send(&format!("<message to='secret@example.org/gone' type='chat'><body>{BODY}</body></message>"));
     client.send(&format!("<body>{BODY}</wrong>"));
-    client.rest();
-    let mut again = Client::authenticated(&server, from, "secret@example.org");
+    client.read_to_end();
+    let mut again = TestClient::authenticated(&server, from, "secret@example.org");
     again.send(&format!("<resume xmlns='urn:xmpp:sm:3' previd='{id}' h='0'/>"));
-    again.until("<");
-    again.until(">");
+    again.read_until("<");
+    again.read_until(">");
     assert!(server.command(&["user", "passwd", "secret@example.org", "--password", NEW]).status.success());
     server.signal(Signal::TERM);
-    assert_eq!(server.ended(), Some(0));
+    assert_eq!(server.wait_for_exit(), Some(0));
 
     let log = server.log();
     assert!(log.iter().any(|line| line.contains("\"TRACE\"")), "{} lines", log.len());
@@ -79,8 +79,8 @@ fn s046_secrets_are_not_logged() {
 /// No other user may read the server's files or use its control socket.
 #[test]
 fn s046_files_are_readable_by_the_owner_only() {
-    let server = Server::start(&[]);
-    server.account("files@example.org");
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("files@example.org");
     let export = server.folder().join("export");
     assert!(server.command(&["backup", export.to_str().unwrap()]).status.success());
     wait_for("the backup", || export.exists());

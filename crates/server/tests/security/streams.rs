@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use socket2::SockRef;
 
-use crate::Row;
-use stentor_testkit::checked::{Server, address, many};
-use stentor_testkit::client::{Client, DEADLINE};
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, address, scaled_count};
+use stentor_testkit::client::{TIMEOUT, TestClient};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("XEP-0198 4: acknowledged", acknowledged),
     ("XEP-0198 4: asked along with a message", asked_along_with_a_message),
     ("XEP-0198 5: resumed", resumed),
@@ -28,121 +28,121 @@ fn message(to: &str, body: &str) -> String {
     format!("<message to='{to}' type='chat'><body>{body}</body></message>")
 }
 
-fn acknowledged(server: &Server) {
+fn acknowledged(server: &CheckedServer) {
     let from = address("acknowledged");
-    server.account("ack@example.org");
-    let mut client = Client::online(server, from, "ack@example.org/a");
-    client.enable();
+    server.ensure_account("ack@example.org");
+    let mut client = TestClient::online(server, from, "ack@example.org/a");
+    client.enable_sm();
     let mut burst = format!("<r xmlns='{SM}'/>");
     for n in 0..100 {
         burst += &message("ack@example.org/nowhere", &n.to_string());
     }
     burst += &format!("<r xmlns='{SM}'/>");
     client.send(&burst);
-    client.until("h='100'");
+    client.read_until("h='100'");
     // An `<r/>` that arrives while another one is being answered gets an answer too.
     for n in 101..=120 {
         let text = message("ack@example.org/nowhere", "x");
         client.send(&format!("<r xmlns='{SM}'/>{text}<r xmlns='{SM}'/>"));
-        client.until(&format!("h='{n}'"));
+        client.read_until(&format!("h='{n}'"));
     }
 }
 
 /// The server asks for an acknowledgement together with the message. So a client that leaves at once can acknowledge
 /// it, and does not get it again.
-fn asked_along_with_a_message(server: &Server) {
+fn asked_along_with_a_message(server: &CheckedServer) {
     let from = address("asked");
-    server.account("asked@example.org");
-    let mut client = Client::online(server, from, "asked@example.org/a");
-    client.enable();
+    server.ensure_account("asked@example.org");
+    let mut client = TestClient::online(server, from, "asked@example.org/a");
+    client.enable_sm();
     client.send(&message("asked@example.org/a", "once"));
-    client.until("<body>once</body>");
-    let behind = client.settle();
+    client.read_until("<body>once</body>");
+    let behind = client.sync();
     assert_eq!(behind.matches("<r ").count(), 1, "{behind}");
     client.send(&format!("<a xmlns='{SM}' h='2'/></stream:stream>"));
-    client.rest();
-    let mut again = Client::online(server, from, "asked@example.org/a");
+    client.read_to_end();
+    let mut again = TestClient::online(server, from, "asked@example.org/a");
     again.send(&message("asked@example.org/a", "then"));
-    let before = again.until("<body>then");
+    let before = again.read_until("<body>then");
     assert!(!before.contains("<body>once"), "{before}");
 }
 
-fn resumed(server: &Server) {
+fn resumed(server: &CheckedServer) {
     let from = address("resumed");
-    server.account("resume@example.org");
-    let mut client = Client::online(server, from, "resume@example.org/a");
-    let id = client.enable();
+    server.ensure_account("resume@example.org");
+    let mut client = TestClient::online(server, from, "resume@example.org/a");
+    let id = client.enable_sm();
     client.send(&message("resume@example.org/a", "before"));
-    client.until("before");
+    client.read_until("before");
     client.send(&message("resume@example.org/a", "while cut"));
-    client.cut();
-    let mut again = Client::authenticated(server, from, "resume@example.org");
+    client.reset();
+    let mut again = TestClient::authenticated(server, from, "resume@example.org");
     again.send(&format!("<resume xmlns='{SM}' previd='{id}' h='1'/>"));
-    let resumed = again.until("<resumed") + &again.until(">");
+    let resumed = again.read_until("<resumed") + &again.read_until(">");
     assert!(resumed.contains("h='1'") || resumed.contains("h='2'"), "{resumed}");
     if resumed.contains("h='1'") {
         // The last message was lost with the connection, so the client sends it again.
         again.send(&message("resume@example.org/a", "while cut"));
     }
-    let before = again.until("while cut");
+    let before = again.read_until("while cut");
     assert!(!before.contains("<body>before"), "acknowledged by h, and sent again: {before}");
-    again.settle();
+    again.sync();
 }
 
-fn resumed_while_attached(server: &Server) {
+fn resumed_while_attached(server: &CheckedServer) {
     let from = address("attached");
-    server.account("attached@example.org");
-    let mut old = Client::online(server, from, "attached@example.org/a");
-    let id = old.enable();
-    old.settle();
-    let mut new = Client::authenticated(server, from, "attached@example.org");
+    server.ensure_account("attached@example.org");
+    let mut old = TestClient::online(server, from, "attached@example.org/a");
+    let id = old.enable_sm();
+    old.sync();
+    let mut new = TestClient::authenticated(server, from, "attached@example.org");
     new.send(&format!("<resume xmlns='{SM}' previd='{id}' h='1'/>"));
-    new.until("<resumed");
-    let end = old.rest();
+    new.read_until("<resumed");
+    let end = old.read_to_end();
     assert!(end.contains("<conflict"), "{end}");
     assert!(end.ends_with("</stream:stream>"), "{end}");
     new.send(&message("attached@example.org/a", "still here"));
-    new.until("still here");
+    new.read_until("still here");
 }
 
 /// After too many refusals, the server ends the stream and the connection without waiting for the client.
-fn refused_once_too_often(server: &Server) {
+fn refused_once_too_often(server: &CheckedServer) {
     let from = address("refused");
-    server.account("refused@example.org");
-    let mut client = Client::online(server, from, "refused@example.org/a");
-    let unknown = client.enable().replace(|digit| digit != '7', "7");
-    let mut client = Client::authenticated(server, from, "refused@example.org");
+    server.ensure_account("refused@example.org");
+    let mut client = TestClient::online(server, from, "refused@example.org/a");
+    let unknown = client.enable_sm().replace(|digit| digit != '7', "7");
+    let mut client = TestClient::authenticated(server, from, "refused@example.org");
     for _ in 0..10 {
         client.send(&format!("<resume xmlns='{SM}' previd='{unknown}' h='0'/>"));
-        client.until("</failed>");
+        client.read_until("</failed>");
     }
-    let end = client.until("</stream:stream>");
+    let end = client.read_until("</stream:stream>");
     assert!(end.contains("<policy-violation"), "{end}");
     assert_eq!(client.tls().read(&mut [0]).ok(), Some(0), "the connection is closed");
 }
 
-fn thousand_in_one_write(server: &Server) {
+fn thousand_in_one_write(server: &CheckedServer) {
     let from = address("thousand");
-    server.account("thousand@example.org");
-    let mut client = Client::online(server, from, "thousand@example.org/a");
-    client.enable();
+    server.ensure_account("thousand@example.org");
+    let mut client = TestClient::online(server, from, "thousand@example.org/a");
+    client.enable_sm();
     let mut burst = String::new();
     for n in 0..1_000 {
         burst += &message("thousand@example.org/a", &format!("n{n}."));
     }
     client.send(&burst);
     for n in 0..1_000 {
-        let text = client.until("</body>");
+        let text = client.read_until("</body>");
         assert!(text.contains(&format!("<body>n{n}.</body>")), "{n}: {text}");
     }
 }
 
 /// When a client's output reaches its limit, the server stops reading from the client. It continues once the output
 /// is written, even if the client sends nothing more.
-fn more_than_is_written_at_once(server: &Server) {
+fn more_than_is_written_at_once(server: &CheckedServer) {
     let from = address("answers");
-    server.account("answers@example.org");
-    let mut client = Client::online(server, from, "answers@example.org/a");
+    server.ensure_account("answers@example.org");
+    let mut client = TestClient::online(server, from, "answers@example.org/a");
     let body = "x".repeat(2_000);
     let mut burst = String::new();
     for n in 0..300 {
@@ -153,7 +153,7 @@ fn more_than_is_written_at_once(server: &Server) {
     for _ in 0..10 {
         client.send(&burst);
         for n in 0..300 {
-            let text = client.until("</body>");
+            let text = client.read_until("</body>");
             assert!(text.contains(&format!("<body>n{n}.")), "{n}: {text}");
         }
     }
@@ -161,21 +161,21 @@ fn more_than_is_written_at_once(server: &Server) {
 
 /// A client sends many small stanzas, and does not read the answers. The server stops reading from it, and needs
 /// little memory. Then the client reads.
-fn tiny_stanzas(server: &Server) {
-    let count = many(100_000, 1_000_000);
+fn tiny_stanzas(server: &CheckedServer) {
+    let count = scaled_count(100_000, 1_000_000);
     let from = address("S043");
-    server.account("s043@example.org");
-    let mut client = Client::online(server, from, "s043@example.org/a");
+    server.ensure_account("s043@example.org");
+    let mut client = TestClient::online(server, from, "s043@example.org/a");
     // The buffers of the sockets are small, so that little data waits in the system.
     let socket = SockRef::from(client.socket());
     socket.set_recv_buffer_size(64 * 1_024).unwrap();
     socket.set_send_buffer_size(64 * 1_024).unwrap();
-    let before = server.resident();
+    let before = server.resident_bytes();
     let (mut sent, mut received, mut turns) = (0, 0, 0);
     let (mut out, mut read) = (Vec::new(), String::new());
     let mut heard = Instant::now();
     while received < count {
-        assert!(heard.elapsed() < DEADLINE, "nothing arrives after {received} of {sent} stanzas");
+        assert!(heard.elapsed() < TIMEOUT, "nothing arrives after {received} of {sent} stanzas");
         while sent < count && out.len() < 1_024 * 1_024 {
             let text =
                 format!("<message to='s043@example.org/a' type='headline'><body>{sent}</body></message>");
@@ -187,9 +187,9 @@ fn tiny_stanzas(server: &Server) {
         out.drain(..taken);
         if is_held || sent == count {
             turns += usize::from(is_held);
-            let grown = server.resident().saturating_sub(before);
+            let grown = server.resident_bytes().saturating_sub(before);
             assert!(grown < 8 * 1_024 * 1_024, "{grown} bytes for a client that does not read");
-            read += &client.available();
+            read += &client.read_available();
             let whole = read.rfind("</body>").map_or(0, |at| at + "</body>".len());
             for message in read.get(..whole).unwrap().split_terminator("</body>") {
                 assert!(message.ends_with(&format!("<body>{received}")), "{received}: {message}");
@@ -200,31 +200,31 @@ fn tiny_stanzas(server: &Server) {
     }
     println!("S043: of {count} stanzas, the client was held {turns} times");
     assert!(turns > 0, "it was read on");
-    client.settle();
+    client.sync();
 }
 
-fn request_flood(server: &Server) {
+fn request_flood(server: &CheckedServer) {
     let from = address("flood");
-    server.account("flood@example.org");
-    let mut client = Client::online(server, from, "flood@example.org/a");
-    client.enable();
+    server.ensure_account("flood@example.org");
+    let mut client = TestClient::online(server, from, "flood@example.org/a");
+    client.enable_sm();
     let flood = format!("<r xmlns='{SM}'/>").repeat(400);
     client.send(&flood);
-    client.until("<a ");
-    let rest = client.settle();
+    client.read_until("<a ");
+    let rest = client.sync();
     // 400 requests of 25 bytes arrive in one read, or in two if the kernel splits them.
     assert!(rest.matches("<a ").count() <= 3, "{rest}");
     client.send(&" ".repeat(100_000));
-    client.settle();
+    client.sync();
 }
 
-fn closed_both_ways(server: &Server) {
+fn closed_both_ways(server: &CheckedServer) {
     let from = address("closed");
-    server.account("closed@example.org");
-    let mut client = Client::online(server, from, "closed@example.org/a");
-    client.enable();
+    server.ensure_account("closed@example.org");
+    let mut client = TestClient::online(server, from, "closed@example.org/a");
+    client.enable_sm();
     client.send(&(message("closed@example.org/nowhere", "last") + "</stream:stream>"));
-    let end = client.rest();
+    let end = client.read_to_end();
     assert!(end.contains("h='1'"), "{end}");
     assert!(end.ends_with("</stream:stream>"), "{end}");
 }

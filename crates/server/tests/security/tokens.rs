@@ -4,20 +4,20 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::Row;
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::{Client, attribute};
-use stentor_testkit::database::Database;
-use stentor_testkit::scram::{Binding, mac};
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::{TestClient, attribute};
+use stentor_testkit::database::TestDatabase;
+use stentor_testkit::scram::{ClientChannelBinding, mac};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S065 a token is its client's own, and ends with the password", tokens),
     ("S065 no token is taken in clear, or after a login", out_of_place),
     ("S065 removing a client ends a session whose resource it chose", own_resource),
 ];
 
 const PHONE: &str = "d4565fa7-4d72-4749-b3d3-740edbf87770";
-const ASK: &str = "<request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/>";
+const REQUEST_TOKEN: &str = "<request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/>";
 const FAST: &str = "<fast xmlns='urn:xmpp:fast:0'/>";
 
 fn authenticate(mechanism: &str, response: &[u8], agent: &str, more: &str) -> String {
@@ -30,33 +30,33 @@ fn authenticate(mechanism: &str, response: &[u8], agent: &str, more: &str) -> St
 
 /// Logs in on a new connection, and returns the answer.
 fn log_in(
-    server: &Server,
+    server: &CheckedServer,
     mechanism: &str,
     agent: &str,
     more: &str,
-    response: impl Fn(&mut Client) -> Vec<u8>,
+    response: impl Fn(&mut TestClient) -> Vec<u8>,
 ) -> String {
-    let (mut client, features) = Client::starttls(server, address("S065"), "example.org");
+    let (mut client, features) = TestClient::starttls(server, address("S065"), "example.org");
     assert!(features.contains("<mechanism>HT-SHA-256-NONE</mechanism>"), "{features}");
     let response = response(&mut client);
     client.send(&authenticate(mechanism, &response, agent, more));
-    let tag = client.until(">");
+    let tag = client.read_until(">");
     let end = if tag.contains("<failure") { "</failure>" } else { "</success>" };
-    tag + &client.until(end)
+    tag + &client.read_until(end)
 }
 
-fn by_password(server: &Server, password: &str) -> String {
+fn by_password(server: &CheckedServer, password: &str) -> String {
     let response = format!("\0s065@example.org\0{password}").replace("@example.org", "");
-    let answer = log_in(server, "PLAIN", PHONE, ASK, |_| response.clone().into_bytes());
+    let answer = log_in(server, "PLAIN", PHONE, REQUEST_TOKEN, |_| response.clone().into_bytes());
     let (before, _) = answer.rsplit_once("</success>").expect("it is logged in");
     // The attribute belongs to the last start tag.
     attribute(before, "token").unwrap_or_else(|| panic!("no token: {answer}"))
 }
 
-fn by_token(server: &Server, token: &str, agent: &str, mechanism: &str) -> String {
+fn by_token(server: &CheckedServer, token: &str, agent: &str, mechanism: &str) -> String {
     log_in(server, mechanism, agent, FAST, |client| {
-        let bound = match (mechanism, Binding::exporter(client)) {
-            ("HT-SHA-256-EXPR", Binding::To(_, data)) => data,
+        let bound = match (mechanism, ClientChannelBinding::exporter(client)) {
+            ("HT-SHA-256-EXPR", ClientChannelBinding::To(_, data)) => data,
             _ => Vec::new(),
         };
         let proof = mac(token.as_bytes(), &[b"Initiator".as_slice(), &bound].concat());
@@ -64,11 +64,11 @@ fn by_token(server: &Server, token: &str, agent: &str, mechanism: &str) -> Strin
     })
 }
 
-fn tokens(server: &Server) {
-    server.account("s065@example.org");
+fn tokens(server: &CheckedServer) {
+    server.ensure_account("s065@example.org");
     let token = by_password(server, PASSWORD);
-    let is_taken = |answer: String| assert!(answer.contains("<success"), "{answer}");
-    let is_refused = |answer: String, why: &str| assert!(answer.contains(why), "{why}: {answer}");
+    let is_taken = |response: String| assert!(response.contains("<success"), "{response}");
+    let is_refused = |response: String, why: &str| assert!(response.contains(why), "{why}: {response}");
     is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
     is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
     // 3.4: a token is valid for one mechanism and one client.
@@ -81,7 +81,7 @@ fn tokens(server: &Server) {
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
     let token = by_password(server, "new-4711");
     is_taken(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
-    let devices = server.told(&["client", "list", "s065@example.org"]);
+    let devices = server.run_json(&["client", "list", "s065@example.org"]);
     assert_eq!((&devices[0]["id"], &devices[0]["has_token"]), (&PHONE.into(), &true.into()), "{devices}");
     operate(&["client", "remove", "s065@example.org", "d4565fa7"]);
     is_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
@@ -90,19 +90,19 @@ fn tokens(server: &Server) {
 }
 
 /// Monal names its installation in SASL2, and then binds in the way of RFC 6120.
-fn own_resource(server: &Server) {
-    server.account("monal@example.org");
-    let (mut client, _) = Client::starttls(server, address("S065 own resource"), "example.org");
+fn own_resource(server: &CheckedServer) {
+    server.ensure_account("monal@example.org");
+    let (mut client, _) = TestClient::starttls(server, address("S065 own resource"), "example.org");
     client.send(&authenticate("PLAIN", format!("\0monal\0{PASSWORD}").as_bytes(), PHONE, ""));
-    client.until("</success>");
+    client.read_until("</success>");
     client.bind("Monal-iOS.1");
     client.send("<iq type='set' id='p'><enable xmlns='urn:xmpp:push:0' jid='push.example.org'/></iq>");
-    client.settle();
-    let devices = || server.told(&["client", "list", "monal@example.org"]);
+    client.sync();
+    let devices = || server.run_json(&["client", "list", "monal@example.org"]);
     wait_for("the session belongs to the device", || devices()[0]["sessions"][0] == "Monal-iOS.1");
     assert!(devices()[1].is_null(), "{}", devices());
     assert!(server.command(&["client", "remove", "monal@example.org", "d4565fa7"]).status.success());
-    assert!(client.rest().contains("this device was removed"));
+    assert!(client.read_to_end().contains("this device was removed"));
     let pushes = server.command(&["check", "push", "monal@example.org"]);
     assert!(String::from_utf8_lossy(&pushes.stderr).contains("has registered for push"), "{pushes:?}");
 }
@@ -110,8 +110,8 @@ fn own_resource(server: &Server) {
 /// S060: a device with an old password does not lock out the account's other devices at its address.
 #[test]
 fn token_works_while_passwords_are_barred() {
-    let server = Server::start(&[]);
-    server.account("s065@example.org");
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("s065@example.org");
     let token = by_password(&server, PASSWORD);
     for _ in 0..10 {
         assert!(by_token(&server, "guessed", PHONE, "HT-SHA-256-NONE").contains("<not-authorized"));
@@ -127,14 +127,14 @@ fn token_is_valid_after_a_restore() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn token_is_valid_after_a_move_to_a_database_and_back() {
-    let postgres = Database::postgres();
+    let postgres = TestDatabase::postgres();
     token_survives_restores(&[Some(&postgres), None]);
 }
 
 /// Restores a backup into each place in turn: a database, or an empty data folder. The backup is all that moves.
-fn token_survives_restores(places: &[Option<&Database>]) {
-    let mut server = Server::start(&[]);
-    server.account("s065@example.org");
+fn token_survives_restores(places: &[Option<&TestDatabase>]) {
+    let mut server = CheckedServer::start(&[]);
+    server.ensure_account("s065@example.org");
     let token = by_password(&server, PASSWORD);
     let backup = server.folder().join("backup");
     for place in places {
@@ -149,20 +149,20 @@ fn token_survives_restores(places: &[Option<&Database>]) {
                 server.kill_and_move(settings, &backup)
             }
         };
-        let answer = by_token(&server, &token, PHONE, "HT-SHA-256-NONE");
-        assert!(answer.contains("<success"), "{answer}");
+        let response = by_token(&server, &token, PHONE, "HT-SHA-256-NONE");
+        assert!(response.contains("<success"), "{response}");
     }
 }
 
-fn out_of_place(server: &Server) {
-    server.account("s065@example.org");
+fn out_of_place(server: &CheckedServer) {
+    server.ensure_account("s065@example.org");
     let from = address("S065 out of place");
-    let mut clear = Client::clear(server, from);
-    clear.open();
-    assert!(!clear.until("</stream:features>").contains("urn:xmpp:fast:0"));
-    for mut client in [clear, Client::online(server, from, "s065@example.org/other")] {
+    let mut clear = TestClient::connect_plain(server, from);
+    clear.open_stream();
+    assert!(!clear.read_until("</stream:features>").contains("urn:xmpp:fast:0"));
+    for mut client in [clear, TestClient::online(server, from, "s065@example.org/other")] {
         client.send(&authenticate("HT-SHA-256-NONE", b"s065\0proof", PHONE, FAST));
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(end.contains("<unsupported-stanza-type") && !end.contains("<success"), "{end}");
     }
 }

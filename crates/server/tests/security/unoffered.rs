@@ -1,11 +1,11 @@
 //! Requests for features that this server does not offer. They change nothing.
 
-use crate::Row;
-use stentor_testkit::checked::{PASSWORD, Server, address};
-use stentor_testkit::client::{Client, TlsSetup, header};
-use stentor_testkit::scram::Binding;
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
+use stentor_testkit::client::{TestClient, TestTlsConfig, header};
+use stentor_testkit::scram::ClientChannelBinding;
 
-pub(crate) const ROWS: &[Row] =
+pub(crate) const ROWS: &[SecurityCase] =
     &[("S023 no compression", compression), ("S064 features are the same for all", same_features)];
 
 /// Namespaces of features that this server does not have. A release that adds one of them must also test its rows.
@@ -18,38 +18,38 @@ fn assert_absent(features: &str) {
     }
 }
 
-fn compression(server: &Server) {
-    server.account("s023@example.org");
+fn compression(server: &CheckedServer) {
+    server.ensure_account("s023@example.org");
     let compress = "<compress xmlns='http://jabber.org/protocol/compress'><method>zlib</method></compress>";
     let from = address("S023");
     // `nothing_before_tls` tests this without TLS. Here the client asks before authentication, after it, and with a
     // resource.
-    let (stranger, features) = Client::starttls(server, from, "example.org");
+    let (stranger, features) = TestClient::starttls(server, from, "example.org");
     assert_absent(&features);
-    let authenticated = Client::authenticated(server, from, "s023@example.org");
-    let bound = Client::online(server, from, "s023@example.org/a");
+    let authenticated = TestClient::authenticated(server, from, "s023@example.org");
+    let bound = TestClient::online(server, from, "s023@example.org/a");
     for (stage, mut client) in [("stranger", stranger), ("authenticated", authenticated), ("bound", bound)] {
         client.send(compress);
         // XEP-0138 3: the stream continues unchanged.
-        let failure = client.until("</failure>");
+        let failure = client.read_until("</failure>");
         assert!(failure.contains("<unsupported-method"), "{stage}: {failure}");
         client.send("</stream:stream>");
-        assert!(client.rest().ends_with("</stream:stream>"), "{stage}");
+        assert!(client.read_to_end().ends_with("</stream:stream>"), "{stage}");
     }
 }
 
 /// The stream features do not depend on the address that a client claims before it has authenticated.
-fn same_features(server: &Server) {
-    server.account("s064@example.org");
+fn same_features(server: &CheckedServer) {
+    server.ensure_account("s064@example.org");
     let features = |from: &str| {
-        let setup = TlsSetup::new("example.org");
-        let mut client = Client::direct(server, address("S064 same"), &setup).unwrap();
+        let setup = TestTlsConfig::new("example.org");
+        let mut client = TestClient::connect_tls(server, address("S064 same"), &setup).unwrap();
         client.send(&header("example.org").replace("<stream:stream ", &format!("<stream:stream {from} ")));
-        let all = client.until("</stream:features>");
+        let all = client.read_until("</stream:features>");
         let features = all.split_once("<stream:features>").unwrap().1.to_owned();
         // They are also the same after a failed login.
-        client.authenticate("SCRAM-SHA-256", "s064", "wrong", &Binding::None).unwrap_err();
-        client.authenticate("SCRAM-SHA-256", "s064", PASSWORD, &Binding::None).unwrap();
+        client.authenticate("SCRAM-SHA-256", "s064", "wrong", &ClientChannelBinding::None).unwrap_err();
+        client.authenticate("SCRAM-SHA-256", "s064", PASSWORD, &ClientChannelBinding::None).unwrap();
         features
     };
     let nobody = features("");

@@ -3,11 +3,11 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::s3::S3;
+use crate::s3::TestS3Server;
 use stentor_testkit::checked::web::{exchange, is_served, put, request, slot, start, status, upload};
-use stentor_testkit::checked::{PASSWORD, Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 
 /// S155 to S157: a file can be uploaded once, to its own slot and with the declared size. Browsers show it without
 /// running it.
@@ -20,8 +20,8 @@ fn uploads() {
 #[test]
 #[ignore = "needs Garage"]
 fn uploads_to_a_bucket() {
-    let s3 = S3::start();
-    let server = Server::start(&[
+    let s3 = TestS3Server::start();
+    let server = CheckedServer::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
         ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
         ("STENTOR__S3__BUCKET", &s3.bucket.name),
@@ -32,9 +32,9 @@ fn uploads_to_a_bucket() {
     check_uploads(&server);
 }
 
-fn check_uploads(server: &Server) {
-    server.account("s155@example.org");
-    let mut client = Client::online(server, address("S155"), "s155@example.org/a");
+fn check_uploads(server: &CheckedServer) {
+    server.ensure_account("s155@example.org");
+    let mut client = TestClient::online(server, address("S155"), "s155@example.org/a");
     let (upload, download) = slot(&mut client, "page.html", 12);
     let (path, ticket) = upload.split_once('?').expect("a ticket");
     let (_, name) = path.rsplit_once('/').expect("a name");
@@ -49,10 +49,10 @@ fn check_uploads(server: &Server) {
         format!("{path}?slot=AAAA"),
         path.to_owned(),
     ] {
-        let answer = exchange(server, &put(&path, "hello, world"));
-        assert!(status(&answer).starts_with('4'), "{path}: {answer}");
-        let answer = exchange(server, &request("GET", &path, "", ""));
-        assert!(status(&answer).starts_with('4'), "{path}: {answer}");
+        let response = exchange(server, &put(&path, "hello, world"));
+        assert!(status(&response).starts_with('4'), "{path}: {response}");
+        let response = exchange(server, &request("GET", &path, "", ""));
+        assert!(status(&response).starts_with('4'), "{path}: {response}");
     }
     for body in ["hello", "hello, world, and more"] {
         assert_eq!(status(&exchange(server, &put(&upload, body))), "400", "{body}");
@@ -61,8 +61,8 @@ fn check_uploads(server: &Server) {
     let long = request("PUT", &upload, "Content-Length: 12\r\n", "hello, worldGET / HTTP/1.1\r\n\r\n");
     assert_eq!(status(&exchange(server, &long)), "201");
     assert_eq!(status(&exchange(server, &put(&upload, "HELLO, WORLD"))), "409", "once");
-    let answer = exchange(server, &request("GET", &download, "", "")).to_lowercase();
-    assert!(answer.ends_with("hello, world"), "{answer}");
+    let response = exchange(server, &request("GET", &download, "", "")).to_lowercase();
+    assert!(response.ends_with("hello, world"), "{response}");
     for header in [
         "content-disposition: attachment",
         "content-type: application/octet-stream",
@@ -70,7 +70,7 @@ fn check_uploads(server: &Server) {
         "content-security-policy: default-src 'none'",
         "sandbox",
     ] {
-        assert!(answer.contains(header), "{header}: {answer}");
+        assert!(response.contains(header), "{header}: {response}");
     }
     for path in ["/upload", "/upload/", folder, &format!("{folder}/")] {
         assert_eq!(status(&exchange(server, &request("GET", path, "", ""))), "404", "no list: {path}");
@@ -85,22 +85,22 @@ fn smuggled_requests() {
     let twice = "Content-Length: 5\r\nContent-Length: 6\r\n";
     let signed = "Content-Length: +5\r\n";
     for headers in [two, twice, signed] {
-        let answer =
+        let response =
             exchange(&server, &request("POST", "/bosh", headers, "0\r\n\r\nGET /admin HTTP/1.1\r\n\r\n"));
-        assert!(answer.is_empty() || status(&answer) == "400", "{headers}: {answer}");
-        assert!(answer.matches("HTTP/1.1").count() <= 1, "{headers}: {answer}");
+        assert!(response.is_empty() || status(&response) == "400", "{headers}: {response}");
+        assert!(response.matches("HTTP/1.1").count() <= 1, "{headers}: {response}");
     }
     let endless = format!("GET / HTTP/1.1\r\nHost: example.org\r\nX-Long: {}", "a".repeat(1_000_000));
-    let answer = exchange(&server, endless.as_bytes());
-    assert!(answer.is_empty() || status(&answer).starts_with('4'), "{answer}");
+    let response = exchange(&server, endless.as_bytes());
+    assert!(response.is_empty() || status(&response).starts_with('4'), "{response}");
 }
 
 /// S032: the page of an invitation has the rules of a client's registration, and logs neither password nor token.
 #[test]
 fn invitation_page_creates_one_account() {
     let server = start();
-    server.account("juliet@example.org");
-    let invited = server.told(&["invite", "--host", "example.org"]);
+    server.ensure_account("juliet@example.org");
+    let invited = server.run_json(&["invite", "--host", "example.org"]);
     let token = invited["url"].as_str().unwrap().rsplit('/').next().unwrap();
     let submit = |token: &str, username: &str, password: &str| {
         let form = format!("username={username}&password={password}&repeated={password}");
@@ -123,8 +123,8 @@ fn invitation_page_creates_one_account() {
         (token, "Ann", "nightingale", "200", "ann@example.org"),
         (token, "ben", "nightingale", "404", "not valid"),
     ] {
-        let answer = submit(token, username, password);
-        assert!(status(&answer) == expected && answer.contains(text), "{username}, {text}: {answer}");
+        let response = submit(token, username, password);
+        assert!(status(&response) == expected && response.contains(text), "{username}, {text}: {response}");
     }
     assert_eq!(server.accounts(), before + 1);
     let log = server.log().concat();
@@ -175,12 +175,12 @@ fn websocket_frames() {
         ("a long ping", long_ping),
         ("binary", binary),
     ] {
-        let answer = exchange(&server, &[&upgrade[..], &wrong].concat());
-        assert!(answer.starts_with("HTTP/1.1 101") && !answer.contains("features"), "{what}: {answer}");
+        let response = exchange(&server, &[&upgrade[..], &wrong].concat());
+        assert!(response.starts_with("HTTP/1.1 101") && !response.contains("features"), "{what}: {response}");
     }
 }
 
-fn bosh(server: &Server, body: &str) -> String {
+fn bosh(server: &CheckedServer, body: &str) -> String {
     let headers = format!("Content-Type: text/xml\r\nContent-Length: {}\r\n", body.len());
     exchange(server, &request("POST", "/bosh", &headers, body))
 }
@@ -204,8 +204,8 @@ fn bosh_sessions() {
     let guessed = bosh(&server, &format!("<body {ns} sid='{}' rid='101'/>", "a".repeat(sid.len())));
     assert!(guessed.contains("item-not-found"), "{guessed}");
     for body in ["", "<body", "<body/>", "<!DOCTYPE a><body/>", "<html/>"] {
-        let answer = bosh(&server, body);
-        assert!(answer.contains("terminate") || status(&answer).starts_with('4'), "{body}: {answer}");
+        let response = bosh(&server, body);
+        assert!(response.contains("terminate") || status(&response).starts_with('4'), "{body}: {response}");
     }
     let beyond = bosh(&server, &format!("<body {ns} sid='{sid}' rid='5000'/>"));
     assert!(beyond.contains("terminate"), "{beyond}");
@@ -216,7 +216,7 @@ fn bosh_sessions() {
 /// Idle BOSH clients have their own places. They do not take those of files and pages.
 #[test]
 fn connections_are_counted_by_purpose() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
         ("STENTOR__WEB__PROXIES", "[\"127.0.0.0/8\"]"),
     ]);
@@ -225,9 +225,9 @@ fn connections_are_counted_by_purpose() {
         let mut socket = TcpStream::connect(server.web.expect("a public port")).expect("it listens");
         let headers = format!("{office}Content-Length: 9\r\nExpect: 100-continue\r\n");
         socket.write_all(&request("POST", "/bosh", &headers, "")).expect("sent");
-        let mut answer = [0; 12];
-        socket.read_exact(&mut answer).expect("an answer");
-        assert_eq!(&answer, b"HTTP/1.1 100");
+        let mut response = [0; 12];
+        socket.read_exact(&mut response).expect("an answer");
+        assert_eq!(&response, b"HTTP/1.1 100");
         socket
     };
     let _held: Vec<TcpStream> = (0..stentor_net::limits::BOSH_ADDRESS_MAX).map(silent).collect();
@@ -242,30 +242,30 @@ fn connections_are_counted_by_purpose() {
 #[test]
 fn slot_is_refused_without_room() {
     let check = |setting: &'static str, value: &str, files: u64| {
-        let server = Server::start(&[
+        let server = CheckedServer::start(&[
             ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
             ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
             (setting, value),
         ]);
-        server.account("s158@example.org");
-        let mut client = Client::online(&server, address("S158"), "s158@example.org/a");
+        server.ensure_account("s158@example.org");
+        let mut client = TestClient::online(&server, address("S158"), "s158@example.org/a");
         (0..files).for_each(|_| drop(upload(&server, &mut client)));
         assert!(server.command(&["reload"]).status.success());
         client.send(
             "<iq type='get' id='slot' to='upload.example.org'><request xmlns='urn:xmpp:http:upload:0' \
              filename='a.jpg' size='5'/></iq>",
         );
-        let answer = client.until("</iq>");
+        let response = client.read_until("</iq>");
         assert!(
-            answer.contains("type='wait'><resource-constraint") && answer.contains("no room"),
-            "{answer}"
+            response.contains("type='wait'><resource-constraint") && response.contains("no room"),
+            "{response}"
         );
-        client.talk_to_itself("s158@example.org/a");
-        let space = &server.told(&["status"])["uploads"];
+        client.echo_headline("s158@example.org/a");
+        let space = &server.run_json(&["status"])["uploads"];
         assert_eq!(space, &serde_json::json!({ "used_bytes": 5 * files, "free_bytes": 0 }));
-        let figures = figures(server.http.expect("an address"));
-        let figure = |name: &str| figures[&format!("stentor_uploads_{name}")] as u64;
-        assert_eq!(["used_bytes", "free_bytes", "refused_total"].map(figure), [5 * files, 0, 1]);
+        let metrics = values(server.http.expect("an address"));
+        let metric = |name: &str| metrics[&format!("stentor_uploads_{name}")] as u64;
+        assert_eq!(["used_bytes", "free_bytes", "refused_total"].map(metric), [5 * files, 0, 1]);
     };
     check("STENTOR__WEB__UPLOADS_BYTES_MAX", "10", 2);
     check("STENTOR__WEB__DISK_RESERVE_BYTES", "1000000000000000000", 0);
@@ -275,10 +275,10 @@ fn slot_is_refused_without_room() {
 #[test]
 fn files_go_with_their_account() {
     let server = start();
-    let online = |server: &Server, name: &str| {
+    let online = |server: &CheckedServer, name: &str| {
         let added = server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);
         assert!(added.status.success(), "{added:?}");
-        Client::online(server, address("files"), &format!("{name}@example.org/a"))
+        TestClient::online(server, address("files"), &format!("{name}@example.org/a"))
     };
     let (mut tybalt, mut paris, mut romeo) =
         (online(&server, "tybalt"), online(&server, "paris"), online(&server, "romeo"));
@@ -291,20 +291,20 @@ fn files_go_with_their_account() {
     std::fs::hard_link(folder.join(&paths[0]), folder.join("copy")).unwrap();
     assert!(server.command(&["user", "remove", "tybalt@example.org"]).status.success());
     paris.send("<iq type='set' id='remove'><query xmlns='jabber:iq:register'><remove/></query></iq>");
-    wait_for("the files are deleted", || server.told(&["status"])["uploads"]["used_bytes"] == 5);
+    wait_for("the files are deleted", || server.run_json(&["status"])["uploads"]["used_bytes"] == 5);
     assert!(!is_served(&server, &by_command) && !is_served(&server, &by_client));
     // The state after a process that died between the removal and the deletion.
     paths.iter().for_each(|path| std::fs::hard_link(folder.join("copy"), folder.join(path)).unwrap());
     let successor = upload(&server, &mut online(&server, "tybalt"));
     drop((tybalt, paris, romeo));
     let server = server.kill_and_restart();
-    wait_for("the files are counted", || server.told(&["status"])["uploads"]["used_bytes"] == 10);
+    wait_for("the files are counted", || server.run_json(&["status"])["uploads"]["used_bytes"] == 10);
     assert!(!is_served(&server, &by_command) && is_served(&server, &kept) && is_served(&server, &successor));
 }
 
 #[test]
 fn number_of_bosh_sessions_is_a_setting() {
-    let server = Server::start(&[
+    let server = CheckedServer::start(&[
         ("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"),
         ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]"),
         ("STENTOR__WEB__BOSH_SESSIONS_MAX", "1"),

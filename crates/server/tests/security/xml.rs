@@ -1,33 +1,33 @@
 //! The XML that a stream may contain. `crates/xml` tests the scanner in detail. Here, a stream of the real
 //! server must end correctly, before and after authentication.
 
-use crate::Row;
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::{Client, TlsSetup, header};
+use crate::SecurityCase;
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::{TestClient, TestTlsConfig, header};
 
-pub(crate) const ROWS: &[Row] = &[
+pub(crate) const ROWS: &[SecurityCase] = &[
     ("S001 S002 S003 entities", entities),
     ("S004 S005 S007 S009 S011 S013 what is not restricted XML", malformed),
     ("S008 encodings", encodings),
     ("S012 prefixes", prefixes),
     ("S014 S015 S016 S018 beyond a limit", beyond_limits),
     ("S017 a stanza that never ends", endless_stanza),
-    ("S019 limits of strangers", limits_of_strangers),
+    ("S019 limits of strangers", limits_before_login),
     ("S025 seeded garbage", garbage),
 ];
 
 /// Sends `text` on a stream before authentication and on one with a resource. Returns the end of each stream.
-fn both(server: &Server, row: &str, text: &[u8]) -> [String; 2] {
+fn both(server: &CheckedServer, row: &str, text: &[u8]) -> [String; 2] {
     let from = address(row);
-    let (mut stranger, _) = Client::starttls(server, from, "example.org");
-    let mut user = Client::bound(server, from, "xml@example.org/a");
+    let (mut stranger, _) = TestClient::starttls(server, from, "example.org");
+    let mut user = TestClient::bound(server, from, "xml@example.org/a");
     [&mut stranger, &mut user].map(|client| {
         let _ = client.send_bytes(text);
-        client.rest()
+        client.read_to_end()
     })
 }
 
-fn check(server: &Server, row: &str, text: &[u8], expected: &[&str]) {
+fn check(server: &CheckedServer, row: &str, text: &[u8], expected: &[&str]) {
     for end in both(server, row, text) {
         let shown = String::from_utf8_lossy(&text[..text.len().min(120)]);
         assert!(expected.iter().any(|expected| end.contains(expected)), "{shown:?}: {end}");
@@ -40,7 +40,7 @@ const NOT_WELL_FORMED: &[&str] = &["<not-well-formed"];
 const BAD_PREFIX: &[&str] = &["<bad-namespace-prefix"];
 const NESTED: &[&str] = &["<invalid-xml"];
 
-fn laughs() -> String {
+fn billion_laughs() -> String {
     let mut dtd = "<!DOCTYPE s [<!ENTITY e0 'ha'>".to_owned();
     for n in 1..10 {
         let before = format!("&e{};", n - 1).repeat(10);
@@ -49,13 +49,13 @@ fn laughs() -> String {
     dtd + "]>"
 }
 
-fn entities(server: &Server) {
-    server.account("xml@example.org");
+fn entities(server: &CheckedServer) {
+    server.ensure_account("xml@example.org");
     for text in [
-        laughs() + "<message><body>&e9;</body></message>",
+        billion_laughs() + "<message><body>&e9;</body></message>",
         "<message><body>&e9;</body></message>".to_owned(),
         "<message a='&e9;'/>".to_owned(),
-        laughs() + "<message a='&e9;'/>",
+        billion_laughs() + "<message a='&e9;'/>",
         "<!DOCTYPE a SYSTEM 'file:///etc/passwd'><message/>".to_owned(),
         "<message><!ENTITY a 'b'></message>".to_owned(),
     ] {
@@ -64,19 +64,20 @@ fn entities(server: &Server) {
     // Forbidden XML before the stream header, after the XML declaration, without TLS and with it.
     let header = header("example.org");
     let (declaration, tag) = header.split_at(header.find("<stream").unwrap());
-    for text in [laughs() + &header, declaration.to_owned() + &laughs() + tag] {
-        let clear = Client::clear(server, address("S001"));
-        let direct = Client::direct(server, address("S001"), &TlsSetup::new("example.org")).unwrap();
+    for text in [billion_laughs() + &header, declaration.to_owned() + &billion_laughs() + tag] {
+        let clear = TestClient::connect_plain(server, address("S001"));
+        let direct =
+            TestClient::connect_tls(server, address("S001"), &TestTlsConfig::new("example.org")).unwrap();
         for mut client in [clear, direct] {
             client.send(&text);
-            let end = client.rest();
+            let end = client.read_to_end();
             assert!(end.contains("<restricted-xml"), "{end}");
         }
     }
 }
 
-fn malformed(server: &Server) {
-    server.account("xml@example.org");
+fn malformed(server: &CheckedServer) {
+    server.ensure_account("xml@example.org");
     let nested = header("example.org").replace("<?xml version='1.0'?>", "");
     let redeclared = "<message><x xmlns='http://etherx.jabber.org/streams'><stream/></x></message>";
     for (texts, expected) in [
@@ -163,48 +164,48 @@ fn malformed(server: &Server) {
     check(server, "S009", b"<message xmlns='jabber:client\x0c'/>", NOT_WELL_FORMED);
 }
 
-fn encodings(server: &Server) {
+fn encodings(server: &CheckedServer) {
     let from = address("S008");
     for encoding in ["UTF-16", "ISO-8859-1", "UTF-7", "US-ASCII", "utf-32"] {
-        let mut client = Client::clear(server, from);
+        let mut client = TestClient::connect_plain(server, from);
         client.send(
             &header("example.org")
                 .replace("version='1.0'?>", &format!("version='1.0' encoding='{encoding}'?>")),
         );
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(end.contains("<unsupported-encoding"), "{encoding}: {end}");
     }
-    let mut client = Client::clear(server, from);
+    let mut client = TestClient::connect_plain(server, from);
     let utf_16: Vec<u8> = header("example.org").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let _ = client.send_bytes(&[&[0xff, 0xfe], &utf_16[..]].concat());
-    let end = client.rest();
+    let end = client.read_to_end();
     assert!(end.contains("<stream:error"), "{end}");
 }
 
 /// A stanza keeps its meaning, whatever prefixes the client's stream header declared.
-fn prefixes(server: &Server) {
+fn prefixes(server: &CheckedServer) {
     let from = address("S012");
-    server.account("s012@example.org");
-    let (mut client, _) = Client::starttls(server, from, "example.org");
+    server.ensure_account("s012@example.org");
+    let (mut client, _) = TestClient::starttls(server, from, "example.org");
     stentor_testkit::scram::run(
         &mut client,
         "SCRAM-SHA-256",
         "s012",
         stentor_testkit::checked::PASSWORD,
-        &stentor_testkit::scram::Binding::None,
+        &stentor_testkit::scram::ClientChannelBinding::None,
     )
     .unwrap();
     client.send(
         "<?xml version='1.0'?><stream:stream to='example.org' version='1.0' xmlns='jabber:client' \
          xmlns:m='http://jabber.org/protocol/muc#user' xmlns:stream='http://etherx.jabber.org/streams'>",
     );
-    client.until("</stream:features>");
+    client.read_until("</stream:features>");
     client.bind("a");
     // The payload uses a prefix that the stream header declares. Its child is in another namespace.
     client.send(
         "<message to='s012@example.org/a'><m:x><item affiliation='owner'/></m:x><body>.</body></message>",
     );
-    let message = client.until("</message>");
+    let message = client.read_until("</message>");
     let is_declared = message.contains("xmlns:m='http://jabber.org/protocol/muc#user'")
         || message.contains("<x xmlns='http://jabber.org/protocol/muc#user'");
     assert!(is_declared, "{message}");
@@ -214,8 +215,8 @@ fn prefixes(server: &Server) {
     assert!(!is_muc_default || item.contains("xmlns='jabber:client'"), "{message}");
 }
 
-fn beyond_limits(server: &Server) {
-    server.account("xml@example.org");
+fn beyond_limits(server: &CheckedServer) {
+    server.ensure_account("xml@example.org");
     let attributes = |count| (0..count).map(|n| format!(" a{n}=''")).collect::<String>();
     let declarations = (0..10_000).map(|n| format!(" xmlns:a{n}='u'")).collect::<String>();
     for text in [
@@ -234,10 +235,10 @@ fn beyond_limits(server: &Server) {
     }
 }
 
-fn endless_stanza(server: &Server) {
+fn endless_stanza(server: &CheckedServer) {
     let from = address("S017");
-    server.account("s017@example.org");
-    let mut client = Client::bound(server, from, "s017@example.org/a");
+    server.ensure_account("s017@example.org");
+    let mut client = TestClient::bound(server, from, "s017@example.org/a");
     client.send("<message to='s017@example.org'><body>");
     let mut sent = 0_u64;
     // The client tries to send a gigabyte, byte by byte.
@@ -245,47 +246,47 @@ fn endless_stanza(server: &Server) {
         while sent < 1 << 30 && client.send_bytes(b"x").is_ok() {
             sent += 1;
         }
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(end.is_empty() || end.contains("<policy-violation"), "{end}");
     });
     assert!(sent < 16 * 1024 * 1024, "read on beyond the limit: {sent}");
     println!("S017: {grown} bytes at most for one stanza, of which {sent} were sent");
     assert!(grown < 1024 * 1024, "{grown} bytes for one stanza");
-    let (mut client, _) = Client::starttls(server, from, "example.org");
+    let (mut client, _) = TestClient::starttls(server, from, "example.org");
     client.send("<auth");
     for _ in 0..10_000 {
         if client.send_bytes(b"x").is_err() {
             break;
         }
     }
-    let end = client.rest();
+    let end = client.read_to_end();
     assert!(end.contains("<policy-violation"), "{end}");
 }
 
-fn limits_of_strangers(server: &Server) {
+fn limits_before_login(server: &CheckedServer) {
     let from = address("S019");
     for text in [
         format!("<auth>{}</auth>", "<a/>".repeat(33)),
         format!("<auth>{}</auth>", "x".repeat(9_000)),
         "<a>".repeat(9),
     ] {
-        let (mut client, _) = Client::starttls(server, from, "example.org");
+        let (mut client, _) = TestClient::starttls(server, from, "example.org");
         let _ = client.send_bytes(text.as_bytes());
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(end.contains("<policy-violation"), "{end}");
-        let mut client = Client::clear(server, from);
-        client.open();
-        client.until("</stream:features>");
+        let mut client = TestClient::connect_plain(server, from);
+        client.open_stream();
+        client.read_until("</stream:features>");
         let _ = client.send_bytes(text.as_bytes());
-        let end = client.rest();
+        let end = client.read_to_end();
         assert!(end.contains("<policy-violation"), "{end}");
     }
-    let (_, features) = Client::starttls(server, from, "example.org");
+    let (_, features) = TestClient::starttls(server, from, "example.org");
     assert!(features.contains("<max-bytes>8192</max-bytes>"), "{features}");
     // S022: the default limit for users.
-    server.account("s019@example.org");
-    let (mut user, _) = Client::starttls(server, from, "example.org");
-    let none = stentor_testkit::scram::Binding::None;
+    server.ensure_account("s019@example.org");
+    let (mut user, _) = TestClient::starttls(server, from, "example.org");
+    let none = stentor_testkit::scram::ClientChannelBinding::None;
     stentor_testkit::scram::run(
         &mut user,
         "SCRAM-SHA-256",
@@ -294,13 +295,13 @@ fn limits_of_strangers(server: &Server) {
         &none,
     )
     .unwrap();
-    user.open();
-    let features = user.until("</stream:features>");
+    user.open_stream();
+    let features = user.read_until("</stream:features>");
     assert!(features.contains("<max-bytes>262144</max-bytes>"), "{features}");
 }
 
-fn garbage(server: &Server) {
-    server.account("s025@example.org");
+fn garbage(server: &CheckedServer) {
+    server.ensure_account("s025@example.org");
     let mut seed = 0x5eed_u64;
     let mut next = move || {
         seed ^= seed << 13;
@@ -323,15 +324,15 @@ fn garbage(server: &Server) {
                 _ => bytes.insert(at, next() as u8),
             }
         }
-        let (mut stranger, _) = Client::starttls(server, from, "example.org");
+        let (mut stranger, _) = TestClient::starttls(server, from, "example.org");
         let _ = stranger.send_bytes(&bytes);
-        let mut clear = Client::clear(server, from);
+        let mut clear = TestClient::connect_plain(server, from);
         let _ = clear.send_bytes(&bytes);
         if n % 5 == 0 {
-            let mut user = Client::bound(server, from, "s025@example.org/a");
+            let mut user = TestClient::bound(server, from, "s025@example.org/a");
             let _ = user.send_bytes(&bytes);
             let _ = user.send_bytes(b"</stream:stream>");
-            user.rest();
+            user.read_to_end();
         }
     }
 }

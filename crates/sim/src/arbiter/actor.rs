@@ -1,22 +1,22 @@
 //! The actor of an entity with its keeper, and the data that the checkers need about it.
 
-use super::Turn;
-use crate::queue::End;
-use crate::stage::{InMember, Stage};
+use super::SimDriver;
+use crate::context::{MemberEvent, SimContext};
+use crate::queue::SimEndpoint;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{Driver, Timer};
-use stentor_engine::limits::{ATTACH_TIME_MAX, ENTITY_EVENTS_MAX};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterTimer};
+use stentor_engine::limits::{ENTITY_EVENTS_MAX, TAKEOVER_ATTACH_TIMEOUT};
 use stentor_engine::{
-    Epoch, Event, FormatLevel, FromSession, Gate, Keeper, Key, Mail, Next, Output, Sent, SessionKey,
-    ToSession, Trouble,
+    EntityEvent, EntityFailure, EntityKey, EntitySupervisor, Epoch, FormatLevel, FromSession, MailboxGate,
+    OutgoingEffect, SessionKey, ShellOutput, SupervisorAction, SupervisorMessage, ToSession,
 };
-use stentor_entities::Resident;
+use stentor_entities::AnyEntity;
 
 #[derive(Debug)]
-pub(super) struct Actor {
+pub(super) struct SimActor {
     number: u64,
-    pub keeper: Keeper<Resident>,
+    pub supervisor: EntitySupervisor<AnyEntity>,
     /// The format level in the entity's settings.
     level: FormatLevel,
     /// When the entity was last loaded again, and the sessions that should have attached to it since then and have
@@ -24,87 +24,97 @@ pub(super) struct Actor {
     expected: (u64, BTreeSet<SessionKey>),
 }
 
-impl Actor {
+impl SimActor {
     /// Puts mail into the actor's mailbox.
-    pub(super) fn post(&self, key: &Key, mail: Mail, stage: &mut Stage) {
-        let end = End::Entity(key.clone());
-        stage.send(end.clone(), end, InMember::Mail(key.clone(), self.number, mail));
+    pub(super) fn post(&self, key: &EntityKey, message: SupervisorMessage, sim: &mut SimContext) {
+        let sim_endpoint = SimEndpoint::Entity(key.clone());
+        sim.send(sim_endpoint.clone(), sim_endpoint, MemberEvent::Mail(key.clone(), self.number, message));
     }
 
     /// True if the entity stops waiting for its sessions at this event, and counts the missing ones as lost.
-    fn gives_up(&mut self, at: u64, event: &Event) -> bool {
+    fn stops_waiting(&mut self, at: u64, event: &EntityEvent) -> bool {
         let (since, expected) = &mut self.expected;
-        if let Event::Session(session, FromSession::Attach(_)) = event {
+        if let EntityEvent::Session(session, FromSession::Attach(_)) = event {
             expected.remove(session);
         }
-        let is_over = matches!(event, Event::Timer(_)) && at >= *since + ATTACH_TIME_MAX;
+        let is_over = matches!(event, EntityEvent::Timer(_)) && at >= *since + TAKEOVER_ATTACH_TIMEOUT;
         is_over && !std::mem::take(expected).is_empty()
     }
 }
 
-impl Turn<'_> {
-    pub(super) fn spawn(&mut self, key: &Key, epoch: Epoch) {
-        self.stage.coverage.loaded += 1;
+impl SimDriver<'_> {
+    pub(super) fn spawn(&mut self, key: &EntityKey, epoch: Epoch) {
+        self.sim.coverage.loaded += 1;
         self.arbiter.actors += 1;
-        let mut keeper = Keeper::new(key.clone(), epoch, Arc::new(Gate::new(ENTITY_EVENTS_MAX)));
+        let mut supervisor =
+            EntitySupervisor::new(key.clone(), epoch, Arc::new(MailboxGate::new(ENTITY_EVENTS_MAX)));
         let mut outputs = Vec::new();
-        keeper.load(&self.arbiter.hosts, &mut outputs);
+        supervisor.load(&self.arbiter.hosts, &mut outputs);
         let level = self.arbiter.hosts.level;
-        let actor = Actor { number: self.arbiter.actors, keeper, level, expected: (0, BTreeSet::new()) };
+        let actor =
+            SimActor { number: self.arbiter.actors, supervisor, level, expected: (0, BTreeSet::new()) };
         self.arbiter.entities.insert(key.clone(), actor);
-        self.decide().carry_out(key, epoch, outputs);
+        self.decide().execute(key, epoch, outputs);
     }
 
-    pub(super) fn mail(&mut self, key: &Key, number: u64, mail: Mail) {
-        let (now, hosts) = (self.stage.time(), Arc::clone(&self.arbiter.hosts));
+    pub(super) fn handle_mail(&mut self, key: &EntityKey, number: u64, message: SupervisorMessage) {
+        let (now, hosts) = (self.sim.time(), Arc::clone(&self.arbiter.hosts));
         let actor = self.arbiter.entities.get_mut(key);
         let Some(actor) = actor.filter(|actor| actor.number == number) else { return };
-        let (epoch, is_idle) = (actor.keeper.epoch(), matches!(mail, Mail::StopIfIdle));
+        let (epoch, is_idle) = (actor.supervisor.epoch(), matches!(message, SupervisorMessage::StopIfIdle));
         // When this entity is loaded again, it will believe that a stream which waits to be resumed has ended.
-        let waits = matches!(mail, Mail::Committed(_, Err(_)))
-            && actor.keeper.streams().iter().any(|(session, _)| session.is_none());
-        if let Mail::Event(event, _) = &mail
-            && actor.gives_up(now.monotonic, event)
+        let waits = matches!(message, SupervisorMessage::Committed(_, Err(_)))
+            && actor.supervisor.streams().iter().any(|(session, _)| session.is_none());
+        if let SupervisorMessage::Event(event, _) = &message
+            && actor.stops_waiting(now.monotonic, event)
         {
-            self.stage.taken_for_gone(key);
+            self.sim.on_streams_presumed_lost(key);
         }
-        if let Mail::Event(Event::Session(session, FromSession::Detached { .. }), _) = &mail
-            && let Some(listeners) = &mut self.stage.listeners
+        if let SupervisorMessage::Event(EntityEvent::Session(session, FromSession::Detached { .. }), _) =
+            &message
+            && let Some(listeners) = &mut self.sim.listeners
         {
-            listeners.push.note_detached(session.serial);
+            listeners.push.record_detached(session.serial);
         }
         let mut outputs = Vec::new();
         if std::mem::replace(&mut actor.level, hosts.level) != hosts.level {
-            actor.keeper.take(Mail::Reconfigure, || now, || Arc::clone(&hosts), &mut outputs);
+            actor.supervisor.handle(
+                SupervisorMessage::Reconfigure,
+                || now,
+                || Arc::clone(&hosts),
+                &mut outputs,
+            );
         }
-        match actor.keeper.take(mail, || now, || Arc::clone(&hosts), &mut outputs) {
+        match actor.supervisor.handle(message, || now, || Arc::clone(&hosts), &mut outputs) {
             None => {}
-            Some(Trouble::Refused(_)) => {
-                self.stage.coverage.refused_commits += 1;
+            Some(EntityFailure::CommitRejected(_)) => {
+                self.sim.coverage.refused_commits += 1;
                 let told = outputs.iter().filter_map(|output| match output {
-                    Output::Sent(Sent::Session(session, ToSession::Reattach)) => Some(*session),
+                    ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) => {
+                        Some(*session)
+                    }
                     _ => None,
                 });
                 actor.expected = (now.monotonic, told.collect());
                 if waits {
-                    self.stage.taken_for_gone(key);
+                    self.sim.on_streams_presumed_lost(key);
                 }
             }
-            Some(trouble) => self.stage.history.violate(format!("{}: {trouble:?}", key.jid())),
+            Some(error) => self.sim.history.violate(format!("{}: {error:?}", key.jid())),
         }
-        self.decide().carry_out(key, epoch, outputs);
-        let next = self.arbiter.entities.get_mut(key).map(|actor| actor.keeper.next(|| true));
-        match next {
-            None | Some(Next::Stay) => {}
-            Some(Next::Rest { .. }) => {
-                let timer = Timer::Rest(key.clone(), epoch);
-                let timer = InMember::Timer(self.arbiter.state.number(), timer);
-                self.stage.after(self.stage.plan.idle, timer);
+        self.decide().execute(key, epoch, outputs);
+        let action = self.arbiter.entities.get_mut(key).map(|actor| actor.supervisor.next_action(|| true));
+        match action {
+            None | Some(SupervisorAction::Continue) => {}
+            Some(SupervisorAction::Idle { .. }) => {
+                let timer = ArbiterTimer::Idle(key.clone(), epoch);
+                let timer = MemberEvent::Timer(self.arbiter.state.number(), timer);
+                self.sim.after(self.sim.plan.idle_timeout, timer);
             }
-            Some(Next::End(streams)) => {
-                self.stage.coverage.passivated += u64::from(is_idle);
+            Some(SupervisorAction::Stop(streams)) => {
+                self.sim.coverage.passivated += u64::from(is_idle);
                 self.arbiter.entities.remove(key);
-                self.decide().ended(key, streams);
+                self.decide().on_entity_stopped(key, streams);
             }
         }
     }

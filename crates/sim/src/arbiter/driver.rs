@@ -1,112 +1,117 @@
 //! Carries out the decisions of `stentor_cluster::arbiter` in the simulator, with its event queue.
 
-use super::Turn;
-use crate::abroad::{Home, ToWire};
+use super::SimDriver;
 use crate::client::{account, node, room};
+use crate::context::{MemberEvent, SimContext, ToStore};
 use crate::listeners::groups_key;
-use crate::mail::Asked;
-use crate::member::Parcel;
-use crate::queue::End;
-use crate::session::Session;
-use crate::stage::{InMember, Stage, ToStore};
+use crate::member::MemberEnvelope;
+use crate::member_event::SimStoreQuery;
+use crate::queue::SimEndpoint;
+use crate::remote_cluster::{RemoteDomainRef, ToWire};
+use crate::session::SimSession;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{
-    ArbiterState, Asker, Asks, Driver, Handed, Noted, Report, Timer, ToArbiter, ToEntity, ToMember,
+    ArbiterDriver, ArbiterReport, ArbiterState, ArbiterTimer, MailboxResult, MetricEvent, PendingRequests,
+    Requester, ToArbiter, ToEntity, ToMember,
 };
 use stentor_engine::{
-    Ask, Command, Epoch, Event, Key, Mail, MemberId, Offer, Password, PeerOrder, Query, Reply, Sent,
-    SessionKey, Slot, ToSession, WriteSet,
+    CommandReply, CommitOffer, EntityCommand, EntityEvent, EntityKey, Epoch, MemberId, OutgoingEffect,
+    Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_xmpp::Jid;
 
 /// The open questions of one member.
-pub(crate) type Questions = Asks<Questioner>;
+pub(crate) type SimRequests = PendingRequests<SimRequester>;
 
 /// Someone who waits for an answer, for any length of time.
 #[derive(Debug)]
-pub(crate) enum Questioner {
+pub(crate) enum SimRequester {
     /// An operator who has asked about a user.
     Operator,
     /// The other cluster, which has sent the stanza with this number on a connection.
     Peer(u64, u64),
 }
 
-impl Asker for Questioner {
-    fn is_gone(&self) -> bool {
+impl Requester for SimRequester {
+    fn is_closed(&self) -> bool {
         false
     }
 }
 
-impl Turn<'_> {
-    fn end(&self) -> End {
-        End::Arbiter(self.arbiter.state.number())
+impl SimDriver<'_> {
+    fn endpoint(&self) -> SimEndpoint {
+        SimEndpoint::Arbiter(self.arbiter.state.number())
     }
 }
 
-impl Driver for Turn<'_> {
-    type Asker = Questioner;
+impl ArbiterDriver for SimDriver<'_> {
+    type Requester = SimRequester;
 
-    const BROADCAST_PORTION: usize = 1;
+    const BROADCAST_BATCH_SIZE: usize = 1;
 
     fn state(&mut self) -> &mut ArbiterState {
         &mut self.arbiter.state
     }
 
     fn now(&self) -> u64 {
-        self.stage.time().monotonic
+        self.sim.time().monotonic
     }
 
     fn may_release(&self) -> bool {
-        self.stage.may_release
+        self.sim.may_release
     }
 
-    fn entity_of(&self, address: &Jid) -> Option<Key> {
+    fn entity_of(&self, address: &Jid) -> Option<EntityKey> {
         self.arbiter.hosts.entity_of(address)
     }
 
-    fn asks(&self) -> &Questions {
-        &self.arbiter.questions
+    fn requests(&self) -> &SimRequests {
+        &self.arbiter.requests
     }
 
-    fn hand(&mut self, key: &Key, epoch: Epoch, event: Event) -> Handed {
-        let Some(actor) = self.arbiter.entities.get(key).filter(|actor| actor.keeper.epoch() == epoch) else {
-            return Handed::Absent(event);
+    fn try_deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) -> MailboxResult {
+        let Some(actor) = self.arbiter.entities.get(key).filter(|actor| actor.supervisor.epoch() == epoch)
+        else {
+            return MailboxResult::NotLoaded(event);
         };
-        if matches!(event, Event::Forward(_)) && self.stage.random.chance(self.stage.plan.forward_refused) {
+        if matches!(event, EntityEvent::Forward(_)) && self.sim.random.chance(self.sim.plan.forward_refused) {
             // Simulates a full gate. The sender's outbox sends the message again.
-            self.stage.coverage.refused_forwards += 1;
-            return Handed::Taken;
+            self.sim.coverage.refused_forwards += 1;
+            return MailboxResult::Accepted;
         }
-        self.stage.trace(|| format!("to {} in {epoch:?}: {}", key.jid(), shown(&event)));
-        match actor.keeper.gate().admit(event.is_gated()) {
+        self.sim.trace(|| format!("to {} in {epoch:?}: {}", key.jid(), describe(&event)));
+        match actor.supervisor.gate().admit(event.is_gated()) {
             Ok(is_counted) => {
-                actor.post(key, Mail::Event(event, is_counted), self.stage);
-                Handed::Taken
+                actor.post(key, SupervisorMessage::Event(event, is_counted), self.sim);
+                MailboxResult::Accepted
             }
-            Err(why) => Handed::Refused(why, event),
+            Err(why) => MailboxResult::Rejected(why, event),
         }
     }
 
-    fn post(&mut self, key: &Key, epoch: Epoch, mail: Mail) {
-        if let Some(actor) = self.arbiter.entities.get(key).filter(|actor| actor.keeper.epoch() == epoch) {
-            actor.post(key, mail, self.stage);
+    fn post(&mut self, key: &EntityKey, epoch: Epoch, message: SupervisorMessage) {
+        if let Some(actor) = self.arbiter.entities.get(key).filter(|actor| actor.supervisor.epoch() == epoch)
+        {
+            actor.post(key, message, self.sim);
         }
     }
 
-    fn load(&mut self, key: &Key, epoch: Epoch) {
+    fn load(&mut self, key: &EntityKey, epoch: Epoch) {
         self.spawn(key, epoch);
     }
 
-    fn tell_entities(&mut self, mut tell: impl FnMut(&Key) -> Option<ToEntity>) {
+    fn notify_entities(&mut self, mut tell: impl FnMut(&EntityKey) -> Option<ToEntity>) {
         for (key, actor) in &self.arbiter.entities {
-            let mail = match tell(key) {
-                Some(ToEntity::Event(event)) => Mail::Event(event, actor.keeper.gate().enter().is_ok()),
-                Some(ToEntity::Retire) => Mail::Retire,
+            let message = match tell(key) {
+                Some(ToEntity::Event(event)) => {
+                    SupervisorMessage::Event(event, actor.supervisor.gate().enter().is_ok())
+                }
+                Some(ToEntity::Retire) => SupervisorMessage::Retire,
                 None => continue,
             };
-            actor.post(key, mail, self.stage);
+            actor.post(key, message, self.sim);
         }
     }
 
@@ -114,132 +119,141 @@ impl Driver for Turn<'_> {
         self.arbiter.entities.retain(|key, _| !slots.contains(&key.slot()));
     }
 
-    fn sessions_in(&self, is_meant: impl Fn(Slot) -> bool) -> BTreeSet<u64> {
-        let is_concerned = |session: &Session| !session.is_over() && is_meant(session.slot());
+    fn sessions_in(&self, is_selected: impl Fn(Slot) -> bool) -> BTreeSet<u64> {
+        let is_concerned = |session: &SimSession| !session.is_over() && is_selected(session.slot());
         let sessions = self.arbiter.sessions.iter().filter(|(_, session)| is_concerned(session));
         sessions.map(|(serial, _)| *serial).collect()
     }
 
-    fn tell_session(&mut self, serial: u64, message: ToSession) {
-        self.stage.send(self.end(), End::Session(serial), InMember::Session(serial, message));
+    fn send_to_session(&mut self, serial: u64, message: ToSession) {
+        self.sim.send(self.endpoint(), SimEndpoint::Session(serial), MemberEvent::Session(serial, message));
     }
 
-    fn lose_session(&mut self, serial: u64) {
-        self.stage.coverage.unreachable += 1;
-        self.stage.send(self.end(), End::Session(serial), InMember::Cut(serial));
+    fn abort_session(&mut self, serial: u64) {
+        self.sim.coverage.unreachable += 1;
+        self.sim.send(self.endpoint(), SimEndpoint::Session(serial), MemberEvent::Cut(serial));
     }
 
-    fn next_session(&mut self) -> SessionKey {
+    fn next_session_key(&mut self) -> SessionKey {
         self.arbiter.actors += 1;
         // The sessions of clients get their numbers from the other end of the range.
         self.arbiter.session_key(u64::MAX - self.arbiter.actors)
     }
 
-    fn to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
-        self.stage.send(self.end(), End::Arbiter(arbiter), InMember::Arbiter(arbiter, what));
+    fn send_to_arbiter(&mut self, arbiter: u16, what: ToArbiter) {
+        self.sim.send(self.endpoint(), SimEndpoint::Arbiter(arbiter), MemberEvent::Arbiter(arbiter, what));
     }
 
-    fn to_member(&mut self, member: MemberId, what: ToMember) {
+    fn send_to_member(&mut self, member: MemberId, what: ToMember) {
         let state = &self.arbiter.state;
         let (from, table) = (state.number(), state.table().version());
-        self.out.parcels.push(Parcel { from, table, to: member, what });
+        self.out.envelopes.push(MemberEnvelope { from, table, to: member, what });
     }
 
     /// Nothing to do: everything that an arbiter sends is in the queue at once.
     fn flush(&mut self) {}
 
-    fn report(&mut self, report: Report) {
+    fn report(&mut self, report: ArbiterReport) {
         self.out.reports.push(report);
     }
 
-    fn write(&mut self, set: WriteSet, offer: Option<Arc<Offer>>) {
-        self.stage.check_level_of_write(&set);
+    fn write(&mut self, set: WriteSet, offer: Option<Arc<CommitOffer>>) {
+        self.sim.check_level_of_write(&set);
         // All arbiters write into one queue.
-        self.stage.send(End::Process, End::Store, InMember::Set(set));
+        self.sim.send(SimEndpoint::Process, SimEndpoint::Store, MemberEvent::Set(set));
         if let Some(offer) = offer {
-            let to = End::Arbiter(self.stage.arbiter_of(&offer.recipient));
-            self.stage.send(self.end(), to, InMember::Offer(self.arbiter.state.table().version(), offer));
+            let to = SimEndpoint::Arbiter(self.sim.arbiter_of(&offer.recipient));
+            self.sim.send(
+                self.endpoint(),
+                to,
+                MemberEvent::Offer(self.arbiter.state.table().version(), offer),
+            );
         }
     }
 
-    fn ask_store(&mut self, owner: &Key, epoch: Epoch, queries: Vec<Query>, token: Option<u64>) {
-        self.stage.ask_store(ToStore::Read(Asked { key: owner.clone(), epoch, token, queries }));
+    fn query_store(&mut self, owner: &EntityKey, epoch: Epoch, queries: Vec<StoreQuery>, token: Option<u64>) {
+        self.sim.send_to_store(ToStore::Read(SimStoreQuery { key: owner.clone(), epoch, token, queries }));
     }
 
-    fn after(&mut self, milliseconds: u64, timer: Timer) {
-        self.stage.after(milliseconds, InMember::Timer(self.arbiter.state.number(), timer));
+    fn set_timer(&mut self, milliseconds: u64, timer: ArbiterTimer) {
+        self.sim.after(milliseconds, MemberEvent::Timer(self.arbiter.state.number(), timer));
     }
 
     /// Not used: no user of the simulator changes a password.
-    fn derive(&mut self, _: &Key, _: Epoch, _: u64, _: Password) {}
+    fn derive_keys(&mut self, _: &EntityKey, _: Epoch, _: u64, _: Password) {}
 
-    fn order(&mut self, owner: &Key, epoch: Epoch, order: PeerOrder) {
-        let home = Home { place: self.stage.here, key: owner.clone(), epoch };
-        self.stage.tell_wire(ToWire::Order(home, order));
+    fn send_peer_command(&mut self, owner: &EntityKey, epoch: Epoch, order: PeerCommand) {
+        let home = RemoteDomainRef { process_id: self.sim.current_process, key: owner.clone(), epoch };
+        self.sim.send_to_wire(ToWire::Command(home, order));
     }
 
-    fn reply(&mut self, asker: Questioner, reply: Reply) {
-        if let Questioner::Peer(connection, number) = asker {
-            return self.stage.after(0, InMember::Delivered(connection, number, reply));
+    fn reply(&mut self, requester: SimRequester, reply: CommandReply) {
+        if let SimRequester::Peer(connection, number) = requester {
+            return self.sim.after(0, MemberEvent::Delivered(connection, number, reply));
         }
-        self.stage.coverage.answers += 1;
-        if !matches!(reply, Reply::Account { .. } | Reply::Failed) {
-            self.stage.history.violate(format!("asked about a user, and was told {reply:?}"));
+        self.sim.coverage.operator_responses += 1;
+        if !matches!(reply, CommandReply::Account { .. } | CommandReply::Failed) {
+            self.sim.history.violate(format!("asked about a user, and was told {reply:?}"));
         }
     }
 
-    fn answer(&mut self, _: Questioner, _: Bytes) {}
+    fn deliver_member_response(&mut self, _: SimRequester, _: Bytes) {}
 
     /// Not used: members of the simulator ask each other nothing.
-    fn question(&mut self, _: MemberId, _: Ask, _: Bytes) {}
+    fn handle_member_request(&mut self, _: MemberId, _: RequestId, _: Bytes) {}
 
     /// The server loads only entities that have work to do. The simulator loads all of them.
-    fn wake(&mut self, slots: BTreeSet<Slot>) {
-        let users = (0..self.stage.plan.accounts).map(|number| Key::User(account(number)));
+    fn preload(&mut self, slots: BTreeSet<Slot>) {
+        let users = (0..self.sim.plan.accounts).map(|number| EntityKey::User(account(number)));
         // A simulation with a crowd has no accounts to check here, and no room.
-        let all = users.chain((self.stage.plan.accounts > 0).then(|| Key::Room(room())));
-        let all = all.chain(self.stage.devices.is_some().then(node));
-        let all = all.chain(self.stage.listeners.is_some().then(groups_key));
-        let concerned: Vec<Key> = all.filter(|key| slots.contains(&key.slot())).collect();
+        let all = users.chain((self.sim.plan.accounts > 0).then(|| EntityKey::Room(room())));
+        let all = all.chain(self.sim.devices.is_some().then(node));
+        let all = all.chain(self.sim.listeners.is_some().then(groups_key));
+        let concerned: Vec<EntityKey> = all.filter(|key| slots.contains(&key.slot())).collect();
         for user in concerned {
-            let settle = Event::Command(Ask(0), Command::Settle);
-            self.decide().dispatch(stentor_cluster::wire::Source::Member, user, settle);
+            let settle = EntityEvent::Command(RequestId(0), EntityCommand::Flush);
+            self.decide().dispatch(stentor_cluster::wire::EventSource::Member, user, settle);
         }
     }
 
-    fn note(&mut self, what: Noted) {
-        let coverage = &mut self.stage.coverage;
+    fn record_metric(&mut self, what: MetricEvent) {
+        let coverage = &mut self.sim.coverage;
         match what {
-            Noted::Refused(_) => coverage.refused_events += 1,
-            Noted::Held => coverage.held += 1,
-            Noted::Stale(_) => coverage.stale += 1,
-            Noted::Returned => coverage.returned += 1,
-            Noted::Overtaken => coverage.overtaken += 1,
-            Noted::Withheld => coverage.stalled += 1,
-            Noted::StreamMoved => coverage.streams_moved += 1,
-            Noted::StreamCut => coverage.streams_cut += 1,
-            Noted::Unreadable(owner, value) => panic!("{owner:?} cannot read what it stored: {value:?}"),
-            Noted::Called(request) => self.stage.serve_script(&request),
-            Noted::FromMembers(_) | Noted::Released | Noted::Reported(_) | Noted::LimitReached(..) => {}
+            MetricEvent::Rejected(_) => coverage.refused_events += 1,
+            MetricEvent::Held => coverage.held += 1,
+            MetricEvent::Stale(_) => coverage.stale += 1,
+            MetricEvent::Returned => coverage.returned += 1,
+            MetricEvent::Overtaken => coverage.overtaken += 1,
+            MetricEvent::Withheld => coverage.stalled += 1,
+            MetricEvent::StreamMoved => coverage.streams_moved += 1,
+            MetricEvent::StreamInterrupted => coverage.streams_cut += 1,
+            MetricEvent::Unreadable(owner, value) => {
+                panic!("{owner:?} cannot read what it stored: {value:?}")
+            }
+            MetricEvent::ServerCall(request) => self.sim.serve_script(&request),
+            MetricEvent::FromMembers(_)
+            | MetricEvent::Released
+            | MetricEvent::Reported(_)
+            | MetricEvent::LimitReached(..) => {}
         }
     }
 
-    fn leaves(&mut self, owner: &Key, epoch: Epoch, sent: &Sent) {
-        let stage: &mut Stage = self.stage;
-        stage.released(owner, self.arbiter.state.me(), epoch);
-        if let Sent::Event(key, event) = sent {
-            stage.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
-            stage.history.sent(key, event, &mut stage.coverage);
-            stage.check_level_of_event(key);
-            if let Event::Relay(stanza) = event {
-                stage.note_notification(stanza);
+    fn on_effect_sent(&mut self, owner: &EntityKey, epoch: Epoch, effect: &OutgoingEffect) {
+        let sim: &mut SimContext = self.sim;
+        sim.check_release(owner, self.arbiter.state.me(), epoch);
+        if let OutgoingEffect::Event(key, event) = effect {
+            sim.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
+            sim.history.on_effect_sent(key, event, &mut sim.coverage);
+            sim.check_level_of_event(key);
+            if let EntityEvent::Relay(stanza) = event {
+                sim.record_notification(stanza);
             }
         }
     }
 }
 
 /// The event in a short form for traces.
-fn shown(event: &Event) -> String {
+fn describe(event: &EntityEvent) -> String {
     let mut text = format!("{event:?}");
     text.truncate(text.floor_char_boundary(120));
     text

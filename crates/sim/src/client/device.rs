@@ -1,20 +1,20 @@
 //! The part of a client that is one of several devices: it asks for carbons (XEP-0280), publishes at a durable node,
 //! and subscribes to it with its own address (XEP-0060).
 
-use super::Client;
-use crate::history::Delivery;
+use super::SimClient;
+use crate::context::{SimContext, SimMessageId};
+use crate::history::ObservedDelivery;
 use crate::member::DOMAIN;
-use crate::stage::{Id, Stage};
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
-/// The prefix of the ids of items, and of the requests that publish them. The [`Id`] follows.
+/// The prefix of the ids of items, and of the requests that publish them. The [`SimMessageId`] follows.
 const ITEM: &str = "p:";
 const SUBSCRIBE: &str = "subscribe";
 
 /// The entity of the node.
-pub(crate) fn node() -> Key {
-    Key::Node(BareJid::parse(&format!("n@pubsub.{DOMAIN}")).expect("an address"))
+pub(crate) fn node() -> EntityKey {
+    EntityKey::Node(BareJid::parse(&format!("n@pubsub.{DOMAIN}")).expect("an address"))
 }
 
 /// A request about the node. `inner` is the content of `<pubsub/>`.
@@ -24,25 +24,25 @@ fn node_request(from: &str, id: &str, inner: &str) -> Stanza {
         .expect("only numbers and letters are filled in")
 }
 
-fn item(text: &str) -> Option<Id> {
+fn item(text: &str) -> Option<SimMessageId> {
     let (client, n) = text.strip_prefix(ITEM)?.split_once(':')?;
-    Some(Id { client: client.parse().ok()?, n: n.parse().ok()? })
+    Some(SimMessageId { client: client.parse().ok()?, n: n.parse().ok()? })
 }
 
-impl Client {
+impl SimClient {
     /// Two of three clients want carbons.
-    pub(super) fn ask_for_carbons(&mut self, stage: &mut Stage) {
-        if stage.devices.is_some() && self.index % 3 != 2 {
+    pub(super) fn enable_carbons(&mut self, sim: &mut SimContext) {
+        if sim.devices.is_some() && self.index % 3 != 2 {
             let request = format!("<iq type='set' id='carbons'><enable xmlns='{}'/></iq>", ns::CARBONS);
-            self.send(None, Stanza::parse(&request).expect("a stanza"), stage);
+            self.send(None, Stanza::parse(&request).expect("a stanza"), sim);
         }
     }
 
     /// Creates the node, subscribes to it, or publishes an item.
-    pub(super) fn use_node(&mut self, stage: &mut Stage) {
-        let (Some(devices), Some(jid)) = (&mut stage.devices, &self.jid) else { return };
+    pub(super) fn use_node(&mut self, sim: &mut SimContext) {
+        let (Some(devices), Some(jid)) = (&mut sim.devices, &self.jid) else { return };
         // Only a client with a lasting address and a managed stream has the promise.
-        let may_subscribe = self.habits.resource.is_some() && !self.may_lose();
+        let may_subscribe = self.behavior.resource.is_some() && !self.may_lose();
         let (id, inner) = if !devices.has_node {
             let field = |name, value| format!("<field var='pubsub#{name}'><value>{value}</value></field>");
             let fields = field("notification_type", "normal") + &field("publish_model", "open");
@@ -51,66 +51,68 @@ impl Client {
             let form = format!("<x xmlns='{}' type='submit'>{fields}</x>", ns::DATA_FORMS);
             ("create".to_owned(), format!("<create node='n'/><configure>{form}</configure>"))
         } else if may_subscribe && !devices.is_subscriber(self.index) {
-            devices.asks_to_subscribe(self.index);
+            devices.on_subscribe_request(self.index);
             (SUBSCRIBE.to_owned(), format!("<subscribe node='n' jid='{jid}'/>"))
         } else {
-            let Id { client, n } = devices.publishes(self.index);
+            let SimMessageId { client, n } = devices.next_item_id(self.index);
             let id = format!("{ITEM}{client}:{n}");
             let inner =
                 format!("<publish node='n'><item id='{id}'><a xmlns='urn:example'/></item></publish>");
             (id, inner)
         };
-        self.send(None, node_request(jid.as_str(), &id, &inner), stage);
+        self.send(None, node_request(jid.as_str(), &id, &inner), sim);
     }
 
     /// Handles the answer to one of these requests.
-    pub(super) fn node_answers(&self, answer: &Stanza, stage: &mut Stage) {
-        let (Some(devices), Some(id)) = (&mut stage.devices, answer.id()) else { return };
+    pub(super) fn handle_node_response(&self, response: &Stanza, sim: &mut SimContext) {
+        let (Some(devices), Some(id)) = (&mut sim.devices, response.id()) else { return };
         match (id, item(id)) {
-            _ if answer.iq_type() != IqType::Result => {}
+            _ if response.iq_type() != IqType::Result => {}
             ("create", _) => devices.has_node = true,
-            (SUBSCRIBE, _) => devices.subscribed(self.index),
-            (_, Some(item)) => devices.published(item),
+            (SUBSCRIBE, _) => devices.on_subscribed(self.index),
+            (_, Some(item)) => devices.on_published(item),
             _ => {}
         }
     }
 
     /// Handles a notification or a carbon. Returns whether the message is one.
-    pub(super) fn hears_as_device(&self, stanza: &Stanza, bytes: &[u8], stage: &mut Stage) -> bool {
-        let (Some(devices), Some(stream)) = (&mut stage.devices, &self.stream) else { return false };
+    pub(super) fn handle_device_message(&self, stanza: &Stanza, bytes: &[u8], sim: &mut SimContext) -> bool {
+        let (Some(devices), Some(stream)) = (&mut sim.devices, &self.stream) else { return false };
         let (client, stream, text) = (self.index, stream.number, String::from_utf8_lossy(bytes));
         let is_sent = stanza.has_child("sent", ns::CARBONS);
         let is_copy = is_sent || stanza.has_child("received", ns::CARBONS);
-        stage.coverage.carbons += u64::from(is_copy);
+        sim.coverage.carbons += u64::from(is_copy);
         let is_delayed = text.contains("<delay ");
         let is_to_self = text.contains(&format!(":{}", super::account(self.account)));
-        let checked = match (text.split_once("<item id='"), Id::find(bytes)) {
+        let checked = match (text.split_once("<item id='"), SimMessageId::find(bytes)) {
             (Some((_, rest)), _) => {
-                stage.coverage.notifications += 1;
+                sim.coverage.notifications += 1;
                 let id = rest.split('\'').next().and_then(item);
-                id.map_or(Ok(()), |id| devices.notified(Delivery { id, client, stream, is_delayed }))
+                id.map_or(Ok(()), |id| {
+                    devices.on_notification(ObservedDelivery { id, client, stream, is_delayed })
+                })
             }
             // A message that is only in memory can reach a client as a copy, and later from the log.
-            (None, Some(_)) if is_copy && !stage.plan.keeps => {
-                stage.history.handed_over(bytes);
+            (None, Some(_)) if is_copy && !sim.plan.stores_messages => {
+                sim.history.handed_over(bytes);
                 Ok(())
             }
-            (None, Some(id)) if is_sent && stage.history.is_retried(id) => Ok(()),
+            (None, Some(id)) if is_sent && sim.history.is_retried(id) => Ok(()),
             (None, Some(id)) if is_sent && !is_to_self => {
-                devices.copied(Delivery { id, client, stream, is_delayed })
+                devices.on_carbon(ObservedDelivery { id, client, stream, is_delayed })
             }
             // The account has the message with the copy. So all rules for the message hold.
             (None, Some(id)) if is_copy => {
-                let delivery = Delivery { id, client, stream, is_delayed };
+                let delivery = ObservedDelivery { id, client, stream, is_delayed };
                 match text.contains(" type='error'") {
-                    true => stage.history.error(delivery, &mut stage.coverage),
-                    false => stage.history.receive(delivery, &mut stage.coverage),
+                    true => sim.history.error(delivery, &mut sim.coverage),
+                    false => sim.history.receive(delivery, &mut sim.coverage),
                 }
                 Ok(())
             }
             _ => return false,
         };
-        checked.unwrap_or_else(|what| stage.history.violate(what));
+        checked.unwrap_or_else(|what| sim.history.violate(what));
         true
     }
 }

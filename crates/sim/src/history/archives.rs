@@ -1,30 +1,32 @@
 //! Records for message archives: which entries of a log are open, and whether each archive has the right messages,
 //! once and in order.
 
-use super::{History, Sent};
-use crate::stage::Id;
+use super::{MessageHistory, TrackedMessage};
+use crate::context::SimMessageId;
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, Key, LOG, LogId, OPEN, OpenRuns, Query, Rows, Write};
+use stentor_engine::{
+    Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoreWrite, UnsettledRanges,
+};
 use stentor_entities::user::collection::STATE;
-use stentor_store::{Memory, Row};
+use stentor_store::{MemoryStore, StoredRow};
 use stentor_xmpp::BareJid;
 
 /// The record of the open entries.
-pub(super) const OPEN_RUNS: (Collection, &str) = (LOG, OPEN);
+pub(super) const OPEN_RUNS: (Collection, &str) = (LOG, OPEN_RECORD);
 /// The record of the entries that a user has handed to a client. It has the same form.
 pub(super) const TAKEN_RUNS: (Collection, &str) = (STATE, "taken");
 
 /// The runs of entries in this record, if the write sets it.
-pub(super) fn runs(write: &Write, record: (Collection, &str)) -> Option<OpenRuns> {
-    let Write::Put { collection, key, value, .. } = write else { return None };
+pub(super) fn runs(write: &StoreWrite, record: (Collection, &str)) -> Option<UnsettledRanges> {
+    let StoreWrite::Put { collection, key, value, .. } = write else { return None };
     let is_it = (*collection, &**key) == record;
     is_it.then(|| serde_json::from_slice(value).ok()).flatten()
 }
 
 /// The ids of an owner's open entries, as its user entity would read them.
-fn under_way(disk: &Memory, owner: &Key) -> Vec<LogId> {
-    match disk.query(owner, &Query::LogOpen { limit: u32::MAX }) {
-        Rows::Log(rows) => rows.iter().map(|row| row.id).collect(),
+fn open_entries(disk: &MemoryStore, owner: &EntityKey) -> Vec<LogId> {
+    match disk.query(owner, &StoreQuery::LogOpen { limit: u32::MAX }) {
+        QueryResult::Log(query_result) => query_result.iter().map(|row| row.id).collect(),
         _ => Vec::new(),
     }
 }
@@ -34,26 +36,28 @@ fn is_archived(value: &[u8]) -> bool {
     head.windows(12).any(|part| part == b" archive='1'")
 }
 
-impl History {
+impl MessageHistory {
     /// Checks the archives at the end of a run. Each archive has each message once, and those of one stream in order.
     /// Acknowledged and delivered messages are in the archives of both accounts.
-    pub(crate) fn check_archives(&mut self, disk: &Memory) {
-        let mut counts: BTreeMap<(Id, String), u32> = BTreeMap::new();
+    pub(crate) fn check_archives(&mut self, disk: &MemoryStore) {
+        let mut counts: BTreeMap<(SimMessageId, String), u32> = BTreeMap::new();
         let mut last: BTreeMap<(String, usize, u64), u64> = BTreeMap::new();
         let mut wrong = Vec::new();
         for row in disk.rows() {
-            let Row::Entry { value, .. } = &row.row else { continue };
+            let StoredRow::Entry { value, .. } = &row.row else { continue };
             let is_error = value.windows(13).any(|part| part == b" type='error'");
-            let Some(id) = Id::find(value).filter(|_| is_archived(value) && !is_error) else { continue };
+            let Some(id) = SimMessageId::find(value).filter(|_| is_archived(value) && !is_error) else {
+                continue;
+            };
             let owner = row.owner.address.to_string();
             let count = counts.entry((id, owner.clone())).or_default();
             *count += 1;
             let Some(message) = self.messages.get(&id) else { continue };
-            if *count > 1 && !message.is_doubtful {
+            if *count > 1 && !message.is_unconfirmed {
                 wrong.push(format!("{owner} has {id} {count} times in the archive"));
             }
             let before = last.entry((owner.clone(), id.client, message.stream)).or_default();
-            if *before >= id.n && !message.is_doubtful {
+            if *before >= id.n && !message.is_unconfirmed {
                 wrong.push(format!("{owner} has {id} after {before} in the archive"));
             }
             *before = id.n.max(*before);
@@ -69,9 +73,10 @@ impl History {
     }
 
     /// The acknowledged messages that a client has received, each with the sender's and the receiver's account.
-    fn to_be_archived(&self) -> impl Iterator<Item = (Id, [String; 2])> {
-        let is_due =
-            |message: &Sent| message.is_acknowledged && !message.received.is_empty() && !message.is_doubtful;
+    fn to_be_archived(&self) -> impl Iterator<Item = (SimMessageId, [String; 2])> {
+        let is_due = |message: &TrackedMessage| {
+            message.is_acknowledged && !message.received.is_empty() && !message.is_unconfirmed
+        };
         self.messages.iter().filter(move |(_, message)| is_due(message)).filter_map(|(id, message)| {
             let to = message.to.as_ref()?.to_bare();
             Some((*id, [message.from.as_ref()?.to_string(), to.to_string()]))
@@ -79,20 +84,20 @@ impl History {
     }
 
     /// Rebuilds the records from the disk after a crash.
-    pub(crate) fn recover(&mut self, disk: &Memory) {
+    pub(crate) fn recover(&mut self, disk: &MemoryStore) {
         self.entries.clear();
         self.messages.values_mut().for_each(|message| message.entries = 0);
         let mut last = None;
         for row in disk.rows() {
-            let Row::Entry { id, value, .. } = row.row else { continue };
+            let StoredRow::Entry { id, value, .. } = row.row else { continue };
             let Ok(jid) = BareJid::parse(&row.owner.address) else { continue };
-            let owner = Key::User(jid);
+            let owner = EntityKey::User(jid);
             let (_, open) = match last.take() {
                 Some((of, open)) if of == owner => last.insert((of, open)),
-                _ => last.insert((owner.clone(), under_way(disk, &owner))),
+                _ => last.insert((owner.clone(), open_entries(disk, &owner))),
             };
             if open.contains(&id) {
-                self.enter(owner, id, &value);
+                self.on_entry_appended(owner, id, &value);
             }
         }
         self.connected.clear();

@@ -1,23 +1,23 @@
 //! Checks each message that a client receives, and each error for one.
 
-use super::History;
+use super::MessageHistory;
+use crate::context::SimMessageId;
 use crate::coverage::Coverage;
-use crate::stage::Id;
 
 /// A delivery, as the client saw it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Delivery {
-    pub id: Id,
+pub(crate) struct ObservedDelivery {
+    pub id: SimMessageId,
     pub client: usize,
     /// The number of the client's stream.
     pub stream: u64,
     pub is_delayed: bool,
 }
 
-impl History {
+impl MessageHistory {
     /// A client received a message.
-    pub(crate) fn receive(&mut self, delivery: Delivery, coverage: &mut Coverage) {
-        let Delivery { id, client, stream, is_delayed } = delivery;
+    pub(crate) fn receive(&mut self, delivery: ObservedDelivery, coverage: &mut Coverage) {
+        let ObservedDelivery { id, client, stream, is_delayed } = delivery;
         coverage.delivered += 1;
         coverage.delayed += u64::from(is_delayed);
         let Some(message) = self.messages.get_mut(&id) else {
@@ -25,14 +25,14 @@ impl History {
         };
         let before = message.received.entry(client).or_default();
         let (is_first, is_first_here) = (before.is_empty(), before.insert(stream));
-        let (is_doubtful, sent_on) = (message.is_doubtful, message.stream);
+        let (is_unconfirmed, sent_on) = (message.is_unconfirmed, message.stream);
         // If messages are only in memory, one on its way to a stream that ends is answered by an error.
-        if !message.errors.is_empty() && !message.is_doubtful && self.keeps {
+        if !message.errors.is_empty() && !message.is_unconfirmed && self.stores_messages {
             return self.violate(format!("client {client} got {id}, and its sender got an error"));
         }
         if is_first {
             let last = self.order.entry((id.client, sent_on, client)).or_default();
-            if is_delayed || is_doubtful {
+            if is_delayed || is_unconfirmed {
                 return;
             }
             if *last >= id.n {
@@ -40,9 +40,9 @@ impl History {
                 return self.violate(format!("client {client} got {id} after {last}"));
             }
             *last = id.n;
-        } else if !is_first_here && (!is_doubtful || self.keeps) {
+        } else if !is_first_here && (!is_unconfirmed || self.stores_messages) {
             self.violate(format!("client {client} got {id} twice in stream {stream}"));
-        } else if !is_delayed && !is_doubtful {
+        } else if !is_delayed && !is_unconfirmed {
             self.violate(format!("client {client} got {id} again in stream {stream}, without a delay"));
         } else {
             coverage.given_back += 1;
@@ -50,19 +50,19 @@ impl History {
     }
 
     /// A client received an error for one of its messages.
-    pub(crate) fn error(&mut self, delivery: Delivery, coverage: &mut Coverage) {
-        let Delivery { id, client, stream, is_delayed } = delivery;
+    pub(crate) fn error(&mut self, delivery: ObservedDelivery, coverage: &mut Coverage) {
+        let ObservedDelivery { id, client, stream, is_delayed } = delivery;
         coverage.errors += 1;
         let message = self.message(id);
         let is_first = !message.errors.keys().any(|(other, _)| *other == client);
         let count = message.errors.entry((client, stream)).or_default();
         *count += 1;
         let is_first_here = *count == 1;
-        if message.is_doubtful || message.is_abroad() {
+        if message.is_unconfirmed || message.is_remote() {
             return;
         }
         // If messages are only in memory, one that was received but not acknowledged is returned if there is no room.
-        if !message.received.is_empty() && self.keeps {
+        if !message.received.is_empty() && self.stores_messages {
             self.violate(format!("{id} has an error though somebody got it"));
         } else if !is_first_here || !(is_first || is_delayed) {
             self.violate(format!("client {client} got a second error for {id} in stream {stream}"));

@@ -2,12 +2,14 @@
 //! which the store says that it shares a group.
 
 use crate::client::account;
+use crate::context::{MemberEvent, ProcessId, SimContext};
 use crate::coverage::Coverage;
-use crate::stage::{InMember, Place, Stage};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Ask, Event, Key, Query, Rows};
-use stentor_entities::groups::{self, Change, Edit, Person, Stored, account_query, created_in};
-use stentor_store::Memory;
+use stentor_engine::{EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
+use stentor_entities::groups::{
+    self, GroupChange, GroupEdit, NewGroupMember, StoredGroup, account_created_at, account_query,
+};
+use stentor_store::MemoryStore;
 use stentor_xml::Element;
 use stentor_xmpp::ns;
 
@@ -16,28 +18,28 @@ const IDS: [&str; 2] = ["red", "blue"];
 const CANDIDATES_MAX: u64 = 6;
 
 /// A contact, the name of a group that it is in, and its subscription.
-type Shared = (String, String, String);
+type SharedContact = (String, String, String);
 
 /// The last roster of each client, with the client's account.
 #[derive(Debug, Default)]
-pub(crate) struct Groups(BTreeMap<usize, (u64, BTreeSet<Shared>)>);
+pub(crate) struct GroupChecker(BTreeMap<usize, (u64, BTreeSet<SharedContact>)>);
 
 /// The entity with the groups.
-pub(crate) fn groups_key() -> Key {
+pub(crate) fn groups_key() -> EntityKey {
     groups::key(&account(0))
 }
 
-fn read(disk: &Memory, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+fn read(disk: &MemoryStore, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
     queries.iter().map(|query| disk.query(owner, query)).collect()
 }
 
-fn stored(disk: &Memory, id: &str) -> Stored {
-    Stored::read(&read(disk, &groups_key(), &Stored::queries(id))).unwrap_or_default()
+fn stored(disk: &MemoryStore, id: &str) -> StoredGroup {
+    StoredGroup::from_rows(&read(disk, &groups_key(), &StoredGroup::queries(id))).unwrap_or_default()
 }
 
-impl Groups {
+impl GroupChecker {
     /// A client has got its whole roster.
-    pub(crate) fn note_roster(
+    pub(crate) fn record_roster(
         &mut self,
         client: usize,
         account: u64,
@@ -55,7 +57,7 @@ impl Groups {
         *before = shared;
     }
 
-    pub(super) fn check(&self, disk: &Memory, coverage: &mut Coverage) -> Result<(), String> {
+    pub(super) fn check(&self, disk: &MemoryStore, coverage: &mut Coverage) -> Result<(), String> {
         let groups = IDS.map(|id| stored(disk, id));
         for (client, (number, shared)) in &self.0 {
             let (own, mut expected) = (account(*number), BTreeSet::new());
@@ -74,19 +76,21 @@ impl Groups {
     }
 }
 
-impl Stage {
+impl SimContext {
     /// Asks this member for a random change of a group.
-    pub(crate) fn change_group(&mut self, place: Place) {
+    pub(crate) fn change_group(&mut self, process_id: ProcessId) {
         let candidates = self.plan.accounts.min(CANDIDATES_MAX);
         let (id, number) = (*self.random.pick(&IDS).unwrap_or(&""), self.random.below(candidates));
         let (jid, disk) = (account(number), self.disk.durable());
         let local = jid.local().unwrap_or_default().to_owned();
-        let Some(created) = created_in(&read(disk, &Key::User(jid), &account_query())) else { return };
+        let Some(created) = account_created_at(&read(disk, &EntityKey::User(jid), &account_query())) else {
+            return;
+        };
         let group = stored(disk, id);
         let is_member = group.member(&local).is_some();
-        let members = vec![Person { local: local.clone(), created, name: None }];
+        let members = vec![NewGroupMember { local: local.clone(), created, name: None }];
         let edit = match (group.head.exists, is_member) {
-            (false, _) => Edit::Put {
+            (false, _) => GroupEdit::Put {
                 name: id.to_owned(),
                 has_room: false,
                 members,
@@ -94,13 +98,17 @@ impl Stage {
                 imported: None,
                 entry: None,
             },
-            (true, false) => Edit::Add(members),
+            (true, false) => GroupEdit::Add(members),
             (true, true) => {
-                (0..candidates).for_each(|other| self.presence.estranged(number, other));
-                Edit::Remove(vec![local])
+                (0..candidates).for_each(|other| self.presence.unsubscribed(number, other));
+                GroupEdit::Remove(vec![local])
             }
         };
-        let command = Change { id: id.to_owned(), is_directory: false, created: None, edit }.command();
-        self.about(place, 0, InMember::Event(groups_key(), Event::Command(Ask(0), command)));
+        let command = GroupChange { id: id.to_owned(), is_directory: false, created: None, edit }.command();
+        self.send_connection_event(
+            process_id,
+            0,
+            MemberEvent::Event(groups_key(), EntityEvent::Command(RequestId(0), command)),
+        );
     }
 }

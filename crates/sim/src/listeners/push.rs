@@ -5,9 +5,9 @@
 //! only in memory, so nobody is woken if the account is lost in those seconds.
 
 use crate::client::account;
+use crate::context::{SimContext, SimMessageId};
 use crate::coverage::Coverage;
-use crate::history::History;
-use crate::stage::{Id, Stage};
+use crate::history::MessageHistory;
 use std::collections::BTreeMap;
 use stentor_xmpp::{Jid, Stanza, ns};
 
@@ -16,48 +16,48 @@ pub(crate) const SERVICE: &str = "push@example.org";
 
 /// A phone that sleeps. The name of its node is the number of its client.
 #[derive(Debug, Default)]
-struct Phone {
+struct SleepingPhone {
     account: u64,
     is_enabled: bool,
     /// Its last connection, until its account knows that this has ended.
     connection: Option<u64>,
     /// The messages that others have sent to its account meanwhile.
-    messages: Vec<Id>,
+    messages: Vec<SimMessageId>,
     /// True if the service got a notification with a text after the faults.
     is_notified: bool,
 }
 
 /// The phones that sleep, by the numbers of their clients.
 #[derive(Debug, Default)]
-pub(crate) struct Push(BTreeMap<usize, Phone>);
+pub(crate) struct PushChecker(BTreeMap<usize, SleepingPhone>);
 
-impl Push {
+impl PushChecker {
     /// A client has the answer to its last request, and goes to sleep.
-    pub(crate) fn note_asleep(
+    pub(crate) fn record_asleep(
         &mut self,
         client: usize,
         account: u64,
         connection: Option<u64>,
         is_enabled: bool,
     ) {
-        self.0.insert(client, Phone { account, connection, is_enabled, ..Phone::default() });
+        self.0.insert(client, SleepingPhone { account, connection, is_enabled, ..SleepingPhone::default() });
     }
 
     /// An account learns that this connection has ended.
-    pub(crate) fn note_detached(&mut self, connection: u64) {
+    pub(crate) fn record_detached(&mut self, connection: u64) {
         for phone in self.0.values_mut() {
             phone.connection.take_if(|own| *own == connection);
         }
     }
 
-    pub(super) fn note_message(&mut self, id: Id, from: u64, to: &Jid) {
-        let is_meant = |phone: &&mut Phone| {
+    pub(super) fn record_message(&mut self, id: SimMessageId, from: u64, to: &Jid) {
+        let is_selected = |phone: &&mut SleepingPhone| {
             phone.connection.is_none() && phone.account != from && account(phone.account).to_jid() == *to
         };
-        self.0.values_mut().filter(is_meant).for_each(|phone| phone.messages.push(id));
+        self.0.values_mut().filter(is_selected).for_each(|phone| phone.messages.push(id));
     }
 
-    pub(super) fn check(&self, history: &History, coverage: &mut Coverage) -> Result<(), String> {
+    pub(super) fn check(&self, history: &MessageHistory, coverage: &mut Coverage) -> Result<(), String> {
         for (client, phone) in &self.0 {
             let Some(id) = phone.messages.iter().find(|id| history.is_delivered(**id)) else { continue };
             match (phone.is_enabled, phone.is_notified) {
@@ -72,9 +72,9 @@ impl Push {
     }
 }
 
-impl Stage {
+impl SimContext {
     /// An entity has sent this stanza, which may be a notification.
-    pub(crate) fn note_notification(&mut self, stanza: &Stanza) {
+    pub(crate) fn record_notification(&mut self, stanza: &Stanza) {
         let Some(listeners) = &mut self.listeners else { return };
         let Some(pubsub) = stanza.child("pubsub", ns::PUBSUB).filter(|_| !stanza.is_error()) else { return };
         let Some(publish) = pubsub.child("publish", ns::PUBSUB) else { return };

@@ -2,13 +2,13 @@
 //! may come again, but only with the same id. The first arrivals of a source are in order.
 
 use crate::client::account;
-use crate::history::History;
+use crate::context::{MemberEvent, ProcessId, SimContext, SimMessageId};
+use crate::history::MessageHistory;
 use crate::member::DOMAIN;
-use crate::stage::{Id, InMember, Place, Stage};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Ask, Event as ToEntity};
-use stentor_entities::webhooks::backlog::{Batch, Head};
-use stentor_entities::webhooks::{Event, Kind, QUEUES, Webhook, queue_key};
+use stentor_engine::{EntityEvent as ToEntity, RequestId};
+use stentor_entities::webhooks::backlog::{QueueHead, WebhookBatch};
+use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, WebhookEventKind, queue_key};
 use stentor_xmpp::Jid;
 
 const NAME: &str = "sim";
@@ -16,73 +16,84 @@ const NAME: &str = "sim";
 const BATCH_MAX: (u32, u64) = (200, 1 << 20);
 
 /// The subject of an event: its kind, its account and its message.
-type Subject = (String, String, Id);
+type EventSubject = (String, String, SimMessageId);
 
 /// The events that are owed, and those that have arrived.
 #[derive(Debug, Default)]
-pub(super) struct Webhooks {
+pub(super) struct WebhookChecker {
     /// The events that are owed if their message is delivered.
-    owed: Vec<Subject>,
+    expected: Vec<EventSubject>,
     ids: BTreeSet<String>,
     /// The first arrivals, in order.
-    arrived: Vec<Subject>,
+    arrived: Vec<EventSubject>,
 }
 
 /// The settings of the webhook.
 pub(crate) fn webhook() -> Webhook {
     Webhook {
         name: NAME.to_owned(),
-        kinds: vec![Kind::MessageSent, Kind::MessageReceived, Kind::MessageOffline],
+        kinds: vec![
+            WebhookEventKind::MessageSent,
+            WebhookEventKind::MessageReceived,
+            WebhookEventKind::MessageOffline,
+        ],
         domains: BTreeSet::new(),
         has_text: false,
         backlog_bytes_max: u64::MAX,
     }
 }
 
-fn subject(event: &Event) -> Option<Subject> {
+fn subject(event: &WebhookEvent) -> Option<EventSubject> {
     let field = |name| event.data.get(name)?.as_str();
-    let id = Id::after("m:", field("message_id")?.as_bytes())?;
+    let id = SimMessageId::after("m:", field("message_id")?.as_bytes())?;
     Some((event.kind.clone(), field("account")?.to_owned(), id))
 }
 
-impl Webhooks {
-    pub(super) fn note_message(&mut self, id: Id, from: u64, to: &Jid) {
+impl WebhookChecker {
+    pub(super) fn record_message(&mut self, id: SimMessageId, from: u64, to: &Jid) {
         let from = account(from);
-        self.owed.push((Kind::MessageSent.name().to_owned(), from.to_string(), id));
+        self.expected.push((WebhookEventKind::MessageSent.name().to_owned(), from.to_string(), id));
         if to.domain() == DOMAIN && to.to_bare() != from {
-            self.owed.push((Kind::MessageReceived.name().to_owned(), to.bare().to_owned(), id));
+            self.expected.push((
+                WebhookEventKind::MessageReceived.name().to_owned(),
+                to.bare().to_owned(),
+                id,
+            ));
         }
     }
 
-    pub(super) fn check(&self, history: &History) -> Result<(), String> {
+    pub(super) fn check(&self, history: &MessageHistory) -> Result<(), String> {
         let mut last = BTreeMap::new();
         for (kind, source, id) in &self.arrived {
             let Some(stream) = history.only_stream(*id) else { continue };
             let before = last.insert((kind, source, id.client, stream), id.n).unwrap_or(0);
             // A later message can be missed first, if the earlier one went to a client that never acknowledges it.
-            if before == id.n || before > id.n && kind != Kind::MessageOffline.name() {
+            if before == id.n || before > id.n && kind != WebhookEventKind::MessageOffline.name() {
                 return Err(format!("the webhook got {kind} of {source} for {id} after {before}"));
             }
         }
         let arrived: BTreeSet<_> = self.arrived.iter().collect();
-        let missing = self.owed.iter().find(|owed| history.is_delivered(owed.2) && !arrived.contains(owed));
+        let missing = self
+            .expected
+            .iter()
+            .find(|expected| history.is_delivered(expected.2) && !arrived.contains(expected));
         missing.map_or(Ok(()), |(kind, source, id)| {
             Err(format!("the webhook lacks {kind} of {source} for {id}"))
         })
     }
 }
 
-impl Stage {
+impl SimContext {
     /// Does the work of the couriers: reads a batch of each queue from the store, and settles it at this member.
-    pub(crate) fn empty_queues(&mut self, place: Place) {
-        for queue in (0..QUEUES).filter_map(|number| queue_key(NAME, number)) {
+    pub(crate) fn drain_queues(&mut self, process_id: ProcessId) {
+        for queue in (0..QUEUE_COUNT).filter_map(|number| queue_key(NAME, number)) {
             let read = |queries: Vec<_>| -> Vec<_> {
                 queries.iter().map(|query| self.disk.durable().query(&queue, query)).collect()
             };
             let (events_max, bytes_max) = BATCH_MAX;
-            let rows =
-                Head::read(&read(Head::queries())).map(|it| read(it.batch_queries(events_max, bytes_max)));
-            let batch = rows.and_then(|rows| Batch::read(&queue, &rows, bytes_max, 0));
+            let rows = QueueHead::from_rows(&read(QueueHead::queries()))
+                .map(|it| read(it.batch_queries(events_max, bytes_max)));
+            let batch = rows.and_then(|rows| WebhookBatch::from_rows(&queue, &rows, bytes_max, 0));
             let (Some(batch), Some(listeners)) = (batch, &mut self.listeners) else { continue };
             for event in &batch.events {
                 if listeners.webhooks.ids.insert(event.id.clone()) {
@@ -92,7 +103,11 @@ impl Stage {
                     self.coverage.events_again += 1;
                 }
             }
-            self.about(place, 0, InMember::Event(queue, ToEntity::Command(Ask(0), batch.settle().command())));
+            self.send_connection_event(
+                process_id,
+                0,
+                MemberEvent::Event(queue, ToEntity::Command(RequestId(0), batch.settle_request().command())),
+            );
         }
     }
 }

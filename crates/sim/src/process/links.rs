@@ -1,60 +1,60 @@
 //! The links of a process. Each uses one connection at a time.
 
-use crate::stage::Stage;
+use crate::context::SimContext;
 use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_cluster::PeerMessage;
-use stentor_cluster::arbiter::{Load, ToMember, open};
-use stentor_cluster::link::{Link, LinkEvent, LinkLost, LinkSettings, Weight};
-use stentor_cluster::wire::{Carried, Hello, Refusal, Version, encode};
+use stentor_cluster::arbiter::{FrameBatch, ToMember, unpack};
+use stentor_cluster::link::{CreditCost, DisconnectReason, Link, LinkEvent, LinkSettings};
+use stentor_cluster::wire::{FramePayload, HandshakeError, LinkHello, WireVersion, encode};
 use stentor_engine::{MemberId, MemberInfo};
 
 /// Bytes that are written in one go.
 const WRITE_BYTES: usize = 16 * 1024;
 
 #[derive(Debug)]
-struct End {
+struct SimLinkEnd {
     link: Link,
     /// The process at the other end.
     to: usize,
     connection: Option<u64>,
     /// Messages that wait for a newer table, and all that follow them.
-    held: VecDeque<(u64, Carried, Weight)>,
+    held: VecDeque<(u64, FramePayload, CreditCost)>,
 }
 
 /// The links of a process.
 #[derive(Debug, Default)]
-pub(super) struct Links {
+pub(super) struct SimLinks {
     pub me: Option<MemberId>,
     version: u64,
-    ends: BTreeMap<MemberId, End>,
+    ends: BTreeMap<MemberId, SimLinkEnd>,
     /// Incomplete greetings of incoming connections.
     greetings: BTreeMap<u64, BytesMut>,
     /// Links that came up, or were lost for this reason.
-    pub changed: Vec<(MemberId, Option<LinkLost>)>,
+    pub changed: Vec<(MemberId, Option<DisconnectReason>)>,
     /// The version of the table for which a message waits.
     pub awaited: Option<u64>,
 }
 
-impl Links {
+impl SimLinks {
     /// Creates a link to a member of the table.
-    pub(super) fn add(&mut self, now: u64, member: MemberId, info: &MemberInfo, stage: &Stage) {
+    pub(super) fn add(&mut self, now: u64, member: MemberId, info: &MemberInfo, sim: &SimContext) {
         let Some(me) = self.me else { return };
         let settings = LinkSettings { cluster: 7, me, name: "m".into(), peer: member };
-        let link = Link::new(now, settings, self.version).limited(stage.plan.link_limits);
+        let link = Link::new(now, settings, self.version).with_limits(sim.plan.link_limits);
         let to = usize::from(info.link.port());
-        self.ends.insert(member, End { link, to, connection: None, held: VecDeque::new() });
+        self.ends.insert(member, SimLinkEnd { link, to, connection: None, held: VecDeque::new() });
     }
 
     /// A member was removed from the table. Returns the messages that it may not have received.
-    pub(super) fn remove(&mut self, member: MemberId, stage: &mut Stage) -> Vec<ToMember> {
+    pub(super) fn remove(&mut self, member: MemberId, sim: &mut SimContext) -> Vec<ToMember> {
         let Some(end) = self.ends.remove(&member) else { return Vec::new() };
         if let Some(connection) = end.connection {
-            stage.close(connection);
+            sim.close(connection);
         }
         let mut lost = Vec::new();
         for frame in end.link.into_unacknowledged() {
-            open(frame.decode().expect("it was written by the same program"), &mut lost);
+            unpack(frame.decode().expect("it was written by the same program"), &mut lost);
         }
         lost
     }
@@ -89,77 +89,85 @@ impl Links {
         items: Vec<ToMember>,
     ) -> Result<Vec<ToMember>, Vec<ToMember>> {
         let Some(end) = self.ends.get_mut(&to) else { return Err(items) };
-        let load = Load::new(Version::V2, items, |error| panic!("all that is sent has a frame: {error}"));
-        Ok(load.put(Some(&mut end.link)))
+        let frame_batch =
+            FrameBatch::new(WireVersion::V2, items, |error| panic!("all that is sent has a frame: {error}"));
+        Ok(frame_batch.send_on(Some(&mut end.link)))
     }
 
     /// Sends a message about the cluster. Earlier messages must be flushed before.
-    pub(super) fn tell(&mut self, to: MemberId, message: PeerMessage) {
+    pub(super) fn send_peer_message(&mut self, to: MemberId, message: PeerMessage) {
         if let Some(end) = self.ends.get_mut(&to) {
-            let frame = encode(Version::V2, &Carried::Peer(message)).expect("it has a frame");
+            let frame = encode(WireVersion::V2, &FramePayload::Peer(message)).expect("it has a frame");
             // This frame stays behind the events, so it is always accepted.
             let _ = end.link.send(frame);
         }
     }
 
-    pub(super) fn connected(
+    pub(super) fn on_connected(
         &mut self,
         now: u64,
         member: MemberId,
         connection: Option<u64>,
-        stage: &mut Stage,
+        sim: &mut SimContext,
     ) {
         match (self.ends.get_mut(&member), connection) {
             (Some(end), Some(connection)) => {
                 if let Some(before) = end.connection.replace(connection) {
-                    stage.close(before);
+                    sim.close(before);
                 }
-                end.link.connected(now);
+                end.link.on_connected(now);
             }
-            (Some(end), None) => end.link.disconnected(now),
-            (None, Some(connection)) => stage.close(connection),
+            (Some(end), None) => end.link.on_disconnected(now),
+            (None, Some(connection)) => sim.close(connection),
             (None, None) => {}
         }
     }
 
-    pub(super) fn closed(&mut self, now: u64, connection: u64) {
+    pub(super) fn on_closed(&mut self, now: u64, connection: u64) {
         self.greetings.remove(&connection);
         if let Some(end) = self.ends.values_mut().find(|end| end.connection == Some(connection)) {
             end.connection = None;
-            end.link.disconnected(now);
+            end.link.on_disconnected(now);
         }
     }
 
-    pub(super) fn read(&mut self, now: u64, connection: u64, bytes: &Bytes, stage: &mut Stage) {
+    pub(super) fn read(&mut self, now: u64, connection: u64, bytes: &Bytes, sim: &mut SimContext) {
         if let Some(end) = self.ends.values_mut().find(|end| end.connection == Some(connection)) {
-            return end.link.received(now, BytesMut::from(bytes.as_ref()));
+            return end.link.on_received(now, BytesMut::from(bytes.as_ref()));
         }
         let mut input = self.greetings.remove(&connection).unwrap_or_default();
         input.extend_from_slice(bytes);
-        match Hello::read(&mut input) {
+        match LinkHello::read(&mut input) {
             Ok(None) => {
                 self.greetings.insert(connection, input);
             }
-            Ok(Some(hello)) => self.greeted(now, connection, &hello, input, stage),
-            Err(_) => stage.close(connection),
+            Ok(Some(hello)) => self.on_hello(now, connection, &hello, input, sim),
+            Err(_) => sim.close(connection),
         }
     }
 
-    fn greeted(&mut self, now: u64, connection: u64, hello: &Hello, rest: BytesMut, stage: &mut Stage) {
+    fn on_hello(
+        &mut self,
+        now: u64,
+        connection: u64,
+        hello: &LinkHello,
+        rest: BytesMut,
+        sim: &mut SimContext,
+    ) {
         let accepted = match self.ends.get_mut(&hello.from) {
-            Some(end) => end.link.accepted(now, hello, rest),
-            None => Err(Refusal::UnknownMember),
+            Some(end) => end.link.on_accepted(now, hello, rest),
+            None => Err(HandshakeError::UnknownMember),
         };
         match (accepted, self.ends.get_mut(&hello.from)) {
             (Ok(()), Some(end)) => {
                 if let Some(before) = end.connection.replace(connection) {
-                    stage.coverage.replaced_connections += 1;
-                    stage.close(before);
+                    sim.coverage.replaced_connections += 1;
+                    sim.close(before);
                 }
             }
-            (Err(refusal), _) => {
-                if let Ok(frame) = refusal.encode() {
-                    stage.transmit(connection, frame.bytes().clone());
+            (Err(error), _) => {
+                if let Ok(frame) = error.encode() {
+                    sim.transmit(connection, frame.bytes().clone());
                 }
                 // The refusal was written. The other end reads it and closes the connection.
             }
@@ -172,30 +180,30 @@ impl Links {
         &mut self,
         now: u64,
         installed: u64,
-        arrived: &mut Vec<(MemberId, Carried)>,
-        stage: &mut Stage,
+        arrived: &mut Vec<(MemberId, FramePayload)>,
+        sim: &mut SimContext,
     ) -> bool {
         let mut did = false;
         for (member, end) in &mut self.ends {
-            end.take(now);
-            end.hand_on(installed, |carried| arrived.push((*member, carried)));
+            end.read_frames(now);
+            end.dispatch(installed, |frame_payload| arrived.push((*member, frame_payload)));
             if let Some((table, ..)) = end.held.front() {
                 self.awaited = self.awaited.max(Some(*table));
             }
             while let Some(event) = end.link.poll_event() {
                 did = true;
                 match event {
-                    LinkEvent::Connect => stage.connect(*member, end.to),
+                    LinkEvent::Connect => sim.connect(*member, end.to),
                     LinkEvent::Up => self.changed.push((*member, None)),
                     LinkEvent::Down(lost) => {
-                        stage.trace(|| format!("link with {member:?}: {lost}"));
-                        stage.coverage.links_lost += 1;
+                        sim.trace(|| format!("link with {member:?}: {lost}"));
+                        sim.coverage.links_lost += 1;
                         self.changed.push((*member, Some(lost)));
                         // The code that handles the next connection closes a replaced one.
-                        if lost != LinkLost::Replaced
+                        if lost != DisconnectReason::Replaced
                             && let Some(connection) = end.connection.take()
                         {
-                            stage.close(connection);
+                            sim.close(connection);
                         }
                     }
                 }
@@ -208,27 +216,28 @@ impl Links {
                     all
                 });
                 if let Some(connection) = end.connection {
-                    stage.transmit(connection, bytes.freeze());
+                    sim.transmit(connection, bytes.freeze());
                 }
             }
-            stage.coverage.without_credit += u64::from(end.link.is_without_credit());
+            sim.coverage.without_credit += u64::from(end.link.is_without_credit());
         }
         did
     }
 }
 
-impl End {
-    fn take(&mut self, now: u64) {
+impl SimLinkEnd {
+    fn read_frames(&mut self, now: u64) {
         while let Some(arrived) = self.link.next_frame(now) {
             let carried = arrived.frame.decode().expect("it was written by the same program");
             self.held.push_back((arrived.table, carried, arrived.weight));
         }
     }
 
-    fn hand_on(&mut self, installed: u64, mut f: impl FnMut(Carried)) {
-        while let Some((_, carried, weight)) = self.held.pop_front_if(|(table, ..)| *table <= installed) {
-            self.link.handed_on(weight);
-            f(carried);
+    fn dispatch(&mut self, installed: u64, mut f: impl FnMut(FramePayload)) {
+        while let Some((_, frame_payload, weight)) = self.held.pop_front_if(|(table, ..)| *table <= installed)
+        {
+            self.link.release_credit(weight);
+            f(frame_payload);
         }
     }
 }

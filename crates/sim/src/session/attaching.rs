@@ -1,41 +1,41 @@
 //! Attaches a session to its user's next entity when the last one is lost.
 
-use super::Session;
-use crate::stage::{InMember, SessionTimer, Stage};
+use super::SimSession;
+use crate::context::{MemberEvent, SimContext, SimSessionTimer};
 use stentor_engine::FromSession;
-use stentor_engine::limits::ATTACH_TIME_MAX;
+use stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 
-impl Session {
+impl SimSession {
     /// Repeats the unanswered request to the next entity, or hands over the session's state.
-    pub(super) fn attach(&mut self, stage: &mut Stage) {
-        if let Some(asking) = &self.asking {
-            return self.tell_user(asking.event(None), stage);
+    pub(super) fn attach(&mut self, sim: &mut SimContext) {
+        if let Some(bind_request) = &self.bind_request {
+            return self.send_to_user(bind_request.to_event(None), sim);
         }
         let Some(attached) = &self.attachment else { return };
         match attached.attach(None) {
             Some(event) => {
-                self.tell_user(event, stage);
+                self.send_to_user(event, sim);
                 self.is_attaching = true;
                 self.attached += 1;
-                let timer = SessionTimer::Attach(self.attached);
-                stage.after(ATTACH_TIME_MAX, InMember::SessionTimer(self.key.serial, timer));
+                let timer = SimSessionTimer::Attach(self.attached);
+                sim.after(TAKEOVER_ATTACH_TIMEOUT, MemberEvent::SimSessionTimer(self.key.serial, timer));
             }
-            None => self.lose(stage),
+            None => self.on_connection_lost(sim),
         }
     }
 
-    pub(super) fn attached(&mut self, attachment: u64, inbound: u64, stage: &mut Stage) {
+    pub(super) fn attached(&mut self, attachment: u64, inbound: u64, sim: &mut SimContext) {
         let Some(attached) = &mut self.attachment else { return };
-        stage.coverage.attached += 1;
+        sim.coverage.attached += 1;
         self.is_attaching = false;
         self.before = self.outbound;
-        attached.attached(attachment, inbound);
-        if let Some(event) = attached.asks_to_enable() {
-            self.tell_user(event, stage);
+        attached.on_attached(attachment, inbound);
+        if let Some(event) = attached.pending_enable_request() {
+            self.send_to_user(event, sim);
         }
-        if self.is_owed || self.is_closing {
-            self.asked = stage.queue.now();
-            self.tell_user(FromSession::Request { attachment }, stage);
+        if self.is_ack_pending || self.is_closing {
+            self.requested_at = sim.queue.now();
+            self.send_to_user(FromSession::AckRequest { attachment }, sim);
         }
     }
 }

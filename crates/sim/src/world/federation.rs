@@ -1,41 +1,41 @@
-//! A run with two clusters that speak with each other. Each is a [`World`] of its own, with its own faults. The
+//! A run with two clusters that speak with each other. Each is a [`Simulation`] of its own, with its own faults. The
 //! [wire](crate::wire) between them breaks as well. At the end everything heals, and both must agree.
 
-use super::{Failure, Options, QUIET_AFTER, World};
-use crate::abroad::{self, ToWire, translate};
-use crate::client::{Client, account};
+use super::{IDLE_AFTER, SimFailure, SimOptions, Simulation};
+use crate::client::{SimClient, account};
+use crate::context::{ProcessId, SimMessageId};
 use crate::coverage::Coverage;
 use crate::history;
-use crate::queue::Queue;
-use crate::random::Random;
-use crate::stage::{Id, Place};
-use crate::wire::{Ends, Wire};
+use crate::queue::SimEventQueue;
+use crate::random::SimRng;
+use crate::remote_cluster::{self, ToWire, translate};
+use crate::wire::{ClusterEnds, FederationWire};
 use std::collections::BTreeSet;
-use stentor_engine::Lost;
-use stentor_xmpp::{Condition, Jid};
+use stentor_engine::PeerDisconnect;
+use stentor_xmpp::{Jid, StanzaCondition};
 
 /// The mean time between two faults of the wire.
-const FAULT_EVERY: u64 = 10_000;
+const FAULT_INTERVAL: u64 = 10_000;
 /// The longest time for which the clusters cannot reach each other.
-const APART: u64 = 20_000;
+const PARTITION_TIME_MAX: u64 = 20_000;
 /// The time at the end of a run in which nothing may pass the wire.
 const SILENCE: u64 = 60_000;
 
 /// A planned event of the wire.
 #[derive(Debug)]
-enum OfWire {
+enum WireEvent {
     /// All connections break. For a while, no others can be made.
     Break,
-    Mend,
+    Repair,
     /// From here on, the clusters must have nothing more to say.
     Silence,
 }
 
-struct Pair {
-    worlds: [World; 2],
-    wire: Wire,
-    plan: Queue<OfWire>,
-    random: Random,
+struct FederatedSimulation {
+    worlds: [Simulation; 2],
+    wire: FederationWire,
+    plan: SimEventQueue<WireEvent>,
+    random: SimRng,
     /// When all faults end.
     length: u64,
     /// The number of stanzas that had passed the wire when it had to be silent.
@@ -46,15 +46,15 @@ struct Pair {
 ///
 /// # Errors
 /// The first violated guarantee.
-pub(super) fn run(seed: u64, options: Options) -> Result<Coverage, Failure> {
-    let mut pair = Pair::new(seed, options);
-    while pair.step() {}
-    let Pair { worlds, wire, .. } = pair;
+pub(super) fn run(seed: u64, options: SimOptions) -> Result<Coverage, SimFailure> {
+    let mut simulation = FederatedSimulation::new(seed, options);
+    while simulation.step() {}
+    let FederatedSimulation { worlds, wire, .. } = simulation;
     let mut coverage = Coverage {
-        abroad_stanzas: wire.stanzas,
-        abroad_errors: wire.errors,
-        abroad_breaks: wire.breaks,
-        abroad_again: wire.messages.values().filter(|(count, _)| *count > 1).count() as u64,
+        remote_stanzas: wire.stanzas,
+        remote_errors: wire.errors,
+        remote_breaks: wire.breaks,
+        remote_retries: wire.messages.values().filter(|(count, _)| *count > 1).count() as u64,
         ..Coverage::default()
     };
     for world in worlds {
@@ -63,60 +63,60 @@ pub(super) fn run(seed: u64, options: Options) -> Result<Coverage, Failure> {
     Ok(coverage)
 }
 
-impl Pair {
-    fn new(seed: u64, options: Options) -> Self {
-        let mut worlds = [0, 1].map(|side| World::new(seed.wrapping_mul(2) + side, options));
+impl FederatedSimulation {
+    fn new(seed: u64, options: SimOptions) -> Self {
+        let mut worlds = [0, 1].map(|side| Simulation::new(seed.wrapping_mul(2) + side, options));
         let [a, b] = &mut worlds;
-        let length = a.stage.plan.length.max(b.stage.plan.length);
-        let known = [("a", b.stage.plan.accounts), ("b", a.stage.plan.accounts)];
-        let abroad = [&mut a.stage.abroad, &mut b.stage.abroad];
-        for (abroad, known) in abroad.into_iter().flatten().zip(known) {
-            (abroad.name, abroad.accounts) = known;
+        let length = a.sim.plan.length.max(b.sim.plan.length);
+        let known = [("a", b.sim.plan.accounts), ("b", a.sim.plan.accounts)];
+        let remote = [&mut a.sim.remote, &mut b.sim.remote];
+        for (remote, known) in remote.into_iter().flatten().zip(known) {
+            (remote.name, remote.accounts) = known;
         }
-        let mut plan = Queue::new();
-        plan.after(a.stage.plan.set_up(), OfWire::Break);
-        plan.after(length + QUIET_AFTER - SILENCE, OfWire::Silence);
-        let mut random = Random::new(!seed);
-        let wire = Wire::new(Random::new(random.next()));
-        Self { worlds, wire, plan, random, length, before_silence: 0 }
+        let mut plan = SimEventQueue::new();
+        plan.after(a.sim.plan.setup_time(), WireEvent::Break);
+        plan.after(length + IDLE_AFTER - SILENCE, WireEvent::Silence);
+        let mut sim_rng = SimRng::new(!seed);
+        let wire = FederationWire::new(SimRng::new(sim_rng.next()));
+        Self { worlds, wire, plan, random: sim_rng, length, before_silence: 0 }
     }
 
     /// Handles the next event. Returns false at the end of the run.
     fn step(&mut self) -> bool {
         let [a, b] = &self.worlds;
-        let (a, b) = (a.stage.queue.next_at(), b.stage.queue.next_at());
+        let (a, b) = (a.sim.queue.next_at(), b.sim.queue.next_at());
         let Some(now) = a.into_iter().chain(b).chain(self.plan.next_at()).min() else { return false };
-        if now > self.length + QUIET_AFTER {
-            self.conclude();
+        if now > self.length + IDLE_AFTER {
+            self.check_final();
             return false;
         }
-        self.worlds.iter_mut().for_each(|world| world.stage.queue.advance(now));
+        self.worlds.iter_mut().for_each(|world| world.sim.queue.advance(now));
         if self.plan.next_at() == Some(now) {
-            if let Some(what) = self.plan.next() {
-                self.befall(&what);
+            if let Some(what) = self.plan.pop() {
+                self.handle_wire_event(&what);
             }
             return true;
         }
         let side = usize::from(a != Some(now));
         let Some(world) = self.worlds.get_mut(side) else { return false };
-        let goes_on = world.go_on_once();
-        let orders = world.stage.abroad.as_mut().map(|abroad| std::mem::take(&mut abroad.to_wire));
-        orders.into_iter().flatten().for_each(|what| self.carry(side, what));
-        self.end_of_dead();
+        let goes_on = world.run_next_event();
+        let orders = world.sim.remote.as_mut().map(|remote| std::mem::take(&mut remote.to_wire));
+        orders.into_iter().flatten().for_each(|what| self.handle_wire_message(side, what));
+        self.close_dead_connections();
         goes_on
     }
 
     /// The clusters, as ends of the connections that this one has ordered.
-    fn ends(worlds: &mut [World; 2], side: usize) -> Ends<'_> {
+    fn ends(worlds: &mut [Simulation; 2], side: usize) -> ClusterEnds<'_> {
         let [a, b] = worlds;
-        let (home, there) = if side == 0 { (a, b) } else { (b, a) };
-        Ends { home: &mut home.stage, there: &mut there.stage }
+        let (home, remote) = if side == 0 { (a, b) } else { (b, a) };
+        ClusterEnds { home: &mut home.sim, remote: &mut remote.sim }
     }
 
-    fn carry(&mut self, side: usize, what: ToWire) {
+    fn handle_wire_message(&mut self, side: usize, what: ToWire) {
         match what {
-            ToWire::Order(home, order) => {
-                self.wire.order(side, home, order, &mut Self::ends(&mut self.worlds, side));
+            ToWire::Command(home, order) => {
+                self.wire.execute(side, home, order, &mut Self::ends(&mut self.worlds, side));
             }
             ToWire::Handled(connection, number) => {
                 let ends = &mut Self::ends(&mut self.worlds, 1 - side);
@@ -126,11 +126,11 @@ impl Pair {
     }
 
     /// Ends the connections of processes that have ended.
-    fn end_of_dead(&mut self) {
+    fn close_dead_connections(&mut self) {
         let [a, b] = &self.worlds;
-        let is_dead = |side: usize, place: Place| {
+        let is_dead = |side: usize, process_id: ProcessId| {
             let world = if side == 0 { a } else { b };
-            !world.stage.network.is_alive(place)
+            !world.sim.network.is_alive(process_id)
         };
         let broken = self.wire.broken(|side, home, to| is_dead(side, home) || is_dead(1 - side, to));
         self.end(broken);
@@ -139,93 +139,93 @@ impl Pair {
     fn end(&mut self, connections: Vec<u64>) {
         for connection in connections {
             let Some(side) = self.wire.side(connection) else { continue };
-            let why = Lost::Failed(Condition::RemoteServerTimeout.into());
+            let why = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
             self.wire.end(connection, why, &mut Self::ends(&mut self.worlds, side));
         }
     }
 
-    fn befall(&mut self, what: &OfWire) {
+    fn handle_wire_event(&mut self, what: &WireEvent) {
         match what {
-            OfWire::Break if self.plan.now() >= self.length => {}
-            OfWire::Break => {
+            WireEvent::Break if self.plan.now() >= self.length => {}
+            WireEvent::Break => {
                 let all = self.wire.broken(|_, _, _| true);
                 self.end(all);
                 self.wire.is_cut = true;
-                let apart = self.random.below(APART).min(self.length - self.plan.now());
-                self.plan.after(apart, OfWire::Mend);
-                self.plan.after(apart + self.random.below(2 * FAULT_EVERY), OfWire::Break);
+                let apart = self.random.below(PARTITION_TIME_MAX).min(self.length - self.plan.now());
+                self.plan.after(apart, WireEvent::Repair);
+                self.plan.after(apart + self.random.below(2 * FAULT_INTERVAL), WireEvent::Break);
             }
-            OfWire::Mend => self.wire.is_cut = false,
-            OfWire::Silence => self.before_silence = self.wire.stanzas,
+            WireEvent::Repair => self.wire.is_cut = false,
+            WireEvent::Silence => self.before_silence = self.wire.stanzas,
         }
     }
 
-    fn conclude(&mut self) {
-        self.worlds.iter_mut().for_each(World::conclude);
+    fn check_final(&mut self) {
+        self.worlds.iter_mut().for_each(Simulation::check_final);
         let late = self.wire.stanzas - self.before_silence;
         let [a, b] = &mut self.worlds;
         if late > 0 {
-            a.stage.history.violate(format!("{late} stanzas passed between the clusters at the end"));
+            a.sim.history.violate(format!("{late} stanzas passed between the clusters at the end"));
         }
         // Each stanza has at most one error as its answer, and an error has none.
         if self.wire.errors > self.wire.stanzas / 2 {
             let (errors, stanzas) = (self.wire.errors, self.wire.stanzas);
-            a.stage.history.violate(format!("{errors} of {stanzas} stanzas between the clusters are errors"));
+            a.sim.history.violate(format!("{errors} of {stanzas} stanzas between the clusters are errors"));
         }
-        conclude_messages(a, b, &self.wire, 0);
-        conclude_messages(b, a, &self.wire, 1);
-        conclude_presence(a, b);
-        conclude_presence(b, a);
+        check_messages(a, b, &self.wire, 0);
+        check_messages(b, a, &self.wire, 1);
+        check_presence(a, b);
+        check_presence(b, a);
     }
 }
 
 /// Checks the messages from the clients of `home`, which is the cluster with the number `side`.
-fn conclude_messages(home: &mut World, there: &World, wire: &Wire, side: usize) {
-    let keeps = home.stage.plan.keeps && there.stage.plan.keeps;
-    let received = there.stage.abroad.as_ref().map(|abroad| &abroad.received);
-    let find = |id: Id| history::Abroad {
+fn check_messages(home: &mut Simulation, there: &Simulation, wire: &FederationWire, side: usize) {
+    let stores_messages = home.sim.plan.stores_messages && there.sim.plan.stores_messages;
+    let received = there.sim.remote.as_ref().map(|remote| &remote.received);
+    let find = |id: SimMessageId| history::RemoteDelivery {
         copies: wire.messages.get(&(side, id)).map_or(0, |(count, _)| *count),
-        answers: wire.answers.get(&(side, id)).copied().unwrap_or_default(),
-        is_kept: there.stage.plan.keeps,
+        errors: wire.bounces.get(&(side, id)).copied().unwrap_or_default(),
+        is_stored: there.sim.plan.stores_messages,
         received: received.and_then(|received| received.get(&id)),
     };
     let is_safe = |to: &Jid| {
-        let is_of = |client: &&Client| abroad::account(client.account()).as_str() == to.as_str();
-        keeps && !there.clients.iter().filter(is_of).any(Client::may_lose)
+        let is_of = |client: &&SimClient| remote_cluster::account(client.account()).as_str() == to.as_str();
+        stores_messages && !there.clients.iter().filter(is_of).any(SimClient::may_lose)
     };
-    home.stage.coverage.abroad += home.stage.history.conclude_abroad(find, is_safe);
+    home.sim.coverage.remote_acknowledged += home.sim.history.check_remote_delivery(find, is_safe);
 }
 
 /// Checks that the clients of `home` see exactly the available clients of their contacts.
-fn conclude_presence(home: &mut World, there: &World) {
-    if home.stage.coverage.full + there.stage.coverage.full > 0 {
+fn check_presence(home: &mut Simulation, there: &Simulation) {
+    if home.sim.coverage.full + there.sim.coverage.full > 0 {
         // Presence was refused because a link between members was full, and its error can be lost in the same way.
         return;
     }
     for (index, watcher) in home.clients.iter().enumerate().filter(|(_, it)| it.available().is_some()) {
-        for contact in 0..there.stage.plan.accounts {
+        for contact in 0..there.sim.plan.accounts {
             let clients = || there.clients.iter().filter(|client| client.account() == contact);
-            let address = abroad::account(contact);
-            let is_subscribed = has(watcher, address.as_str(), "to");
+            let address = remote_cluster::account(contact);
+            let is_subscribed = has_subscription(watcher, address.as_str(), "to");
             let watcher_there = translate(account(watcher.account()).as_str());
             // If a request crosses a cancellation, the rosters differ.
-            if !is_subscribed || !clients().all(|client| has(client, &watcher_there, "from")) {
+            if !is_subscribed || !clients().all(|client| has_subscription(client, &watcher_there, "from")) {
                 continue;
             }
-            let available = clients().filter_map(Client::available).map(|jid| translate(jid.as_str()));
+            let available = clients().filter_map(SimClient::available).map(|jid| translate(jid.as_str()));
             let available: BTreeSet<String> = available.collect();
-            let seen = watcher.seen_of(address.as_str());
-            home.stage.coverage.abroad_contacts += seen.len() as u64;
+            let seen = watcher.available_resources(address.as_str());
+            home.sim.coverage.remote_contacts += seen.len() as u64;
             if !seen.iter().copied().eq(available.iter().map(String::as_str)) {
                 let what =
                     format!("client {index} sees {seen:?} at the other cluster, where {available:?} are");
-                home.stage.history.violate(what);
+                home.sim.history.violate(what);
             }
         }
     }
 }
 
 /// True if the client's roster has a subscription in this direction.
-fn has(client: &Client, contact: &str, way: &str) -> bool {
-    client.roster().get(contact).is_some_and(|state| &**state == "both" || &**state == way)
+fn has_subscription(client: &SimClient, contact: &str, direction: &str) -> bool {
+    client.roster().get(contact).is_some_and(|state| &**state == "both" || &**state == direction)
 }

@@ -1,42 +1,42 @@
 //! The work of an operator and of background jobs in a run with listeners: webhooks, groups and the upgrade.
 
-use super::World;
-use crate::faults::Fate;
-use crate::process::Process;
-use crate::stage::Place;
+use super::Simulation;
+use crate::context::ProcessId;
+use crate::faults::FaultEvent;
+use crate::process::SimProcess;
 use stentor_engine::FormatLevel;
 
-impl World {
+impl Simulation {
     /// Does one round of that work, at this member.
-    pub(super) fn operate(&mut self, place: Place) {
-        let stage = &mut self.stage;
-        if stage.listeners.is_none() {
+    pub(super) fn operate(&mut self, process_id: ProcessId) {
+        let sim = &mut self.sim;
+        if sim.listeners.is_none() {
             return;
         }
-        stage.empty_queues(place);
-        if stage.level() < FormatLevel::NEWEST {
-            return self.upgrade(place);
+        sim.drain_queues(process_id);
+        if sim.level() < FormatLevel::NEWEST {
+            return self.upgrade(process_id);
         }
-        if !stage.is_ending && stage.random.chance(500) {
-            stage.change_group(place);
+        if !sim.is_ending && sim.random.chance(500) {
+            sim.change_group(process_id);
         }
-        if let Some(upgrade) = &mut stage.upgrade {
-            let mut members = self.processes.iter().flatten().filter_map(Process::member);
+        if let Some(upgrade) = &mut sim.upgrade {
+            let mut members = self.processes.iter().flatten().filter_map(SimProcess::member);
             upgrade.is_finished |= members.all(|member| member.level() == FormatLevel::NEWEST);
         }
     }
 
     /// Lets an old member leave, or asks this member to raise the level. The previous program has no such command.
-    fn upgrade(&mut self, place: Place) {
-        let stage = &mut self.stage;
-        if stage.is_old(place) {
-            return self.befall(Fate::Drain);
+    fn upgrade(&mut self, process_id: ProcessId) {
+        let sim = &mut self.sim;
+        if sim.is_old(process_id) {
+            return self.handle_fault_event(FaultEvent::Drain);
         }
-        if stage.is_shared() || stage.random.chance(50) {
-            stage.raise_level();
+        if sim.is_shared() || sim.random.chance(50) {
+            sim.raise_level();
         }
-        let level = stage.level();
-        if let Some(process) = self.process(place) {
+        let level = sim.level();
+        if let Some(process) = self.process(process_id) {
             process.follow_level(level);
         }
     }

@@ -1,13 +1,13 @@
 //! The promises hold when clients use carbons and a durable node. Each device that has subscribed gets each item, and
 //! no other device does. No stream gets a message, its copy or an item twice.
 
-use crate::series::{self, has_all, passing};
-use stentor_sim::{Coverage, Options};
+use crate::series::{self, has_all, run_seed};
+use stentor_sim::{Coverage, SimOptions};
 
 fn check(members: usize, seeds: u64) {
-    let options = Options { members, has_devices: true, ..Options::default() };
+    let options = SimOptions { members, has_devices: true, ..SimOptions::default() };
     let is_reached = |it: &Coverage| has_all(&[it.carbons, it.notifications, it.kills]);
-    series::check(seeds, |seed| passing(seed, options), is_reached);
+    series::check(seeds, |seed| run_seed(seed, options), is_reached);
 }
 
 #[test]

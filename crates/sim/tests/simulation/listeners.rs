@@ -1,10 +1,10 @@
 //! Webhooks, push and groups keep their promises, also while the format level rises.
 
-use crate::series::{check, has_all, many, passing};
-use stentor_sim::{Coverage, Options};
+use crate::series::{check, has_all, run_seed, seed_count};
+use stentor_sim::{Coverage, SimOptions};
 
 fn check_listeners(members: usize, seeds: u64) {
-    let options = Options { members, has_listeners: true, ..Options::default() };
+    let options = SimOptions { members, has_listeners: true, ..SimOptions::default() };
     let is_reached = |it: &Coverage| {
         has_all(&[
             it.kills,
@@ -16,22 +16,22 @@ fn check_listeners(members: usize, seeds: u64) {
             it.shares_lost,
         ])
     };
-    check(seeds, |seed| passing(seed, options), is_reached);
+    check(seeds, |seed| run_seed(seed, options), is_reached);
 }
 
 #[test]
 fn listeners_of_a_single_server_keep_their_promises() {
-    check_listeners(1, many(5, 100));
+    check_listeners(1, seed_count(5, 100));
 }
 
 #[test]
 fn listeners_in_a_cluster_keep_their_promises() {
-    check_listeners(3, many(1, 30));
+    check_listeners(3, seed_count(1, 30));
 }
 
 #[test]
 fn level_rises_only_without_old_members() {
-    let options = Options { members: 3, has_upgrade: true, ..Options::default() };
+    let options = SimOptions { members: 3, has_upgrade: true, ..SimOptions::default() };
     let is_reached = |it: &Coverage| has_all(&[it.raises_refused, it.raises, it.events]);
-    check(many(1, 30), |seed| passing(seed, options), is_reached);
+    check(seed_count(1, 30), |seed| run_seed(seed, options), is_reached);
 }

@@ -2,9 +2,9 @@
 
 mod devices;
 mod federated;
+mod injected_bugs;
 mod listeners;
 mod members;
-mod planted;
 mod release;
 mod scripts;
 mod seeds;

@@ -6,34 +6,35 @@
 //!
 //! Together, these runs must reach every situation that the checks cover.
 
-use crate::series::{check, has_all, many, passing};
-use stentor_sim::{Coverage, Options, run};
+use crate::series::{check, has_all, run_seed, seed_count};
+use stentor_sim::{Coverage, SimOptions, run};
 
 #[test]
 fn promises_hold_in_a_calm_cluster() {
-    let options = Options { members: 3, is_calm: true, ..Options::default() };
+    let options = SimOptions { members: 3, is_fault_free: true, ..SimOptions::default() };
     let is_reached = |it: &Coverage| has_all(&[it.moved, it.resumes, it.streams_moved, it.streams_cut]);
-    check(many(8, 40), |seed| passing(seed, options), is_reached);
+    check(seed_count(8, 40), |seed| run_seed(seed, options), is_reached);
 }
 
 #[test]
 fn promises_hold_despite_member_faults() {
     let run = |seed| {
-        let covered = passing(seed, Options { members: 3, ..Options::default() });
-        let Coverage { members, users, said, overlapping, kills, .. } = covered;
-        let is_enough = members >= 3 && users >= 30 && said >= 1_000 && overlapping >= 5 && kills >= 1;
+        let covered = run_seed(seed, SimOptions { members: 3, ..SimOptions::default() });
+        let Coverage { members, users, client_inputs, overlapping, kills, .. } = covered;
+        let is_enough =
+            members >= 3 && users >= 30 && client_inputs >= 1_000 && overlapping >= 5 && kills >= 1;
         assert!(is_enough, "seed {seed} shows too little:\n{covered}");
         covered
     };
     // Only one seed in some hundred reaches this situation. `crates/cluster/tests` can create it at will.
     const RAREST: &str = "things that an owner of before said, dropped";
-    check(many(40, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
+    check(seed_count(40, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
 }
 
 #[test]
 fn a_seed_replays() {
     for seed in 0..2 {
-        let options = Options { members: 3, ..Options::default() };
+        let options = SimOptions { members: 3, ..SimOptions::default() };
         assert_eq!(run(seed, options), run(seed, options), "seed {seed}");
     }
 }

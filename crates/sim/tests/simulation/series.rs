@@ -1,17 +1,17 @@
 //! A series of seeds, and the situations that they reach.
 
-use stentor_sim::{Coverage, Options, run};
+use stentor_sim::{Coverage, SimOptions, run};
 
 /// No series is longer.
 const SEEDS_MAX: u64 = 200;
 
 /// The number of seeds: `gate` by default, and `full` with `STENTOR_FULL=1`.
-pub(crate) fn many(gate: u64, full: u64) -> u64 {
+pub(crate) fn seed_count(gate: u64, full: u64) -> u64 {
     if std::env::var_os("STENTOR_FULL").is_some() { full } else { gate }
 }
 
 /// Runs a seed, which must keep the promises.
-pub(crate) fn passing(seed: u64, options: Options) -> Coverage {
+pub(crate) fn run_seed(seed: u64, options: SimOptions) -> Coverage {
     run(seed, options).unwrap_or_else(|failure| panic!("{failure}"))
 }
 

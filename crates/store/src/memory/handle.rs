@@ -1,21 +1,24 @@
-//! [`Memory`] as a storage engine.
+//! [`MemoryStore`] as a storage engine.
 
-use super::Memory;
-use crate::backend::{Backend, Failure, Fault, Reader, Refusal};
-use crate::format::{Format, LevelError, Volatile, check_members};
-use crate::marks::{List, Mark};
-use crate::register::{LaneId, Register, Shared};
+use super::MemoryStore;
+use crate::backend::{RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader};
+use crate::format::{FormatLevelError, StoreFormat, VolatileFormat, check_members};
+use crate::owner_index::{IndexEntry, OwnerList};
+use crate::register::{ClusterRegister, LaneId, SharedStore};
 use crate::row::OwnedRow;
 use parking_lot::RwLock;
 use std::sync::Arc;
-use stentor_engine::{Batch, FormatLevel, Key, Query, RegisterReply, RegisterRequest, Rows, TableChange};
+use stentor_engine::{
+    EntityKey, FormatLevel, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange, StoreQuery,
+    WriteBatch,
+};
 
-/// [`Memory`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened again,
+/// [`MemoryStore`] as a storage engine. Nothing is saved to disk. Clones share the data, so that it can be opened again,
 /// and by several members.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryBackend {
-    memory: Arc<RwLock<Memory>>,
-    level: Arc<Volatile>,
+    memory: Arc<RwLock<MemoryStore>>,
+    level: Arc<VolatileFormat>,
     /// The lane of this member, if the store has members.
     lane: Option<LaneId>,
 }
@@ -27,60 +30,60 @@ impl MemoryBackend {
     }
 }
 
-impl Register for MemoryBackend {
-    fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
-        self.memory.write().ask(request)
+impl ClusterRegister for MemoryBackend {
+    fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
+        self.memory.write().request(request)
     }
 }
 
-impl Shared for MemoryBackend {
-    fn backend(&self, lane: LaneId) -> Result<Box<dyn Backend>, Fault> {
+impl SharedStore for MemoryBackend {
+    fn backend(&self, lane: LaneId) -> Result<Box<dyn StoreBackend>, StoreError> {
         Ok(Box::new(Self { lane: Some(lane), ..self.clone() }))
     }
 }
 
-impl Backend for MemoryBackend {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+impl StoreBackend for MemoryBackend {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         match self.lane {
-            Some(lane) => self.memory.write().commit_in(lane, batch),
+            Some(lane) => self.memory.write().commit_in_lane(lane, batch),
             None => self.memory.write().commit(batch),
         }
     }
 
-    fn refuses_orphans(&self) -> bool {
+    fn rejects_orphans(&self) -> bool {
         true
     }
 
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         Box::new(self.clone())
     }
 
-    fn failure(&self) -> Option<Failure> {
+    fn failure(&self) -> Option<StoreFailure> {
         let is_fenced = self.lane.is_some_and(|lane| !self.memory.read().has_lane(lane));
-        is_fenced.then_some(Failure::Fenced(FENCED))
+        is_fenced.then_some(StoreFailure::Fenced(FENCED))
     }
 
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         let mut memory = self.memory.write();
         rows.into_iter().for_each(|row| memory.restore(row));
         Ok(())
     }
 }
 
-impl Format for MemoryBackend {
-    fn level(&self) -> Result<FormatLevel, Fault> {
+impl StoreFormat for MemoryBackend {
+    fn level(&self) -> Result<FormatLevel, StoreError> {
         self.level.level()
     }
 
-    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
+    fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError> {
         let mut memory = self.memory.write();
-        if let RegisterReply::Table(table) = memory.ask(&RegisterRequest::Table)
+        if let RegistryResponse::Table(table) = memory.request(&RegistryRequest::Table)
             && !table.members().is_empty()
         {
             check_members(table.members().values().map(|member| &member.info), level)?;
-            memory.ask(&RegisterRequest::Change(TableChange {
-                base: table.version(),
-                ..TableChange::default()
+            memory.request(&RegistryRequest::Change(RoutingTableChange {
+                base_version: table.version(),
+                ..RoutingTableChange::default()
             }));
         }
         self.level.set_level(level)
@@ -90,23 +93,28 @@ impl Format for MemoryBackend {
 /// The reason for the failure after a member has lost its lane.
 const FENCED: &str = "this member was fenced";
 
-impl Reader for MemoryBackend {
-    fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+impl StoreReader for MemoryBackend {
+    fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
         let memory = self.memory.read();
         queries.iter().map(|query| memory.query(owner, query)).collect()
     }
 
-    fn format(&self) -> Arc<dyn Format> {
+    fn format(&self) -> Arc<dyn StoreFormat> {
         Arc::new(self.clone())
     }
 
-    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
+    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), StoreError> {
         let snapshot = self.memory.read().clone();
         snapshot.rows().all(each);
         Ok(())
     }
 
-    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
-        Ok(self.memory.read().marks(list, after, limit))
+    fn index_entries(
+        &self,
+        list: &OwnerList,
+        after: Option<&IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
+        Ok(self.memory.read().index_entries(list, after, limit))
     }
 }

@@ -1,58 +1,58 @@
 //! Leases, lanes and the routing table, as plain maps.
 
-use super::Memory;
-use crate::backend::Refusal;
+use super::MemoryStore;
+use crate::backend::RejectedOwner;
 use crate::limits::LANES_MAX;
-use crate::register::{LaneId, Register};
+use crate::register::{ClusterRegister, LaneId};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use stentor_engine::{
-    Batch, CommitError, Key, MemberId, MemberInfo, Planted, RegisterReply, RegisterRequest, Slot, Table,
-    TableChange,
+    CommitError, EntityKey, InjectedBugs, MemberId, MemberInfo, RegistryRequest, RegistryResponse,
+    RoutingTable, RoutingTableChange, Slot, WriteBatch,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Members {
-    pub(super) table: Arc<Table>,
+pub(super) struct MemoryClusterState {
+    pub(super) table: Arc<RoutingTable>,
     /// For each slot, the version of the table by which it last moved.
     moved: Arc<BTreeMap<Slot, u64>>,
     leases: BTreeMap<MemberId, u64>,
-    lanes: BTreeMap<LaneId, Last>,
+    lanes: BTreeMap<LaneId, LastBatch>,
     /// The last member id that was assigned.
-    last: u64,
-    pub(super) planted: Planted,
+    last_member_id: u64,
+    pub(super) injected_bugs: InjectedBugs,
 }
 
 /// The last batch of a lane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Last {
+struct LastBatch {
     number: u64,
-    refused: Vec<Refusal>,
+    refused: Vec<RejectedOwner>,
 }
 
-impl Default for Members {
+impl Default for MemoryClusterState {
     fn default() -> Self {
-        let table = Arc::new(Table::empty());
+        let table = Arc::new(RoutingTable::empty());
         Self {
             table,
             moved: Arc::default(),
             leases: BTreeMap::new(),
             lanes: BTreeMap::new(),
-            last: 0,
-            planted: Planted::default(),
+            last_member_id: 0,
+            injected_bugs: InjectedBugs::default(),
         }
     }
 }
 
-impl Members {
+impl MemoryClusterState {
     pub(super) fn ignores_epochs(&self) -> bool {
-        self.planted.is_on(Planted::IGNORE_THE_EPOCH)
+        self.injected_bugs.is_enabled(InjectedBugs::IGNORE_THE_EPOCH)
     }
 
     /// Counts the batch. Returns an error if it must not be committed, with the answer.
-    pub(super) fn advance(&mut self, lane: LaneId, batch: &Batch) -> Result<(), Vec<Refusal>> {
+    pub(super) fn advance(&mut self, lane: LaneId, batch: &WriteBatch) -> Result<(), Vec<RejectedOwner>> {
         let refuse = |error: CommitError| {
-            let owners: HashSet<&Key> = batch.sets.iter().map(|set| &set.owner).collect();
+            let owners: HashSet<&EntityKey> = batch.sets.iter().map(|set| &set.owner).collect();
             Err(owners.into_iter().map(|owner| (owner.clone(), error.clone())).collect())
         };
         let ignores_epochs = self.ignores_epochs();
@@ -69,37 +69,37 @@ impl Members {
     }
 
     /// Stores the answer to the last batch.
-    pub(super) fn answered(&mut self, lane: LaneId, refused: &[Refusal]) {
+    pub(super) fn record_result(&mut self, lane: LaneId, refused: &[RejectedOwner]) {
         if let Some(last) = self.lanes.get_mut(&lane) {
             last.refused = refused.to_vec();
         }
     }
 
-    fn join(&mut self, info: &MemberInfo) -> RegisterReply {
+    fn join(&mut self, info: &MemberInfo) -> RegistryResponse {
         let mut members = self.table.members().iter();
         if let Some((&member, _)) = members.find(|(_, member)| member.info.name == info.name) {
             let counter = self.leases.get(&member).copied().unwrap_or_default();
-            return RegisterReply::NameInUse { member, counter };
+            return RegistryResponse::NameInUse { member, counter };
         }
-        self.last += 1;
-        let member = MemberId(self.last);
+        self.last_member_id += 1;
+        let member = MemberId(self.last_member_id);
         Arc::make_mut(&mut self.table).join(member, info.clone());
         self.leases.insert(member, 1);
-        self.lanes.extend((0..LANES_MAX).map(|lane| (LaneId { member, lane }, Last::default())));
-        RegisterReply::Joined { member, version: self.table.version() }
+        self.lanes.extend((0..LANES_MAX).map(|lane| (LaneId { member, lane }, LastBatch::default())));
+        RegistryResponse::Joined { member, version: self.table.version() }
     }
 
-    fn renew(&mut self, member: MemberId) -> RegisterReply {
-        let Some(counter) = self.leases.get_mut(&member) else { return RegisterReply::Fenced };
+    fn renew(&mut self, member: MemberId) -> RegistryResponse {
+        let Some(counter) = self.leases.get_mut(&member) else { return RegistryResponse::Fenced };
         *counter += 1;
-        RegisterReply::Renewed { version: self.table.version() }
+        RegistryResponse::Renewed { version: self.table.version() }
     }
 
-    fn change(&mut self, change: &TableChange) -> RegisterReply {
+    fn change(&mut self, change: &RoutingTableChange) -> RegistryResponse {
         let is_unchanged = |(member, counter): &(MemberId, u64)| self.leases.get(member) == Some(counter);
         if !change.unchanged.iter().all(is_unchanged) || Arc::make_mut(&mut self.table).apply(change).is_err()
         {
-            return RegisterReply::Stale { version: self.table.version() };
+            return RegistryResponse::Stale { version: self.table.version() };
         }
         let version = self.table.version();
         Arc::make_mut(&mut self.moved).extend(change.moves.iter().map(|(slot, _)| (*slot, version)));
@@ -107,19 +107,19 @@ impl Members {
             self.leases.remove(member);
         }
         self.lanes.retain(|lane, _| !change.removed.contains(&lane.member));
-        RegisterReply::Changed { version }
+        RegistryResponse::Changed { version }
     }
 }
 
-impl Memory {
+impl MemoryStore {
     /// The routing table.
-    pub fn table(&self) -> &Arc<Table> {
+    pub fn table(&self) -> &Arc<RoutingTable> {
         &self.members.table
     }
 
     /// Switches bugs on, for tests.
-    pub fn plant(&mut self, planted: Planted) {
-        self.members.planted = planted;
+    pub fn inject_bugs(&mut self, injected_bugs: InjectedBugs) {
+        self.members.injected_bugs = injected_bugs;
     }
 
     /// True if the lane belongs to a member that was not fenced.
@@ -128,22 +128,22 @@ impl Memory {
     }
 }
 
-impl Register for Memory {
-    fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
+impl ClusterRegister for MemoryStore {
+    fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
         let members = &mut self.members;
         match request {
-            RegisterRequest::Join(info) => members.join(info),
-            RegisterRequest::Renew(member) => members.renew(*member),
-            RegisterRequest::Leases => RegisterReply::Leases {
+            RegistryRequest::Join(info) => members.join(info),
+            RegistryRequest::Renew(member) => members.renew(*member),
+            RegistryRequest::Leases => RegistryResponse::Leases {
                 version: members.table.version(),
                 counters: members.leases.iter().map(|(&member, &counter)| (member, counter)).collect(),
             },
-            RegisterRequest::Table => RegisterReply::Table((*members.table).clone()),
-            RegisterRequest::Difference(since) => {
+            RegistryRequest::Table => RegistryResponse::Table((*members.table).clone()),
+            RegistryRequest::Difference(since) => {
                 let moved = members.moved.iter().filter(|(_, version)| *version > since);
-                RegisterReply::Difference(members.table.difference(moved.map(|(slot, _)| *slot)))
+                RegistryResponse::Difference(members.table.diff(moved.map(|(slot, _)| *slot)))
             }
-            RegisterRequest::Change(change) => members.change(change),
+            RegistryRequest::Change(change) => members.change(change),
         }
     }
 }

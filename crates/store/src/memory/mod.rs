@@ -2,54 +2,54 @@
 //! with it. It shares the rules for marks with them, and no code of their layout.
 
 mod handle;
-mod marks;
 mod members;
+mod owner_index;
 
 pub use handle::MemoryBackend;
 
-use crate::backend::{self, Refusal, by_owner, is_refused, refuse_orphans};
-use crate::marks::Mark;
-use crate::marks::facts::{Changed, Facts};
+use crate::backend::{self, RejectedOwner, group_by_owner, is_rejected, reject_orphans};
+use crate::owner_index::IndexEntry;
+use crate::owner_index::facts::{ChangedRows, IndexedState};
 use crate::register::LaneId;
-use crate::row::{OwnedRow, Owner, Row};
+use crate::row::{OwnedRow, RowOwner, StoredRow};
 use bytes::Bytes;
-use members::Members;
+use members::MemoryClusterState;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use stentor_engine::{
-    Append, Batch, CommitError, Expect, Key, LOG, LogId, LogRow, OPEN, OpenRuns, Query, Record, Rows, Write,
-    WriteSet,
+    CommitError, EntityKey, LOG, LogAppend, LogId, LogRow, OPEN_RECORD, Precondition, QueryResult,
+    StoreQuery, StoreWrite, StoredRecord, UnsettledRanges, WriteBatch, WriteSet,
 };
 
-type Names<T> = BTreeMap<Box<str>, T>;
+type NameMap<T> = BTreeMap<Box<str>, T>;
 
 /// All data of a store. A clone is a snapshot.
 ///
 /// It also keeps the members' leases and the routing table. Several members can write to it, each in its own lane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Memory {
-    owners: BTreeMap<Owner, Stored>,
+pub struct MemoryStore {
+    owners: BTreeMap<RowOwner, OwnerData>,
     /// The marks by their keys.
-    marks: BTreeMap<Vec<u8>, Mark>,
-    members: Members,
+    index_entries: BTreeMap<Vec<u8>, IndexEntry>,
+    members: MemoryClusterState,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Stored {
-    collections: Names<Names<(u64, Bytes)>>,
-    log: BTreeMap<LogId, Entry>,
+struct OwnerData {
+    collections: NameMap<NameMap<(u64, Bytes)>>,
+    log: BTreeMap<LogId, MemoryLogEntry>,
     tail: LogId,
-    facts: Facts,
+    facts: IndexedState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
+struct MemoryLogEntry {
     contact: Option<Box<str>>,
     value: Bytes,
 }
 
-impl Memory {
+impl MemoryStore {
     /// An empty store.
     pub fn new() -> Self {
         Self::default()
@@ -57,12 +57,12 @@ impl Memory {
 
     /// Applies a batch, except for the returned owners. Lanes and epochs are not checked, because the store has no
     /// members.
-    pub fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+    pub fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         self.commit_unless(batch, |_| false)
     }
 
     /// Applies a member's batch, except for the returned owners. See [`crate::Shared::backend`].
-    pub fn commit_in(&mut self, lane: LaneId, batch: &Batch) -> Vec<Refusal> {
+    pub fn commit_in_lane(&mut self, lane: LaneId, batch: &WriteBatch) -> Vec<RejectedOwner> {
         if let Err(refused) = self.members.advance(lane, batch) {
             return refused;
         }
@@ -71,15 +71,19 @@ impl Memory {
             let owner = table.owner(set.owner.slot());
             (owner.member, owner.epoch) != (Some(lane.member), set.epoch) && !ignores_epochs
         });
-        self.members.answered(lane, &refused);
+        self.members.record_result(lane, &refused);
         refused
     }
 
-    fn commit_unless(&mut self, batch: &Batch, is_fenced: impl Fn(&WriteSet) -> bool) -> Vec<Refusal> {
+    fn commit_unless(
+        &mut self,
+        batch: &WriteBatch,
+        is_fenced: impl Fn(&WriteSet) -> bool,
+    ) -> Vec<RejectedOwner> {
         let mut refused = Vec::new();
-        let fenced: HashSet<&Key> =
+        let fenced: HashSet<&EntityKey> =
             batch.sets.iter().filter(|set| is_fenced(set)).map(|set| &set.owner).collect();
-        let owners = by_owner(batch);
+        let owners = group_by_owner(batch);
         for (owner, sets) in &owners {
             let checked = match fenced.contains(owner) {
                 true => Err(CommitError::Fenced),
@@ -87,27 +91,27 @@ impl Memory {
             };
             refused.extend(checked.err().map(|error| ((*owner).clone(), error)));
         }
-        refuse_orphans(batch, &mut refused);
-        for (owner, sets) in owners.into_iter().filter(|(owner, _)| !is_refused(&refused, owner)) {
+        reject_orphans(batch, &mut refused);
+        for (owner, sets) in owners.into_iter().filter(|(owner, _)| !is_rejected(&refused, owner)) {
             let (stored, writes) = (self.stored(owner), || sets.iter().copied().flatten());
             writes().for_each(|write| stored.write(write));
-            self.update_marks(&Owner::from(owner), &Changed::by(writes()));
+            self.update_index(&RowOwner::from(owner), &ChangedRows::from_writes(writes()));
         }
         refused
     }
 
-    fn stored(&mut self, owner: &Key) -> &mut Stored {
-        self.owners.entry(Owner::from(owner)).or_default()
+    fn stored(&mut self, owner: &EntityKey) -> &mut OwnerData {
+        self.owners.entry(RowOwner::from(owner)).or_default()
     }
 
     /// The answer to one question.
-    pub fn query(&self, owner: &Key, query: &Query) -> Rows {
-        if let Query::Of(other, query) = query {
+    pub fn query(&self, owner: &EntityKey, query: &StoreQuery) -> QueryResult {
+        if let StoreQuery::ForOwner(other, query) = query {
             return self.query(other, query);
         }
-        match self.owners.get(&Owner::from(owner)) {
-            Some(stored) => stored.query(query),
-            None => Stored::default().query(query),
+        match self.owners.get(&RowOwner::from(owner)) {
+            Some(owner_data) => owner_data.query(query),
+            None => OwnerData::default().query(query),
         }
     }
 
@@ -120,41 +124,45 @@ impl Memory {
 
     /// Adds a row of an export.
     pub fn restore(&mut self, row: OwnedRow) {
-        let mut changed = Changed::default();
-        changed.restored(&row.row);
+        let mut changed = ChangedRows::default();
+        changed.add_restored(&row.row);
         self.owners.entry(row.owner.clone()).or_default().restore(row.row);
-        self.update_marks(&row.owner, &changed);
+        self.update_index(&row.owner, &changed);
     }
 }
 
-impl Stored {
+impl OwnerData {
     /// Checks whether all of these writes can be applied, one after the other.
-    fn check<'a>(&self, owner: &Key, writes: impl Iterator<Item = &'a Write>) -> Result<(), CommitError> {
+    fn check<'a>(
+        &self,
+        owner: &EntityKey,
+        writes: impl Iterator<Item = &'a StoreWrite>,
+    ) -> Result<(), CommitError> {
         let mut versions = BTreeMap::new();
         let (mut tail, mut is_erased) = (self.tail, false);
         for write in writes {
             backend::check(owner, write)?;
             match write {
-                Write::Put { collection, key, expect, .. } => {
+                StoreWrite::Put { collection, key, expect: precondition, .. } => {
                     let stored = if is_erased { 0 } else { self.version(collection.0, key) };
                     let version = versions.entry((collection.0, &**key)).or_insert(stored);
-                    let is_expected = match expect {
-                        Expect::Any => true,
-                        Expect::Absent => *version == 0,
-                        Expect::Version(expected) => *version == *expected && *version != 0,
+                    let is_expected = match precondition {
+                        Precondition::Any => true,
+                        Precondition::Absent => *version == 0,
+                        Precondition::Version(expected) => *version == *expected && *version != 0,
                     };
                     if !is_expected {
                         return Err(CommitError::Conflict);
                     }
                     *version += 1;
                 }
-                Write::Delete { collection, key } => {
+                StoreWrite::Delete { collection, key } => {
                     versions.insert((collection.0, &**key), 0);
                 }
-                Write::Append(append) if append.id <= tail => return Err(CommitError::Conflict),
-                Write::Append(append) => tail = append.id,
-                Write::Amend { .. } | Write::Trim { .. } => {}
-                Write::Erase => {
+                StoreWrite::Append(append) if append.id <= tail => return Err(CommitError::Conflict),
+                StoreWrite::Append(append) => tail = append.id,
+                StoreWrite::Amend { .. } | StoreWrite::Trim { .. } => {}
+                StoreWrite::Erase => {
                     versions.clear();
                     (tail, is_erased) = (LogId(0), true);
                 }
@@ -168,31 +176,31 @@ impl Stored {
         self.collections.get(collection).and_then(|names| names.get(key)).map_or(0, |(version, _)| *version)
     }
 
-    fn write(&mut self, write: &Write) {
+    fn write(&mut self, write: &StoreWrite) {
         match write {
-            Write::Put { collection, key, value, .. } => {
+            StoreWrite::Put { collection, key, value, .. } => {
                 let version = self.version(collection.0, key) + 1;
                 let names = self.collections.entry(collection.0.into()).or_default();
                 names.insert(key.clone(), (version, value.clone()));
             }
-            Write::Delete { collection, key } => {
+            StoreWrite::Delete { collection, key } => {
                 if let Some(names) = self.collections.get_mut(collection.0) {
                     names.remove(key);
                 }
             }
-            Write::Append(append) => self.append(append),
-            Write::Amend { id, value } => self.amend(*id, value.as_ref()),
-            Write::Trim { first, last } => {
+            StoreWrite::Append(append) => self.append(append),
+            StoreWrite::Amend { id, value } => self.amend(*id, value.as_ref()),
+            StoreWrite::Trim { first, last } => {
                 let ids: Vec<LogId> = self.log.range(first..=last).map(|(id, _)| *id).collect();
                 ids.into_iter().for_each(|id| self.amend(id, None));
             }
-            Write::Erase => *self = Self { facts: self.facts, ..Self::default() },
+            StoreWrite::Erase => *self = Self { facts: self.facts, ..Self::default() },
         }
     }
 
-    fn append(&mut self, append: &Append) {
-        let Append { id, contact, value } = append.clone();
-        self.log.insert(id, Entry { contact, value });
+    fn append(&mut self, append: &LogAppend) {
+        let LogAppend { id, contact, value } = append.clone();
+        self.log.insert(id, MemoryLogEntry { contact, value });
         self.tail = append.id;
     }
 
@@ -207,20 +215,22 @@ impl Stored {
         }
     }
 
-    fn query(&self, query: &Query) -> Rows {
+    fn query(&self, query: &StoreQuery) -> QueryResult {
         match query {
-            Query::Record { collection, key } => Rows::Record(
+            StoreQuery::Record { collection, key } => QueryResult::Record(
                 self.collections
                     .get(collection.0)
                     .and_then(|names| names.get_key_value(key))
                     .map(|(key, stored)| record(key, stored)),
             ),
-            Query::Records { collection, after, limit } => {
+            StoreQuery::Records { collection, after, limit } => {
                 let names = self.collections.get(collection.0).into_iter().flatten();
                 let wanted = names.filter(|(key, _)| after.as_ref().is_none_or(|after| *key > after));
-                Rows::Records(wanted.take(*limit as usize).map(|(key, stored)| record(key, stored)).collect())
+                QueryResult::Records(
+                    wanted.take(*limit as usize).map(|(key, stored)| record(key, stored)).collect(),
+                )
             }
-            Query::RecordsBetween { collection, after, before, is_backward, limit } => {
+            StoreQuery::RecordsBetween { collection, after, before, is_backward, limit } => {
                 let is_empty =
                     after.as_ref().zip(before.as_ref()).is_some_and(|(after, before)| after >= before);
                 let [start, end] =
@@ -228,45 +238,47 @@ impl Stored {
                 let names = self.collections.get(collection.0).filter(|_| !is_empty).into_iter();
                 let found = names.flat_map(|names| names.range::<str, _>((start, end)));
                 let found = found.map(|(key, stored)| record(key, stored));
-                Rows::Records(match is_backward {
+                QueryResult::Records(match is_backward {
                     true => found.rev().take(*limit as usize).collect(),
                     false => found.take(*limit as usize).collect(),
                 })
             }
-            Query::RecordsNamed { collection, keys } => {
+            StoreQuery::RecordsByKey { collection, keys } => {
                 let names = self.collections.get(collection.0);
-                Rows::Records(keys.iter().filter_map(|key| Some(record(key, names?.get(key)?))).collect())
+                QueryResult::Records(
+                    keys.iter().filter_map(|key| Some(record(key, names?.get(key)?))).collect(),
+                )
             }
-            Query::LogAfter { after, limit } => {
+            StoreQuery::LogAfter { after, limit } => {
                 let entries = self.log.range((Bound::Excluded(*after), Bound::Unbounded)).map(log_row);
-                Rows::Log(entries.take(*limit as usize).collect())
+                QueryResult::Log(entries.take(*limit as usize).collect())
             }
-            Query::LogBefore { before, limit } => {
+            StoreQuery::LogBefore { before, limit } => {
                 let end = before.map_or(Bound::Unbounded, Bound::Excluded);
                 let entries = self.log.range((Bound::Unbounded, end)).rev();
-                Rows::Log(entries.map(log_row).take(*limit as usize).collect())
+                QueryResult::Log(entries.map(log_row).take(*limit as usize).collect())
             }
-            Query::LogBetween { contact, after, before, is_backward, limit } => {
+            StoreQuery::LogBetween { contact, after, before, is_backward, limit } => {
                 if after >= before {
-                    return Rows::Log(Vec::new());
+                    return QueryResult::Log(Vec::new());
                 }
                 let entries = self.log.range((Bound::Excluded(*after), Bound::Excluded(*before)));
                 let entries = entries.filter(|(_, entry)| contact.is_none() || entry.contact == *contact);
-                Rows::Log(match is_backward {
+                QueryResult::Log(match is_backward {
                     true => entries.rev().take(*limit as usize).map(log_row).collect(),
                     false => entries.take(*limit as usize).map(log_row).collect(),
                 })
             }
-            Query::LogOpen { limit } => match backend::open_runs(self.log_record(OPEN)) {
+            StoreQuery::LogOpen { limit } => match backend::open_runs(self.log_record(OPEN_RECORD)) {
                 Ok(runs) => {
-                    let open = OpenRuns { v: 1, runs };
+                    let open = UnsettledRanges { v: 1, runs };
                     let entries = self.log.iter().filter(|(id, _)| open.contains(**id));
-                    Rows::Log(entries.take(*limit as usize).map(log_row).collect())
+                    QueryResult::Log(entries.take(*limit as usize).map(log_row).collect())
                 }
-                Err(fault) => Rows::Failed(fault.to_string()),
+                Err(error) => QueryResult::Failed(error.to_string()),
             },
-            Query::Tail => Rows::Tail(self.tail),
-            Query::Of(_, query) | Query::Paced(query) => self.query(query),
+            StoreQuery::Tail => QueryResult::Tail(self.tail),
+            StoreQuery::ForOwner(_, query) | StoreQuery::Throttled(query) => self.query(query),
         }
     }
 
@@ -274,42 +286,42 @@ impl Stored {
         self.collections.get(LOG.0)?.get(key).map(|(_, value)| &**value)
     }
 
-    fn rows(&self) -> impl Iterator<Item = Row> + '_ {
+    fn rows(&self) -> impl Iterator<Item = StoredRow> + '_ {
         let records = self.collections.iter().flat_map(|(collection, names)| {
-            names.iter().map(|(key, (version, value))| Row::Record {
+            names.iter().map(|(key, (version, value))| StoredRow::Record {
                 collection: collection.clone(),
                 key: key.clone(),
                 version: *version,
                 value: value.clone(),
             })
         });
-        let entries = self.log.iter().map(|(&id, Entry { contact, value })| Row::Entry {
+        let entries = self.log.iter().map(|(&id, MemoryLogEntry { contact, value })| StoredRow::Entry {
             id,
             contact: contact.clone(),
             value: value.clone(),
         });
-        let tail = (self.tail > LogId(0)).then_some(Row::Tail(self.tail));
+        let tail = (self.tail > LogId(0)).then_some(StoredRow::Tail(self.tail));
         entries.chain(records).chain(tail)
     }
 
-    fn restore(&mut self, row: Row) {
+    fn restore(&mut self, row: StoredRow) {
         match row {
-            Row::Record { collection, key, version, value } => {
+            StoredRow::Record { collection, key, version, value } => {
                 self.collections.entry(collection).or_default().insert(key, (version, value));
             }
-            Row::Entry { id, contact, value } => {
-                self.log.insert(id, Entry { contact, value });
+            StoredRow::Entry { id, contact, value } => {
+                self.log.insert(id, MemoryLogEntry { contact, value });
                 self.tail = self.tail.max(id);
             }
-            Row::Tail(id) => self.tail = self.tail.max(id),
+            StoredRow::Tail(id) => self.tail = self.tail.max(id),
         }
     }
 }
 
-fn record(key: &str, (version, value): &(u64, Bytes)) -> Record {
-    Record { key: key.into(), version: *version, value: value.clone() }
+fn record(key: &str, (version, value): &(u64, Bytes)) -> StoredRecord {
+    StoredRecord { key: key.into(), version: *version, value: value.clone() }
 }
 
-fn log_row((id, entry): (&LogId, &Entry)) -> LogRow {
+fn log_row((id, entry): (&LogId, &MemoryLogEntry)) -> LogRow {
     LogRow { id: *id, value: entry.value.clone() }
 }

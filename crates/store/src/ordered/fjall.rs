@@ -10,9 +10,9 @@
 //! the memtable itself, before fjall asks, and the queue never fills. A second worker would only make the deadlock
 //! rarer.
 
-use super::{Changes, Order, Span, Table, View, journal, quarantine, salvage};
-use crate::backend::Fault;
-use crate::directory::Directory;
+use super::{KeyBounds, OrderedTable, RowChanges, ScanDirection, TableView, journal, quarantine, salvage};
+use crate::backend::StoreError;
+use crate::directory::StoreDirectory;
 use byteview::ByteView;
 use fjall::config::CompressionPolicy;
 use fjall::{
@@ -32,44 +32,49 @@ const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
 /// The most sealed memtables that are not flushed. With one more, fjall's commits wait, even if its worker has ended.
 const SEALED_MAX: usize = 3;
 /// The pause until a commit looks again whether the worker has flushed one.
-const FLUSH_PAUSE: Duration = Duration::from_millis(20);
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A handle to the open database.
 #[derive(Clone)]
-pub(crate) struct Fjall(Arc<Shared>);
+pub(crate) struct FjallTable(Arc<FjallShared>);
 
-struct Shared {
+struct FjallShared {
     /// The error is that of opening the database again after a repair.
-    opened: RwLock<Result<Opened, Fault>>,
+    opened: RwLock<Result<OpenDatabase, StoreError>>,
     repairing: Mutex<()>,
     cache_bytes: u64,
     /// Must be the last field: fields are dropped in this order, so the directory is unlocked after the engine is
     /// closed.
-    directory: Directory,
+    directory: StoreDirectory,
 }
 
 /// The database, from one opening to the next repair.
-struct Opened {
+struct OpenDatabase {
     database: Database,
     rows: Keyspace,
     /// A repair reads the whole store. So all reads that meet damage share one, even if it fails.
     repair: Arc<Once>,
 }
 
-impl Fjall {
+impl FjallTable {
     /// Opens or creates the database in the directory's folder for engine files.
-    pub(crate) fn open(directory: Directory, cache_bytes: u64) -> Result<Self, Fault> {
-        let opened = RwLock::new(Ok(Opened::new(&directory, cache_bytes)?));
-        Ok(Self(Arc::new(Shared { opened, repairing: Mutex::default(), cache_bytes, directory })))
+    pub(crate) fn open(directory: StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
+        let open_database = RwLock::new(Ok(OpenDatabase::new(&directory, cache_bytes)?));
+        Ok(Self(Arc::new(FjallShared {
+            opened: open_database,
+            repairing: Mutex::default(),
+            cache_bytes,
+            directory,
+        })))
     }
 
-    fn opened(&self) -> RwLockReadGuard<'_, Result<Opened, Fault>> {
+    fn opened(&self) -> RwLockReadGuard<'_, Result<OpenDatabase, StoreError>> {
         self.0.opened.read()
     }
 
     /// Reads all tables. If one is damaged, reads and commits wait until it is replaced. The caller must have no view.
-    fn repair_tables(&self) -> Result<(), Fault> {
-        let Shared { opened, repairing, cache_bytes, directory } = &*self.0;
+    fn repair_tables(&self) -> Result<(), StoreError> {
+        let FjallShared { opened: open_database, repairing, cache_bytes, directory } = &*self.0;
         let _turn = repairing.lock();
         // The version keeps its files, also those that a merge replaces.
         let version = self.opened().as_ref()?.rows.tree.current_version();
@@ -81,22 +86,22 @@ impl Fjall {
         if damaged.is_empty() {
             return Ok(());
         }
-        let mut opened = opened.write();
-        *opened = Err(Fault::Engine("a repair was interrupted".to_owned()));
+        let mut open_database = open_database.write();
+        *open_database = Err(StoreError::Engine("a repair was interrupted".to_owned()));
         let rewritten = damaged.iter().try_for_each(|path| salvage::rewrite(&directory.files(), path));
-        *opened = Opened::new(directory, *cache_bytes);
-        if let (Err(_), Ok(opened)) = (&rewritten, &*opened) {
-            opened.repair.call_once(|| {});
+        *open_database = OpenDatabase::new(directory, *cache_bytes);
+        if let (Err(_), Ok(open_database)) = (&rewritten, &*open_database) {
+            open_database.repair.call_once(|| {});
         }
-        opened.as_ref()?;
+        open_database.as_ref()?;
         rewritten
     }
 }
 
-impl Opened {
-    fn new(directory: &Directory, cache_bytes: u64) -> Result<Self, Fault> {
+impl OpenDatabase {
+    fn new(directory: &StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
         let files = directory.files();
-        if !journal::renew(&files)? && salvage::tables(&files)?.is_empty() {
+        if !journal::repair_journals(&files)? && salvage::tables(&files)?.is_empty() {
             directory.clear()?;
         }
         // `journal.rs` reads the journal, and its rows are soon in a table.
@@ -114,14 +119,14 @@ impl Opened {
             }
             opened => opened,
         };
-        let opened = Self::over(database?, directory.format().level()?)?;
+        let opened = Self::from_database(database?, directory.format().level()?)?;
         // fjall does not sync the name of a new keyspace.
         stentor_files::sync_tree(&files)?;
         Ok(opened)
     }
 
     /// fjall keeps the options with which a keyspace was created. Programs before format level 3 cannot read LZ4.
-    fn over(database: Database, level: FormatLevel) -> Result<Self, Fault> {
+    fn from_database(database: Database, level: FormatLevel) -> Result<Self, StoreError> {
         let compression = match level >= FormatLevel::V3 {
             // New tables are merged again soon, so they stay as they are.
             true => CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]),
@@ -147,16 +152,16 @@ impl Opened {
                 clippy::disallowed_methods,
                 reason = "the writer's thread is there to wait for the disk"
             )]
-            std::thread::sleep(FLUSH_PAUSE);
+            std::thread::sleep(FLUSH_POLL_INTERVAL);
         }
         self.rows.rotate_memtable().map(drop)
     }
 
-    fn commit(&self, changes: &[Changes]) -> fjall::Result<()> {
+    fn commit(&self, changes: &[RowChanges]) -> fjall::Result<()> {
         self.seal_if_full()?;
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
         // The memtable keeps all rows of a batch equally long. In one allocation, they need no header each.
-        let (all, mut end) = (joined(changes), 0);
+        let (all, mut end) = (concatenate(changes), 0);
         let mut next = |part: &[u8]| {
             end += part.len();
             all.slice(end - part.len()..end)
@@ -171,12 +176,12 @@ impl Opened {
     }
 }
 
-impl Table for Fjall {
+impl OrderedTable for FjallTable {
     type View<'a> = FjallView<'a>;
 
     fn view(&self) -> FjallView<'_> {
         let opened = self.opened();
-        let snapshot = opened.as_ref().map(|opened| opened.database.snapshot()).map_err(Fault::from);
+        let snapshot = opened.as_ref().map(|opened| opened.database.snapshot()).map_err(StoreError::from);
         FjallView { snapshot, repair: Cell::new(None), opened }
     }
 
@@ -186,19 +191,19 @@ impl Table for Fjall {
         let Some(repair) = view.repair.take() else { return result };
         drop(view);
         repair.call_once(|| {
-            if let Err(fault) = self.repair_tables() {
-                tracing::error!(%fault, "could not repair the store");
+            if let Err(error) = self.repair_tables() {
+                tracing::error!(fault = %error, "could not repair the store");
             }
         });
         work(&self.view())
     }
 
-    fn repair(&self) -> Result<Vec<String>, Fault> {
+    fn repair(&self) -> Result<Vec<String>, StoreError> {
         self.repair_tables()?;
         Ok(quarantine::losses(&self.0.directory.files())?)
     }
 
-    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
+    fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError> {
         let committed = self.opened().as_ref()?.commit(changes);
         // The worker has ended. If damage was not the cause, the second attempt fails too.
         if let Err(fjall::Error::Poisoned) = committed {
@@ -210,7 +215,7 @@ impl Table for Fjall {
 }
 
 /// All keys and values, one behind the other.
-fn joined(changes: &[Changes]) -> ByteView {
+fn concatenate(changes: &[RowChanges]) -> ByteView {
     let parts =
         || changes.iter().flatten().flat_map(|(key, value)| [&key[..], value.as_deref().unwrap_or_default()]);
     let mut all = ByteView::builder(parts().map(<[u8]>::len).sum());
@@ -224,15 +229,15 @@ fn joined(changes: &[Changes]) -> ByteView {
 
 /// A snapshot of all rows. The database stays open while this exists.
 pub(crate) struct FjallView<'a> {
-    snapshot: Result<Snapshot, Fault>,
+    snapshot: Result<Snapshot, StoreError>,
     /// The repair that is due, once a read has met damage.
     repair: Cell<Option<Arc<Once>>>,
-    opened: RwLockReadGuard<'a, Result<Opened, Fault>>,
+    opened: RwLockReadGuard<'a, Result<OpenDatabase, StoreError>>,
 }
 
 impl FjallView<'_> {
     /// Notes a failed read.
-    fn failed(&self, error: fjall::Error) -> Fault {
+    fn on_read_error(&self, error: fjall::Error) -> StoreError {
         let is_damage = match &error {
             fjall::Error::Storage(LsmError::Io(error)) => error.kind() == ErrorKind::UnexpectedEof,
             error => matches!(error, fjall::Error::Storage(_)),
@@ -244,17 +249,23 @@ impl FjallView<'_> {
     }
 }
 
-impl View for FjallView<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+impl TableView for FjallView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let value = self.snapshot.as_ref()?.get(&self.opened.as_ref()?.rows, key);
-        Ok(value.map_err(|error| self.failed(error))?.map(|value| value.to_vec()))
+        Ok(value.map_err(|error| self.on_read_error(error))?.map(|value| value.to_vec()))
     }
 
-    fn scan(&self, span: Span<'_>, order: Order, visit: &mut super::Visit<'_>) -> Result<(), Fault> {
-        let mut range = self.snapshot.as_ref()?.range::<&[u8], _>(&self.opened.as_ref()?.rows, span);
-        let mut next = || if order == Order::Up { range.next() } else { range.next_back() };
+    fn scan(
+        &self,
+        key_bounds: KeyBounds<'_>,
+        scan_direction: ScanDirection,
+        visit: &mut super::RowVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        let mut range = self.snapshot.as_ref()?.range::<&[u8], _>(&self.opened.as_ref()?.rows, key_bounds);
+        let mut next =
+            || if scan_direction == ScanDirection::Forward { range.next() } else { range.next_back() };
         while let Some(guard) = next() {
-            let (key, value) = guard.into_inner().map_err(|error| self.failed(error))?;
+            let (key, value) = guard.into_inner().map_err(|error| self.on_read_error(error))?;
             if let ControlFlow::Break(()) = visit(&key, &value)? {
                 break;
             }
@@ -263,15 +274,15 @@ impl View for FjallView<'_> {
     }
 }
 
-impl From<fjall::Error> for Fault {
+impl From<fjall::Error> for StoreError {
     fn from(error: fjall::Error) -> Self {
         Self::Engine(error.to_string())
     }
 }
 
-impl From<&Self> for Fault {
-    fn from(fault: &Self) -> Self {
-        fault.clone()
+impl From<&Self> for StoreError {
+    fn from(error: &Self) -> Self {
+        error.clone()
     }
 }
 

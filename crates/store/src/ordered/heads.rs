@@ -1,11 +1,11 @@
 //! The writer's copies of the rows that each message reads: its owner's tail and facts, and a few small records, whose
 //! versions it needs. Searching the table for a row costs as much as writing one.
 
-use super::layout::{Keys, Place};
-use super::{Changes, Order, Span, View, Visit, read};
-use crate::backend::Fault;
+use super::layout::{RowKeys, RowLocation};
+use super::{KeyBounds, RowChanges, RowVisitor, ScanDirection, TableView, read};
+use crate::backend::StoreError;
 use std::collections::HashMap;
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 
 /// The most owners with copies, at 300 to 1,500 bytes each. When there are more, all copies are dropped.
 const OWNERS_MAX: usize = 32_768;
@@ -16,56 +16,56 @@ const RECORD_BYTES_MAX: usize = 256;
 /// The heads of owners that have appended to their logs. Only the writer changes these rows, and it stops for good after a
 /// failed commit. So a head may follow changes before they are applied.
 #[derive(Default)]
-pub(super) struct Heads(HashMap<Key, Head>);
+pub(super) struct HeadCache(HashMap<EntityKey, CachedHead>);
 
-impl Heads {
+impl HeadCache {
     /// The owner's head, if it has one.
-    pub(super) fn get(&mut self, owner: &Key) -> Option<&mut Head> {
+    pub(super) fn get(&mut self, owner: &EntityKey) -> Option<&mut CachedHead> {
         self.0.get_mut(owner)
     }
 
     /// Drops a head that has followed changes which are not applied.
-    pub(super) fn forget(&mut self, owner: &Key) {
+    pub(super) fn remove(&mut self, owner: &EntityKey) {
         self.0.remove(owner);
     }
 
     /// Reads the owner's head, unless it has one.
-    pub(super) fn load(&mut self, view: &impl View, owner: &Key) -> Result<(), Fault> {
+    pub(super) fn load(&mut self, view: &impl TableView, owner: &EntityKey) -> Result<(), StoreError> {
         if self.0.contains_key(owner) {
             return Ok(());
         }
         if self.0.len() >= OWNERS_MAX {
             self.0.clear();
         }
-        let keys = Keys::from(owner);
-        let [tail, facts] = [Place::Tail, Place::Facts].map(|place| {
-            let key = keys.row(place);
+        let keys = RowKeys::from(owner);
+        let [tail, facts] = [RowLocation::Tail, RowLocation::Facts].map(|row_location| {
+            let key = keys.row(row_location);
             view.get(&key).map(|value| (key, value))
         });
         let fixed = [tail?, facts?];
         let is_new = fixed.iter().all(|(_, value)| value.is_none()) && read::has_no_rows(view, &keys)?;
-        self.0.insert(owner.clone(), Head { fixed, records: Vec::new(), keys, is_new });
+        self.0.insert(owner.clone(), CachedHead { fixed, records: Vec::new(), keys, is_new });
         Ok(())
     }
 }
 
 /// A key, with its value if the row exists.
-type Copied = (Vec<u8>, Option<Vec<u8>>);
+type CachedRow = (Vec<u8>, Option<Vec<u8>>);
 
 /// The copies of one owner's rows.
-pub(super) struct Head {
+pub(super) struct CachedHead {
     /// The tail and the facts.
-    fixed: [Copied; 2],
+    fixed: [CachedRow; 2],
     /// Records that were written lately.
-    records: Vec<Copied>,
-    keys: Keys,
+    records: Vec<CachedRow>,
+    keys: RowKeys,
     /// True if the owner has no row at all, as in an import.
     is_new: bool,
 }
 
-impl Head {
+impl CachedHead {
     /// Updates the copies from their owner's changes.
-    pub(super) fn follow(&mut self, changes: &Changes) {
+    pub(super) fn apply(&mut self, changes: &RowChanges) {
         self.is_new = false;
         let is_small = |key: &[u8], value: &Option<Vec<u8>>| {
             key.len() + value.as_ref().map_or(0, Vec::len) <= RECORD_BYTES_MAX
@@ -87,10 +87,10 @@ impl Head {
 }
 
 /// A view that looks into a head first.
-pub(super) struct WithHead<'a, V>(pub(super) &'a V, pub(super) Option<&'a Head>);
+pub(super) struct CachedView<'a, V>(pub(super) &'a V, pub(super) Option<&'a CachedHead>);
 
-impl<V: View> View for WithHead<'_, V> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+impl<V: TableView> TableView for CachedView<'_, V> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let Some(head) = self.1 else { return self.0.get(key) };
         match head.fixed.iter().chain(&head.records).find(|(known, _)| known == key) {
             Some((_, value)) => Ok(value.clone()),
@@ -99,7 +99,12 @@ impl<V: View> View for WithHead<'_, V> {
         }
     }
 
-    fn scan(&self, span: Span<'_>, order: Order, visit: &mut Visit<'_>) -> Result<(), Fault> {
-        self.0.scan(span, order, visit)
+    fn scan(
+        &self,
+        key_bounds: KeyBounds<'_>,
+        scan_direction: ScanDirection,
+        row_visitor: &mut RowVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        self.0.scan(key_bounds, scan_direction, row_visitor)
     }
 }

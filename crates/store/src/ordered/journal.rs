@@ -25,29 +25,33 @@ const TRAILER: [u8; 4] = *b"FJL\x03";
 /// Bytes between an item's tag and its key: the kinds of value and compression, the keyspace, and three lengths.
 const ITEM_HEAD: usize = 2 + 8 + 2 + 4 + 4;
 /// Bytes that are copied in one go.
-const PORTION: usize = 64 * 1024;
+const COPY_CHUNK_BYTES: usize = 64 * 1024;
 
 /// Repairs the journals. Returns false if nothing was ever written to them.
 ///
 /// # Errors
 /// The files cannot be read or replaced.
-pub(super) fn renew(files: &Path) -> io::Result<bool> {
+pub(super) fn repair_journals(files: &Path) -> io::Result<bool> {
     let (journals, mut is_used) = (journals(files)?, false);
     for path in &journals {
-        is_used |= renew_one(files, path, Some(path) == journals.last())?;
+        is_used |= repair_journal(files, path, Some(path) == journals.last())?;
     }
     Ok(is_used)
 }
 
 /// fjall writes only to the newest journal.
-fn renew_one(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool> {
+fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool> {
     let mut file = File::open(path)?;
-    let end = whole(&file)?;
+    let end = intact_length(&file)?;
     let rest = after(&mut file, end)?;
-    let later = whole_batches(&rest);
+    let later = intact_batches(&rest);
     if !later.is_empty() || (!is_newest && !rest.is_empty()) {
         let bytes = rest.len() - later.len();
-        quarantine::keep(files, path, &format!("commits of {bytes} bytes are lost, from byte {end} on"))?;
+        quarantine::quarantine(
+            files,
+            path,
+            &format!("commits of {bytes} bytes are lost, from byte {end} on"),
+        )?;
     } else if !rest.is_empty() {
         tracing::warn!(
             bytes = rest.len(),
@@ -82,8 +86,8 @@ fn journals(files: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// The end of the last complete batch, counted from the beginning without a gap.
-fn whole(file: &File) -> io::Result<u64> {
-    let mut reader = BufReader::with_capacity(PORTION, file);
+fn intact_length(file: &File) -> io::Result<u64> {
+    let mut reader = BufReader::with_capacity(COPY_CHUNK_BYTES, file);
     let mut end = 0;
     while let Some(length) = batch(&mut reader)? {
         end += length;
@@ -94,10 +98,10 @@ fn whole(file: &File) -> io::Result<u64> {
 /// The bytes after `end`, without zeros at their end. fjall creates the file longer than its content.
 fn after(file: &mut File, end: u64) -> io::Result<Vec<u8>> {
     file.seek(SeekFrom::Start(end))?;
-    let (mut portion, mut read, mut used) = (vec![0; PORTION], 0, 0);
+    let (mut batch, mut read, mut used) = (vec![0; COPY_CHUNK_BYTES], 0, 0);
     loop {
-        let count = file.read(&mut portion)?;
-        let Some(bytes) = portion.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
+        let count = file.read(&mut batch)?;
+        let Some(bytes) = batch.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
         if let Some(last) = bytes.iter().rposition(|byte| *byte != 0) {
             used = read + last as u64 + 1;
         }
@@ -111,7 +115,7 @@ fn after(file: &mut File, end: u64) -> io::Result<Vec<u8>> {
 
 /// The complete batches among these bytes. Each batch has a checksum of 64 bits, so other bytes are not mistaken for
 /// one.
-fn whole_batches(mut rest: &[u8]) -> Vec<u8> {
+fn intact_batches(mut rest: &[u8]) -> Vec<u8> {
     let mut batches = Vec::new();
     while let Some((first, others)) = rest.split_first() {
         let length = if *first == START { batch(&mut &*rest).ok().flatten() } else { None };
@@ -188,10 +192,10 @@ fn replace(path: &Path, content: impl Read) -> io::Result<()> {
 /// ones.
 fn write_copy(mut from: impl Read, draft: &Path) -> io::Result<()> {
     let mut to = File::create(draft)?;
-    let mut portion = vec![0; PORTION];
+    let mut batch = vec![0; COPY_CHUNK_BYTES];
     loop {
-        let count = from.read(&mut portion)?;
-        let Some(bytes) = portion.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
+        let count = from.read(&mut batch)?;
+        let Some(bytes) = batch.get(..count).filter(|bytes| !bytes.is_empty()) else { break };
         to.write_all(bytes)?;
     }
     to.sync_all()

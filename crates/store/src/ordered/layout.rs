@@ -20,12 +20,12 @@
 //! | NUL: how far the marks are built | the number of owners, 8 bytes; the first key that is left, or 255 |
 //! | a mark: its kind, its place, the letter of the owner's kind, the address | the length of kind and place, 4 bytes |
 
-use crate::backend::Fault;
-use crate::marks::Mark;
-use crate::marks::facts::Facts;
-use crate::row::Owner;
+use crate::backend::StoreError;
+use crate::owner_index::IndexEntry;
+use crate::owner_index::facts::IndexedState;
+use crate::row::RowOwner;
 use bytes::BufMut;
-use stentor_engine::{Key, LogId};
+use stentor_engine::{EntityKey, LogId};
 
 /// The first byte of each value: the version of its format.
 const FORMAT: u8 = 1;
@@ -38,7 +38,7 @@ pub(crate) const MIGRATED: &[u8] = &[u8::MAX, 0];
 
 /// The place of a row among those of its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place<'a> {
+pub(crate) enum RowLocation<'a> {
     Contact(&'a str, LogId),
     Log(LogId),
     Record(&'a str, &'a str),
@@ -48,24 +48,24 @@ pub(crate) enum Place<'a> {
 
 /// Creates the keys of one owner's rows.
 #[derive(Clone, Debug)]
-pub(crate) struct Keys {
+pub(crate) struct RowKeys {
     prefix: Vec<u8>,
 }
 
-impl From<&Key> for Keys {
-    fn from(key: &Key) -> Self {
+impl From<&EntityKey> for RowKeys {
+    fn from(key: &EntityKey) -> Self {
         let (kind, address) = key.parts();
         Self::new(kind, address)
     }
 }
 
-impl From<&Owner> for Keys {
-    fn from(owner: &Owner) -> Self {
+impl From<&RowOwner> for RowKeys {
+    fn from(owner: &RowOwner) -> Self {
         Self::new(owner.kind, &owner.address)
     }
 }
 
-impl Keys {
+impl RowKeys {
     fn new(kind: u8, address: &str) -> Self {
         let mut prefix = Vec::with_capacity(address.len() + 2);
         prefix.push(kind);
@@ -90,34 +90,34 @@ impl Keys {
     }
 
     /// The key of a row.
-    pub(crate) fn row(&self, place: Place<'_>) -> Vec<u8> {
-        let (letter, parts): (u8, [&[u8]; 3]) = match place {
-            Place::Log(LogId(id)) => {
+    pub(crate) fn row(&self, location: RowLocation<'_>) -> Vec<u8> {
+        let (tag, parts): (u8, [&[u8]; 3]) = match location {
+            RowLocation::Log(LogId(id)) => {
                 let mut row = Vec::with_capacity(self.prefix.len() + 9);
                 row.extend_from_slice(&self.prefix);
                 row.push(b'l');
                 row.put_u64(id);
                 return row;
             }
-            Place::Contact(contact, LogId(id)) => {
+            RowLocation::Contact(contact, LogId(id)) => {
                 let mut row = self.contact(contact);
                 row.put_u64(id);
                 return row;
             }
-            Place::Record(collection, key) => (b'r', [collection.as_bytes(), b"\0", key.as_bytes()]),
-            Place::Tail => (b't', [b"", b"", b""]),
-            Place::Facts => (b'u', [b"", b"", b""]),
+            RowLocation::Record(collection, key) => (b'r', [collection.as_bytes(), b"\0", key.as_bytes()]),
+            RowLocation::Tail => (b't', [b"", b"", b""]),
+            RowLocation::Facts => (b'u', [b"", b"", b""]),
         };
         let length = parts.iter().map(|part| part.len()).sum::<usize>();
         let mut row = Vec::with_capacity(self.prefix.len() + 1 + length);
         row.extend_from_slice(&self.prefix);
-        row.push(letter);
+        row.push(tag);
         parts.iter().for_each(|part| row.extend_from_slice(part));
         row
     }
 }
 
-impl Keys {
+impl RowKeys {
     /// The common prefix of the keys of a contact's entries.
     fn contact(&self, contact: &str) -> Vec<u8> {
         let mut row = Vec::with_capacity(self.prefix.len() + contact.len() + 10);
@@ -139,25 +139,27 @@ pub(crate) fn after_prefix(mut prefix: Vec<u8>) -> Vec<u8> {
 }
 
 /// Splits the key of a row into its parts.
-pub(crate) fn parse(row: &[u8]) -> Result<(Owner, Place<'_>), Fault> {
-    let (owner, rest) = split_nul(row).ok_or(Fault::Corrupt("a key without an owner"))?;
-    let (kind, address) = owner.split_first().ok_or(Fault::Corrupt("a key without a kind"))?;
-    let (letter, rest) = rest.split_first().ok_or(Fault::Corrupt("a key without a table"))?;
-    let place = match letter {
+pub(crate) fn parse(row: &[u8]) -> Result<(RowOwner, RowLocation<'_>), StoreError> {
+    let (owner, rest) = split_nul(row).ok_or(StoreError::Corrupt("a key without an owner"))?;
+    let (kind, address) = owner.split_first().ok_or(StoreError::Corrupt("a key without a kind"))?;
+    let (tag, rest) = rest.split_first().ok_or(StoreError::Corrupt("a key without a table"))?;
+    let location = match tag {
         b'c' => {
-            let (contact, id) = split_nul(rest).ok_or(Fault::Corrupt("an entry by contact without one"))?;
-            Place::Contact(text(contact)?, number(id)?)
+            let (contact, id) =
+                split_nul(rest).ok_or(StoreError::Corrupt("an entry by contact without one"))?;
+            RowLocation::Contact(text(contact)?, number(id)?)
         }
-        b'l' => Place::Log(number(rest)?),
+        b'l' => RowLocation::Log(number(rest)?),
         b'r' => {
-            let (collection, key) = split_nul(rest).ok_or(Fault::Corrupt("a record without a collection"))?;
-            Place::Record(text(collection)?, text(key)?)
+            let (collection, key) =
+                split_nul(rest).ok_or(StoreError::Corrupt("a record without a collection"))?;
+            RowLocation::Record(text(collection)?, text(key)?)
         }
-        b't' if rest.is_empty() => Place::Tail,
-        b'u' if rest.is_empty() => Place::Facts,
-        _ => return Err(Fault::Corrupt("a key of an unknown table")),
+        b't' if rest.is_empty() => RowLocation::Tail,
+        b'u' if rest.is_empty() => RowLocation::Facts,
+        _ => return Err(StoreError::Corrupt("a key of an unknown table")),
     };
-    Ok((Owner { kind: *kind, address: text(address)?.into() }, place))
+    Ok((RowOwner { kind: *kind, address: text(address)?.into() }, location))
 }
 
 fn split_nul(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -165,12 +167,12 @@ fn split_nul(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((bytes.get(..at)?, bytes.get(at + 1..)?))
 }
 
-fn text(bytes: &[u8]) -> Result<&str, Fault> {
-    std::str::from_utf8(bytes).map_err(|_| Fault::Corrupt("a name that is not UTF-8"))
+fn text(bytes: &[u8]) -> Result<&str, StoreError> {
+    std::str::from_utf8(bytes).map_err(|_| StoreError::Corrupt("a name that is not UTF-8"))
 }
 
-fn number(bytes: &[u8]) -> Result<LogId, Fault> {
-    let bytes = bytes.try_into().map_err(|_| Fault::Corrupt("an id that is not eight bytes"))?;
+fn number(bytes: &[u8]) -> Result<LogId, StoreError> {
+    let bytes = bytes.try_into().map_err(|_| StoreError::Corrupt("an id that is not eight bytes"))?;
     Ok(LogId(u64::from_be_bytes(bytes)))
 }
 
@@ -180,8 +182,8 @@ pub(crate) fn id_value(LogId(id): LogId) -> Vec<u8> {
 }
 
 /// Reads [`id_value`].
-pub(crate) fn read_id(row: &[u8]) -> Result<LogId, Fault> {
-    number(unframed(row)?)
+pub(crate) fn read_id(row: &[u8]) -> Result<LogId, StoreError> {
+    number(strip_format(row)?)
 }
 
 /// The value of a record's row.
@@ -194,9 +196,10 @@ pub(crate) fn record_value(version: u64, value: &[u8]) -> Vec<u8> {
 }
 
 /// Reads [`record_value`]: the version and the value.
-pub(crate) fn read_record(row: &[u8]) -> Result<(u64, &[u8]), Fault> {
-    let (version, value) =
-        unframed(row)?.split_first_chunk::<8>().ok_or(Fault::Corrupt("a record without a version"))?;
+pub(crate) fn read_record(row: &[u8]) -> Result<(u64, &[u8]), StoreError> {
+    let (version, value) = strip_format(row)?
+        .split_first_chunk::<8>()
+        .ok_or(StoreError::Corrupt("a record without a version"))?;
     Ok((u64::from_be_bytes(*version), value))
 }
 
@@ -222,67 +225,71 @@ pub(crate) fn entry_value(contact: Option<&str>, value: &[u8]) -> Vec<u8> {
 }
 
 /// Reads [`entry_value`]: the contact and the value.
-pub(crate) fn read_entry(row: &[u8]) -> Result<(Option<&str>, &[u8]), Fault> {
-    let Some((&WITH_CONTACT, rest)) = row.split_first() else { return Ok((None, unframed(row)?)) };
-    let (length, rest) = rest.split_first_chunk::<2>().ok_or(Fault::Corrupt("an entry without a contact"))?;
+pub(crate) fn read_entry(row: &[u8]) -> Result<(Option<&str>, &[u8]), StoreError> {
+    let Some((&WITH_CONTACT, rest)) = row.split_first() else { return Ok((None, strip_format(row)?)) };
+    let (length, rest) =
+        rest.split_first_chunk::<2>().ok_or(StoreError::Corrupt("an entry without a contact"))?;
     let length = usize::from(u16::from_be_bytes(*length));
     let (contact, value) =
-        rest.split_at_checked(length).ok_or(Fault::Corrupt("a contact that is cut off"))?;
+        rest.split_at_checked(length).ok_or(StoreError::Corrupt("a contact that is cut off"))?;
     Ok((Some(text(contact)?), value))
 }
 
 /// The value of the row with an owner's facts. The flags are those of `having` from the lowest bit, then whether there
 /// is a skeleton, and whether there is an oldest entry.
-pub(crate) fn facts_value(facts: &Facts) -> Vec<u8> {
-    let flags = facts.having.into_iter().chain([facts.skeleton.is_some(), facts.oldest.is_some()]);
+pub(crate) fn facts_value(indexed_state: &IndexedState) -> Vec<u8> {
+    let flags = indexed_state
+        .preload_reasons
+        .into_iter()
+        .chain([indexed_state.skeleton.is_some(), indexed_state.oldest.is_some()]);
     let mut row = vec![FORMAT, flags.rev().fold(0, |bits, flag| bits << 1 | u8::from(flag))];
-    row.extend(facts.skeleton.unwrap_or_default());
-    row.put_u64(facts.oldest.unwrap_or_default().0);
-    row.put_u32(facts.days);
+    row.extend(indexed_state.skeleton.unwrap_or_default());
+    row.put_u64(indexed_state.oldest.unwrap_or_default().0);
+    row.put_u32(indexed_state.days);
     row
 }
 
 /// Reads [`facts_value`].
-pub(crate) fn read_facts(row: &[u8]) -> Result<Facts, Fault> {
+pub(crate) fn read_facts(row: &[u8]) -> Result<IndexedState, StoreError> {
     let read = |row: &[u8]| {
         let (flags, row) = row.split_first()?;
         let (skeleton, row) = row.split_first_chunk()?;
         let (oldest, days) = row.split_first_chunk()?;
         let has = |bit: u8| flags >> bit & 1 == 1;
-        Some(Facts {
-            having: [0, 1, 2, 3].map(has),
+        Some(IndexedState {
+            preload_reasons: [0, 1, 2, 3].map(has),
             skeleton: has(4).then_some(*skeleton),
             oldest: has(5).then_some(LogId(u64::from_be_bytes(*oldest))),
             days: u32::from_be_bytes(days.try_into().ok()?),
         })
     };
-    read(unframed(row)?).ok_or(Fault::Corrupt("the facts of an owner"))
+    read(strip_format(row)?).ok_or(StoreError::Corrupt("the facts of an owner"))
 }
 
-/// The key of the row for a [`Mark::key`].
-pub(crate) fn mark_key(key: &[u8]) -> Vec<u8> {
+/// The key of the row for a [`IndexEntry::key`].
+pub(crate) fn index_entry_key(key: &[u8]) -> Vec<u8> {
     [OWNERS_END, key].concat()
 }
 
 /// The value of a mark's row.
-pub(crate) fn mark_value(mark: &Mark) -> Vec<u8> {
+pub(crate) fn index_entry_value(index_entry: &IndexEntry) -> Vec<u8> {
     let mut row = vec![FORMAT];
-    row.put_u32(u32::try_from(mark.prefix.len()).unwrap_or(u32::MAX));
+    row.put_u32(u32::try_from(index_entry.prefix.len()).unwrap_or(u32::MAX));
     row
 }
 
 /// Reads the row of a mark.
-pub(crate) fn read_mark(key: &[u8], row: &[u8]) -> Result<Mark, Fault> {
+pub(crate) fn read_index_entry(key: &[u8], row: &[u8]) -> Result<IndexEntry, StoreError> {
     let read = |length: &[u8]| {
         let length = usize::try_from(u32::from_be_bytes(length.try_into().ok()?)).ok()?;
         let (prefix, name) = key.strip_prefix(OWNERS_END)?.split_at_checked(length)?;
         let (kind, address) = name.split_first()?;
-        Some(Mark {
+        Some(IndexEntry {
             prefix: prefix.into(),
-            owner: Owner { kind: *kind, address: text(address).ok()?.into() },
+            owner: RowOwner { kind: *kind, address: text(address).ok()?.into() },
         })
     };
-    read(unframed(row)?).ok_or(Fault::Corrupt("a mark"))
+    read(strip_format(row)?).ok_or(StoreError::Corrupt("a mark"))
 }
 
 /// The value of the row [`MIGRATED`].
@@ -291,14 +298,14 @@ pub(crate) fn migrated_value(done: u64, next: &[u8]) -> Vec<u8> {
 }
 
 /// Reads [`migrated_value`].
-pub(crate) fn read_migrated(row: &[u8]) -> Result<(u64, Vec<u8>), Fault> {
+pub(crate) fn read_migrated(row: &[u8]) -> Result<(u64, Vec<u8>), StoreError> {
     read_record(row).map(|(done, next)| (done, next.into()))
 }
 
-fn unframed(row: &[u8]) -> Result<&[u8], Fault> {
+fn strip_format(row: &[u8]) -> Result<&[u8], StoreError> {
     match row.split_first() {
         Some((&FORMAT, rest)) => Ok(rest),
-        Some(_) => Err(Fault::Corrupt("a row of another format")),
-        None => Err(Fault::Corrupt("an empty row")),
+        Some(_) => Err(StoreError::Corrupt("a row of another format")),
+        None => Err(StoreError::Corrupt("an empty row")),
     }
 }

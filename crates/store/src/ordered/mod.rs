@@ -7,8 +7,8 @@ mod heads;
 #[cfg(feature = "fjall")]
 mod journal;
 mod layout;
-mod marks;
 mod migrate;
+mod owner_index;
 #[cfg(feature = "fjall")]
 mod quarantine;
 mod read;
@@ -21,37 +21,38 @@ mod staged;
 mod tests;
 
 use crate::backend::{
-    Backend, Failure, Fault, Reader, Refusal, Sweeper, by_owner, is_refused, refuse_orphans,
+    LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader, group_by_owner,
+    is_rejected, reject_orphans,
 };
-use crate::format::{Format, Volatile};
-use crate::marks::facts::Changed;
-use crate::marks::{List, Mark};
-use crate::row::{OwnedRow, Owner, Row};
-use heads::{Heads, WithHead};
-use layout::{Keys, Place};
+use crate::format::{StoreFormat, VolatileFormat};
+use crate::owner_index::facts::ChangedRows;
+use crate::owner_index::{IndexEntry, OwnerList};
+use crate::row::{OwnedRow, RowOwner, StoredRow};
+use heads::{CachedView, HeadCache};
+use layout::{RowKeys, RowLocation};
 use parking_lot::Mutex;
-use staged::Staged;
+use staged::StagedWrites;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::{Bound, ControlFlow};
 use std::sync::{Arc, OnceLock};
-use stentor_engine::{Batch, CommitError, Key, Query, Rows, Write};
+use stentor_engine::{CommitError, EntityKey, QueryResult, StoreQuery, StoreWrite, WriteBatch};
 
 /// Changes by key. `None` removes the row.
-pub(crate) type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+pub(crate) type RowChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// The first and the last key of a scan.
-pub(crate) type Span<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+pub(crate) type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
-    Up,
-    Down,
+pub(crate) enum ScanDirection {
+    Forward,
+    Backward,
 }
 
 /// An engine's ordered table of bytes. A clone is another handle to the same table.
-pub(crate) trait Table: Clone + Send + 'static {
-    type View<'a>: View
+pub(crate) trait OrderedTable: Clone + Send + 'static {
+    type View<'a>: TableView
     where
         Self: 'a;
 
@@ -63,46 +64,51 @@ pub(crate) trait Table: Clone + Send + 'static {
         work(&self.view())
     }
 
-    /// See [`Reader::repair`].
-    fn repair(&self) -> Result<Vec<String>, Fault> {
+    /// See [`StoreReader::repair`].
+    fn repair(&self) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
     }
 
     /// Applies all changes or none. They are on disk when this returns. No two parts change the same row.
-    fn apply(&self, changes: &[Changes]) -> Result<(), Fault>;
+    fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError>;
 }
 
 /// One state of a table.
-pub(crate) trait View {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault>;
+pub(crate) trait TableView {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
-    /// Visits the rows between two keys, until `visit` ends the scan.
-    fn scan(&self, span: Span<'_>, order: Order, visit: &mut Visit<'_>) -> Result<(), Fault>;
+    /// Visits the rows between two keys, until `row_visitor` ends the scan.
+    fn scan(
+        &self,
+        key_bounds: KeyBounds<'_>,
+        scan_direction: ScanDirection,
+        row_visitor: &mut RowVisitor<'_>,
+    ) -> Result<(), StoreError>;
 }
 
 /// Called for each row of a scan, with its key and value.
-pub(crate) type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, Fault> + 'a;
+pub(crate) type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, StoreError> + 'a;
 
 /// The writing side. Its clones are the reading side.
 #[derive(Clone)]
-pub(crate) struct Ordered<T> {
+pub(crate) struct OrderedBackend<T> {
     table: T,
     /// The reason of the first failed commit.
     failure: Arc<OnceLock<String>>,
     /// The writer and the sweeper take turns, because each changes what it has just read.
-    turn: Arc<Mutex<Heads>>,
-    format: Arc<dyn Format>,
+    write_lock: Arc<Mutex<HeadCache>>,
+    format: Arc<dyn StoreFormat>,
 }
 
-impl<T: Table> Ordered<T> {
+impl<T: OrderedTable> OrderedBackend<T> {
     /// The store in this table. If the table lacks marks, this builds them first.
-    pub(crate) fn open(table: T) -> Result<Self, Fault> {
+    pub(crate) fn open(table: T) -> Result<Self, StoreError> {
         migrate::run(&table)?;
         Ok(Self::new(table))
     }
 
     /// The same store, whose level is saved here.
-    pub(crate) fn with_format(self, format: Arc<dyn Format>) -> Self {
+    pub(crate) fn with_format(self, format: Arc<dyn StoreFormat>) -> Self {
         Self { format, ..self }
     }
 
@@ -110,162 +116,171 @@ impl<T: Table> Ordered<T> {
         Self {
             table,
             failure: Arc::new(OnceLock::new()),
-            turn: Arc::default(),
-            format: Arc::new(Volatile::default()),
+            write_lock: Arc::default(),
+            format: Arc::new(VolatileFormat::default()),
         }
     }
 
     /// The changes of a batch, and the refused owners, whose writes are not among them.
-    fn stage(&self, batch: &Batch, heads: &mut Heads) -> (Vec<Changes>, Vec<Refusal>) {
+    fn stage(&self, batch: &WriteBatch, head_cache: &mut HeadCache) -> (Vec<RowChanges>, Vec<RejectedOwner>) {
         let (mut staged, mut refused) = (Vec::new(), Vec::new());
-        for (owner, sets) in by_owner(batch) {
-            match self.table.read(|view| stage_owner(view, heads, owner, &sets)) {
+        for (owner, sets) in group_by_owner(batch) {
+            match self.table.read(|view| stage_owner(view, head_cache, owner, &sets)) {
                 Ok(own) => staged.push((owner, own)),
                 Err(error) => refused.push((owner.clone(), error)),
             }
         }
-        refuse_orphans(batch, &mut refused);
-        for (orphan, _) in staged.extract_if(.., |(owner, _)| is_refused(&refused, owner)) {
-            heads.forget(orphan);
+        reject_orphans(batch, &mut refused);
+        for (orphan, _) in staged.extract_if(.., |(owner, _)| is_rejected(&refused, owner)) {
+            head_cache.remove(orphan);
         }
         (staged.into_iter().map(|(_, own)| own).collect(), refused)
     }
 
-    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
+    fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError> {
         if let Some(failure) = self.failure.get() {
-            return Err(Fault::Engine(failure.clone()));
+            return Err(StoreError::Engine(failure.clone()));
         }
-        if changes.iter().all(Changes::is_empty) {
+        if changes.iter().all(RowChanges::is_empty) {
             return Ok(());
         }
-        self.table.apply(changes).inspect_err(|fault| {
-            tracing::error!(%fault, "a commit failed; the store accepts no more writes until the server restarts");
+        self.table.apply(changes).inspect_err(|error| {
+            tracing::error!(fault = %error, "a commit failed; the store accepts no more writes until the server restarts");
             // Only the first reason counts.
-            let _ = self.failure.set(fault.to_string());
+            let _ = self.failure.set(error.to_string());
         })
     }
 }
 
 /// The changes of one owner's write sets, including its marks.
 fn stage_owner(
-    view: &impl View,
-    heads: &mut Heads,
-    owner: &Key,
-    sets: &[&[Write]],
-) -> Result<Changes, CommitError> {
+    view: &impl TableView,
+    head_cache: &mut HeadCache,
+    owner: &EntityKey,
+    sets: &[&[StoreWrite]],
+) -> Result<RowChanges, CommitError> {
     let writes = || sets.iter().copied().flatten();
-    if writes().any(|write| matches!(write, Write::Append(_))) {
-        heads.load(view, owner)?;
+    if writes().any(|write| matches!(write, StoreWrite::Append(_))) {
+        head_cache.load(view, owner)?;
     }
-    let head = heads.get(owner);
-    let view = WithHead(view, head.as_deref());
-    let mut staged = Staged::new(&view, owner);
+    let head = head_cache.get(owner);
+    let view = CachedView(view, head.as_deref());
+    let mut staged = StagedWrites::new(&view, owner);
     writes().try_for_each(|write| staged.write(write))?;
     let mut changes = staged.into_changes();
-    marks::update(&view, &Owner::from(owner), &Changed::by(writes()), &mut changes)?;
+    owner_index::update(&view, &RowOwner::from(owner), &ChangedRows::from_writes(writes()), &mut changes)?;
     if let Some(head) = head {
-        head.follow(&changes);
+        head.apply(&changes);
     }
     Ok(changes)
 }
 
-impl<T: Table> Backend for Ordered<T> {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
-        let mut heads = self.turn.lock();
+impl<T: OrderedTable> StoreBackend for OrderedBackend<T> {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
+        let mut heads = self.write_lock.lock();
         let (changes, refused) = self.stage(batch, &mut heads);
         match self.apply(&changes) {
             Ok(()) => refused,
             Err(fault) => {
-                let owners: HashSet<&Key> = batch.sets.iter().map(|set| &set.owner).collect();
+                let owners: HashSet<&EntityKey> = batch.sets.iter().map(|set| &set.owner).collect();
                 let error = CommitError::Store(fault.to_string());
                 owners.into_iter().map(|owner| (owner.clone(), error.clone())).collect()
             }
         }
     }
 
-    fn refuses_orphans(&self) -> bool {
+    fn rejects_orphans(&self) -> bool {
         true
     }
 
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         Box::new(self.clone())
     }
 
-    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+    fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {
         Some(Box::new(self.clone()))
     }
 
-    fn failure(&self) -> Option<Failure> {
-        self.failure.get().cloned().map(Failure::Broken)
+    fn failure(&self) -> Option<StoreFailure> {
+        self.failure.get().cloned().map(StoreFailure::Broken)
     }
 
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        *self.turn.lock() = Heads::default();
-        let (mut changes, mut changed) = (Changes::new(), BTreeMap::<Owner, Changed>::new());
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
+        *self.write_lock.lock() = HeadCache::default();
+        let (mut changes, mut changed) = (RowChanges::new(), BTreeMap::<RowOwner, ChangedRows>::new());
         for OwnedRow { owner, row } in rows {
-            let keys = Keys::from(&owner);
-            changed.entry(owner).or_default().restored(&row);
-            let mut put = |place: Place<'_>, value| changes.insert(keys.row(place), Some(value));
+            let keys = RowKeys::from(&owner);
+            changed.entry(owner).or_default().add_restored(&row);
+            let mut put =
+                |row_location: RowLocation<'_>, value| changes.insert(keys.row(row_location), Some(value));
             match row {
-                Row::Record { collection, key, version, value } => {
-                    put(Place::Record(&collection, &key), layout::record_value(version, &value));
+                StoredRow::Record { collection, key, version, value } => {
+                    put(RowLocation::Record(&collection, &key), layout::record_value(version, &value));
                 }
-                Row::Entry { id, contact, value } => {
-                    put(Place::Log(id), layout::entry_value(contact.as_deref(), &value));
+                StoredRow::Entry { id, contact, value } => {
+                    put(RowLocation::Log(id), layout::entry_value(contact.as_deref(), &value));
                     if let Some(contact) = contact {
-                        put(Place::Contact(&contact, id), layout::contact_value());
+                        put(RowLocation::Contact(&contact, id), layout::contact_value());
                     }
                 }
-                Row::Tail(id) => {
-                    put(Place::Tail, layout::id_value(id));
+                StoredRow::Tail(id) => {
+                    put(RowLocation::Tail, layout::id_value(id));
                 }
             }
         }
         let view = self.table.view();
-        changed.iter().try_for_each(|(owner, changed)| marks::update(&view, owner, changed, &mut changes))?;
+        changed
+            .iter()
+            .try_for_each(|(owner, changed)| owner_index::update(&view, owner, changed, &mut changes))?;
         drop(view);
         self.apply(&[changes])
     }
 }
 
-impl<T: Table> Reader for Ordered<T> {
-    fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
+    fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
         // After a failed commit, an engine may return data that is not on disk.
         if let Some(failure) = self.failure.get() {
-            return queries.iter().map(|_| Rows::Failed(failure.clone())).collect();
+            return queries.iter().map(|_| QueryResult::Failed(failure.clone())).collect();
         }
-        let (keys, failed) = (Keys::from(owner), |fault: Fault| Rows::Failed(fault.to_string()));
+        let (keys, failed) =
+            (RowKeys::from(owner), |error: StoreError| QueryResult::Failed(error.to_string()));
         self.table.read(|view| {
             // An entity is loaded by a dozen queries, also if nothing is stored at its address.
             if queries.len() > 4 && read::has_no_rows(view, &keys).unwrap_or(false) {
                 return queries
                     .iter()
-                    .map(|it| read::query(&read::Empty, &keys, it).unwrap_or_else(failed))
+                    .map(|it| read::query(&read::EmptyView, &keys, it).unwrap_or_else(failed))
                     .collect();
             }
             queries.iter().map(|it| read::query(view, &keys, it).unwrap_or_else(failed)).collect()
         })
     }
 
-    fn format(&self) -> Arc<dyn Format> {
+    fn format(&self) -> Arc<dyn StoreFormat> {
         Arc::clone(&self.format)
     }
 
-    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
+    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), StoreError> {
         if let Some(failure) = self.failure.get() {
-            return Err(Fault::Engine(failure.clone()));
+            return Err(StoreError::Engine(failure.clone()));
         }
         read::rows(&self.table.view(), each)
     }
 
-    fn repair(&self) -> Result<Vec<String>, Fault> {
+    fn repair(&self) -> Result<Vec<String>, StoreError> {
         self.table.repair()
     }
 
-    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+    fn index_entries(
+        &self,
+        list: &OwnerList,
+        after: Option<&IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
         if let Some(failure) = self.failure.get() {
-            return Err(Fault::Engine(failure.clone()));
+            return Err(StoreError::Engine(failure.clone()));
         }
-        self.table.read(|view| marks::list(view, list, after, limit))
+        self.table.read(|view| owner_index::list(view, list, after, limit))
     }
 }

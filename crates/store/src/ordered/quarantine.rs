@@ -11,7 +11,7 @@ const FOLDER: &str = "damaged";
 const LOSSES: &str = "losses.txt";
 
 /// Copies a damaged file before it is changed, and notes what is lost. `files` is the engine's folder.
-pub(super) fn keep(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
+pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
     let folder = files.with_file_name(FOLDER);
     create_folder(&folder, MODE)?;
     let name = file.file_name().unwrap_or_default().display();

@@ -5,7 +5,7 @@
 //! damaged one are found without the index, and all but the rows can be made again.
 
 use super::{layout, quarantine};
-use crate::backend::Fault;
+use crate::backend::StoreError;
 use lsm_tree::coding::Decode;
 use lsm_tree::file::MAGIC_BYTES;
 use lsm_tree::table::block::decoder::ParsedItem;
@@ -33,8 +33,8 @@ pub(super) fn tables(files: &Path) -> io::Result<Vec<PathBuf>> {
 ///
 /// # Errors
 /// The file cannot be read. That may pass, so it is not taken for damage.
-pub(super) fn is_damaged(path: &Path) -> Result<bool, Fault> {
-    let bytes = fs::read(path).map_err(|error| Fault::Engine(format!("{}: {error}", path.display())))?;
+pub(super) fn is_damaged(path: &Path) -> Result<bool, StoreError> {
+    let bytes = fs::read(path).map_err(|error| StoreError::Engine(format!("{}: {error}", path.display())))?;
     Ok(blocks(&bytes).any(|block| block.is_none()) || open(path).is_none())
 }
 
@@ -42,7 +42,7 @@ pub(super) fn is_damaged(path: &Path) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// The system failed. The table is not changed.
-pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), Fault> {
+pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), StoreError> {
     let id = path.file_name().and_then(|name| name.to_str()?.parse().ok());
     // A merge may have replaced it since the check.
     let Some(id) = id.filter(|_| path.exists()) else { return Ok(()) };
@@ -52,13 +52,13 @@ pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), Fault> {
     let replace = || {
         let loss = copy_rows(path, Writer::new(draft.clone(), id, 0)?)?;
         let Some(loss) = loss else { return Ok(()) };
-        quarantine::keep(files, path, &loss)?;
+        quarantine::quarantine(files, path, &loss)?;
         fs::rename(&draft, path)?;
         Ok(stentor_files::sync_name(path)?)
     };
     replace().map_err(|error: lsm_tree::Error| {
         let _ = fs::remove_file(&draft);
-        Fault::Engine(format!("{} is damaged, and could not be repaired: {error}", path.display()))
+        StoreError::Engine(format!("{} is damaged, and could not be repaired: {error}", path.display()))
     })
 }
 

@@ -6,9 +6,9 @@
 //! missing, and writes that record only when it is flushed. So the files are synced before the flush. This is slow if
 //! there are many large values.
 
-use super::{Changes, Order, Span, Table, View};
-use crate::backend::Fault;
-use crate::directory::Directory;
+use super::{KeyBounds, OrderedTable, RowChanges, ScanDirection, TableView};
+use crate::backend::StoreError;
+use crate::directory::StoreDirectory;
 use parking_lot::{RwLock, RwLockReadGuard};
 use sled::transaction::ConflictableTransactionError;
 use sled::{Batch, Db, Transactional, Tree};
@@ -22,42 +22,49 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The number of attempts to open the file while it is locked, and the pause between them: two seconds in total.
-const OPEN_TRIES: u32 = 200;
-const OPEN_PAUSE: Duration = Duration::from_millis(10);
+const OPEN_ATTEMPTS_MAX: u32 = 200;
+const OPEN_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// The name of a tree without data, and of its only key. Each commit ends by adding or removing that key.
-const ENDING: &str = "ending";
+const COMMIT_MARKER: &str = "ending";
 
 /// A handle to the open database.
 #[derive(Clone)]
-pub(crate) struct Sled {
+pub(crate) struct SledTable {
     database: Db,
-    ending: Tree,
+    commit_marker: Tree,
     /// The page log, for syncing.
     log: Arc<File>,
     /// The directory of separate files for large pages.
     blobs: PathBuf,
     /// sled has no snapshots, and shows writes before they are on disk. So a commit locks out all readers. The value
     /// has the names of the large pages that are on disk.
-    gate: Arc<RwLock<HashSet<OsString>>>,
+    commit_lock: Arc<RwLock<HashSet<OsString>>>,
     /// Must be the last field: fields are dropped in this order, so the directory is unlocked after the engine is
     /// closed.
-    _directory: Arc<Directory>,
+    _directory: Arc<StoreDirectory>,
 }
 
-impl Sled {
+impl SledTable {
     /// Opens or creates the database in the directory's folder for engine files.
-    pub(crate) fn open(directory: Directory, cache_bytes: u64) -> Result<Self, Fault> {
+    pub(crate) fn open(directory: StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
         let files = directory.files();
         let log = files.join("db");
         if !log.try_exists()? || log.metadata()?.len() == 0 {
             directory.clear()?;
         }
         let database = open_unlocked(&files, cache_bytes)?;
-        let (ending, log) = (database.open_tree(ENDING)?, File::open(log)?);
+        let (commit_marker, log) = (database.open_tree(COMMIT_MARKER)?, File::open(log)?);
         // sled does not sync the files that it creates.
         stentor_files::sync_tree(&files)?;
-        let (blobs, gate) = (files.join("blobs"), Arc::default());
-        Ok(Self { database, ending, log: Arc::new(log), blobs, gate, _directory: Arc::new(directory) })
+        let (blobs, commit_lock) = (files.join("blobs"), Arc::default());
+        Ok(Self {
+            database,
+            commit_marker,
+            log: Arc::new(log),
+            blobs,
+            commit_lock,
+            _directory: Arc::new(directory),
+        })
     }
 
     /// Syncs the large pages. Each file is written once and never changed.
@@ -87,28 +94,28 @@ impl Sled {
 fn open_unlocked(files: &Path, cache_bytes: u64) -> Result<Db, sled::Error> {
     // Only commits write, and they flush.
     let config = sled::Config::new().path(files).cache_capacity(cache_bytes).flush_every_ms(None);
-    for _ in 0..OPEN_TRIES {
+    for _ in 0..OPEN_ATTEMPTS_MAX {
         match config.open() {
             // Only the message shows this error. Its kind is `Other`.
             Err(sled::Error::Io(error)) if error.to_string().contains("could not acquire lock") => {}
             opened => return opened,
         }
         #[expect(clippy::disallowed_methods, reason = "opening a store blocks, and is not for an arbiter")]
-        std::thread::sleep(OPEN_PAUSE);
+        std::thread::sleep(OPEN_RETRY_DELAY);
     }
     config.open()
 }
 
-impl Table for Sled {
+impl OrderedTable for SledTable {
     type View<'a> = SledView<'a>;
 
     fn view(&self) -> SledView<'_> {
-        let guard = self.gate.read();
+        let guard = self.commit_lock.read();
         SledView { database: &self.database, _guard: guard }
     }
 
-    fn apply(&self, changes: &[Changes]) -> Result<(), Fault> {
-        let mut durable_blobs = self.gate.write();
+    fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError> {
+        let mut durable_blobs = self.commit_lock.write();
         let mut batch = Batch::default();
         for (key, value) in changes.iter().flatten() {
             match value {
@@ -118,16 +125,16 @@ impl Table for Sled {
         }
         // sled splits or merges a page when it is next visited, and that writes new pages. The second, equal batch
         // makes these visits, so that no reader does. A visit can flush the log, so one more record must follow.
-        let trees = (&*self.database, &*self.database, &self.ending);
-        let applied = trees.transaction(|(rows, again, ending)| {
+        let trees = (&*self.database, &*self.database, &self.commit_marker);
+        let applied = trees.transaction(|(rows, again, commit_marker)| {
             rows.apply_batch(&batch)?;
             again.apply_batch(&batch)?;
-            if ending.remove(ENDING)?.is_none() {
-                ending.insert(ENDING, ENDING)?;
+            if commit_marker.remove(COMMIT_MARKER)?.is_none() {
+                commit_marker.insert(COMMIT_MARKER, COMMIT_MARKER)?;
             }
             Ok::<_, ConflictableTransactionError>(())
         });
-        applied.map_err(|error| Fault::Engine(error.to_string()))?;
+        applied.map_err(|error| StoreError::Engine(error.to_string()))?;
         self.sync_blobs(&mut durable_blobs)?;
         self.database.flush()?;
         Ok(self.log.sync_data()?)
@@ -140,14 +147,20 @@ pub(crate) struct SledView<'a> {
     _guard: RwLockReadGuard<'a, HashSet<OsString>>,
 }
 
-impl View for SledView<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+impl TableView for SledView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(self.database.get(key)?.map(|value| value.to_vec()))
     }
 
-    fn scan(&self, span: Span<'_>, order: Order, visit: &mut super::Visit<'_>) -> Result<(), Fault> {
-        let mut range = self.database.range::<&[u8], _>(span);
-        let mut next = || if order == Order::Up { range.next() } else { range.next_back() };
+    fn scan(
+        &self,
+        key_bounds: KeyBounds<'_>,
+        scan_direction: ScanDirection,
+        visit: &mut super::RowVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        let mut range = self.database.range::<&[u8], _>(key_bounds);
+        let mut next =
+            || if scan_direction == ScanDirection::Forward { range.next() } else { range.next_back() };
         while let Some(row) = next() {
             let (key, value) = row?;
             if let ControlFlow::Break(()) = visit(&key, &value)? {
@@ -158,7 +171,7 @@ impl View for SledView<'_> {
     }
 }
 
-impl From<sled::Error> for Fault {
+impl From<sled::Error> for StoreError {
     fn from(error: sled::Error) -> Self {
         Self::Engine(error.to_string())
     }
@@ -172,12 +185,12 @@ mod tests {
     #[test]
     fn readers_write_no_large_pages() {
         let folder = tempfile::tempdir().unwrap();
-        let table = Sled::open(Directory::open(folder.path(), "sled").unwrap(), 1 << 20).unwrap();
+        let table = SledTable::open(StoreDirectory::open(folder.path(), "sled").unwrap(), 1 << 20).unwrap();
         let additions = (0..40).map(|key| (key, Some(vec![key; 20_000])));
         for (key, value) in additions.chain((0..40).rev().map(|key| (key, None))) {
-            table.apply(&[Changes::from([(vec![key], value)])]).unwrap();
+            table.apply(&[RowChanges::from([(vec![key], value)])]).unwrap();
             table.view().get(&[key]).unwrap();
-            let synced = table.gate.read();
+            let synced = table.commit_lock.read();
             assert!(
                 fs::read_dir(&table.blobs).unwrap().all(|file| synced.contains(&file.unwrap().file_name())),
                 "{key}"
@@ -188,13 +201,14 @@ mod tests {
     /// The commit stops where it syncs its large pages. The copy has the log of that moment, and none of these pages.
     #[test]
     fn commit_without_its_large_pages_is_absent() {
-        let open = |folder: &Path| Sled::open(Directory::open(folder, "sled").unwrap(), 1 << 20).unwrap();
+        let open =
+            |folder: &Path| SledTable::open(StoreDirectory::open(folder, "sled").unwrap(), 1 << 20).unwrap();
         let [folder, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let table = open(folder.path());
-        table.apply(&[Changes::from([(vec![0], Some(vec![0]))])]).unwrap();
+        table.apply(&[RowChanges::from([(vec![0], Some(vec![0]))])]).unwrap();
         std::os::unix::fs::symlink("circle", table.blobs.join("circle")).unwrap();
         let changes = [(vec![1], Some(vec![1])), (vec![2], Some(vec![2; 200_000])), (vec![3], None)];
-        assert!(table.apply(&[Changes::from(changes)]).is_err());
+        assert!(table.apply(&[RowChanges::from(changes)]).is_err());
 
         fs::create_dir(copy.path().join("rows")).unwrap();
         for file in ["store.json", "rows/conf", "rows/db"] {

@@ -1,10 +1,10 @@
 //! The settings for the connection to the database.
 
-use super::dial::Place;
-use super::primary::Primary;
+use super::dial::PostgresEndpoint;
+use super::primary::PrimaryTracker;
 use crate::limits::LANES_MAX;
-use crate::outage::Outage;
-use crate::readers::Reading;
+use crate::outage::OutageLogger;
+use crate::readers::ReadStrategy;
 use rustls::{ClientConfig, RootCertStore};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -39,12 +39,12 @@ pub struct PostgresConfig {
     pub schema: String,
     /// The number of lanes, up to [`LANES_MAX`].
     pub lanes: u16,
-    /// See [`Backend::gather_time`](crate::Backend::gather_time).
+    /// See [`StoreBackend::gather_time`](crate::StoreBackend::gather_time).
     pub gather_time: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
-    pub patience: Duration,
-    /// The number of [readers](Reading::readers). `None`: it follows from the number of cores.
+    pub retry_timeout: Duration,
+    /// The number of [readers](ReadStrategy::readers). `None`: it follows from the number of cores.
     pub readers: Option<usize>,
 }
 
@@ -60,7 +60,7 @@ impl PostgresConfig {
             schema: "stentor".to_owned(),
             lanes: 4,
             gather_time: None,
-            patience: Duration::from_secs(120),
+            retry_timeout: Duration::from_secs(120),
             readers: None,
         }
     }
@@ -77,19 +77,19 @@ impl fmt::Debug for PostgresConfig {
             schema,
             lanes,
             gather_time,
-            patience,
+            retry_timeout,
             readers,
         } = self;
-        let place = url.rsplit_once('@').map_or(&**url, |(_, place)| place);
+        let location = url.rsplit_once('@').map_or(&**url, |(_, location)| location);
         f.debug_struct("PostgresConfig")
-            .field("place", &place)
+            .field("place", &location)
             .field("password_file", password_file)
             .field("is_tls", is_tls)
             .field("ca_file", ca_file)
             .field("schema", schema)
             .field("lanes", lanes)
             .field("gather_time", gather_time)
-            .field("patience", patience)
+            .field("patience", retry_timeout)
             .field("readers", readers)
             .finish_non_exhaustive()
     }
@@ -98,18 +98,18 @@ impl fmt::Debug for PostgresConfig {
 /// Why the store cannot be opened. The database was not changed, except for the completed part of an interrupted
 /// migration, from which the next one continues.
 #[derive(Debug, thiserror::Error)]
-pub enum PostgresError {
+pub enum PostgresOpenError {
     /// The URL is invalid, or has an unsupported parameter.
     #[error("the URL of the database cannot be used: {0}")]
     Url(String),
     /// The certificates of the authorities cannot be read.
     #[error("the certificates that vouch for the database cannot be read: {0}")]
-    Authorities(String),
+    CaCertificates(String),
     /// The database refuses the connection, or cannot be reached.
-    #[error("the database at {place}: {reason}")]
+    #[error("the database at {location}: {reason}")]
     Database {
         /// Its hosts.
-        place: String,
+        location: String,
         /// The database's message.
         reason: String,
     },
@@ -141,90 +141,95 @@ pub enum PostgresError {
 }
 
 /// The settings for making a connection.
-pub(super) struct Target {
+pub(super) struct PostgresContext {
     /// Everything except the hosts.
     config: tokio_postgres::Config,
     password_file: Option<PathBuf>,
-    pub(super) places: Vec<Place>,
+    pub(super) endpoints: Vec<PostgresEndpoint>,
     /// True if a connection has succeeded before. Then a refusal may be temporary.
-    pub(super) was_reached: AtomicBool,
-    pub(super) primary: Primary,
-    pub(super) outage: Outage,
+    pub(super) has_connected: AtomicBool,
+    pub(super) primary: PrimaryTracker,
+    pub(super) outage: OutageLogger,
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
     pub(super) lanes: u16,
     pub(super) gather_time: Option<Duration>,
-    pub(super) patience: Duration,
+    pub(super) retry_timeout: Duration,
     /// The longest time for a statement.
-    pub(super) answer_time: Duration,
+    pub(super) statement_timeout: Duration,
     /// The hosts, for messages.
-    pub(super) place: String,
-    pub(super) reading: Reading,
+    pub(super) location: String,
+    pub(super) reading: ReadStrategy,
     /// Counts the statements of all lanes and readers.
     pub(super) statements: Arc<AtomicU64>,
 }
 
 /// The longest time for a statement. Also the longest time for which another one can hold a lock.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time to connect to an address, unless the URL names another one.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// PostgreSQL's default port.
-const PORT: u16 = 5432;
+const DEFAULT_PORT: u16 = 5432;
 
 /// The limit of bytes that are read from a password file. Only its first line is used.
 const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 
 /// How the connections are protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mode {
+enum TlsVerification {
     Off,
     /// By TLS. The certificate may be for any name.
-    Authority,
-    Verify,
+    VerifyCa,
+    VerifyFull,
 }
 
-impl Target {
-    pub(super) fn of(config: &PostgresConfig) -> Result<Self, PostgresError> {
-        let (url, mode, ca_file) = split(&config.url)?;
+impl PostgresContext {
+    pub(super) fn from_config(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
+        let (url, verification, ca_file) = split(&config.url)?;
         let bad = |error: tokio_postgres::Error| {
             // The message of this error contains no password.
             let source = std::error::Error::source(&error).map(|source| format!(": {source}"));
-            PostgresError::Url(format!("{error}{}", source.unwrap_or_default()))
+            PostgresOpenError::Url(format!("{error}{}", source.unwrap_or_default()))
         };
         let parsed = tokio_postgres::Config::from_str(&url).map_err(bad)?;
-        let places = places(&parsed)?;
+        let places = endpoints(&parsed)?;
         let mut settings = without_hosts(&parsed);
         if let Some(password) = &config.password {
             settings.password(password);
         }
         settings.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        settings.tcp_user_timeout(ANSWER_TIME_MAX);
-        let is_tls = config.is_tls.or(mode.map(|mode| mode != Mode::Off));
-        let is_tls = is_tls.unwrap_or_else(|| !hosts(&parsed).iter().all(is_here));
+        settings.tcp_user_timeout(STATEMENT_TIMEOUT);
+        let is_tls = config.is_tls.or(verification.map(|verification| verification != TlsVerification::Off));
+        let is_tls = is_tls.unwrap_or_else(|| !hosts(&parsed).iter().all(is_local));
         settings.ssl_mode(if is_tls { SslMode::Require } else { SslMode::Disable });
-        let mode =
-            if is_tls { mode.filter(|mode| *mode != Mode::Off).unwrap_or(Mode::Verify) } else { Mode::Off };
-        let tls =
-            client_config(mode, config.ca_file.clone().or(ca_file)).map_err(PostgresError::Authorities)?;
+        let verification = if is_tls {
+            verification
+                .filter(|verification| *verification != TlsVerification::Off)
+                .unwrap_or(TlsVerification::VerifyFull)
+        } else {
+            TlsVerification::Off
+        };
+        let tls = client_config(verification, config.ca_file.clone().or(ca_file))
+            .map_err(PostgresOpenError::CaCertificates)?;
         Ok(Self {
             config: settings,
             password_file: config.password_file.clone(),
-            places,
-            was_reached: AtomicBool::new(false),
-            primary: Primary::default(),
-            outage: Outage::default(),
+            endpoints: places,
+            has_connected: AtomicBool::new(false),
+            primary: PrimaryTracker::default(),
+            outage: OutageLogger::default(),
             tls: MakeRustlsConnect::new(tls),
             schema: config.schema.clone(),
             lanes: config.lanes.clamp(1, LANES_MAX),
             gather_time: config.gather_time,
-            patience: config.patience,
-            answer_time: ANSWER_TIME_MAX,
-            reading: Reading {
-                readers: config.readers.unwrap_or_else(|| Reading::default().readers),
+            retry_timeout: config.retry_timeout,
+            statement_timeout: STATEMENT_TIMEOUT,
+            reading: ReadStrategy {
+                readers: config.readers.unwrap_or_else(|| ReadStrategy::default().readers),
                 is_batched: true,
             },
             statements: Arc::default(),
-            place: hosts(&parsed).iter().map(shown).collect::<Vec<_>>().join(", "),
+            location: hosts(&parsed).iter().map(shown).collect::<Vec<_>>().join(", "),
         })
     }
 
@@ -233,7 +238,7 @@ impl Target {
     pub(super) fn configs(&self) -> (tokio_postgres::Config, Option<tokio_postgres::Config>) {
         let with = |password: &str| self.config.clone().password(password).clone();
         if let Some(file) = &self.password_file {
-            match password_in(file) {
+            match read_password(file) {
                 Ok(read) => return (with(&read.plain), read.verbatim.map(|verbatim| with(&verbatim))),
                 Err(error) => {
                     let file = file.display();
@@ -245,9 +250,9 @@ impl Target {
     }
 }
 
-fn password_in(file: &Path) -> std::io::Result<stentor_files::SecretLine> {
+fn read_password(file: &Path) -> std::io::Result<stentor_files::SecretLine> {
     let text = stentor_files::read(file, PASSWORD_BYTES_MAX)?;
-    stentor_files::secret_line(&text.bytes).map_err(|why| std::io::Error::other(format!("it {why}")))
+    stentor_files::parse_secret_line(&text.bytes).map_err(|why| std::io::Error::other(format!("it {why}")))
 }
 
 /// The hosts of a URL. The driver treats several hosts after `host=` as one, so they are split here.
@@ -260,9 +265,9 @@ fn hosts(url: &tokio_postgres::Config) -> Vec<Host> {
 }
 
 /// The hosts of a URL, each with its port.
-fn places(url: &tokio_postgres::Config) -> Result<Vec<Place>, PostgresError> {
+fn endpoints(url: &tokio_postgres::Config) -> Result<Vec<PostgresEndpoint>, PostgresOpenError> {
     let (hosts, addresses, ports) = (hosts(url), url.get_hostaddrs(), url.get_ports());
-    let bad = |reason: &str| Err(PostgresError::Url(reason.to_owned()));
+    let bad = |reason: &str| Err(PostgresOpenError::Url(reason.to_owned()));
     if hosts.is_empty() {
         return bad("it names no host");
     }
@@ -271,19 +276,19 @@ fn places(url: &tokio_postgres::Config) -> Result<Vec<Place>, PostgresError> {
     {
         return bad("it has not one port and one address for each host");
     }
-    let place = |(at, host): (usize, &Host)| Place {
+    let location = |(at, host): (usize, &Host)| PostgresEndpoint {
         host: host.clone(),
         address: addresses.get(at).copied(),
-        port: ports.get(at).or(ports.first()).copied().unwrap_or(PORT),
+        port: ports.get(at).or(ports.first()).copied().unwrap_or(DEFAULT_PORT),
     };
-    Ok(hosts.iter().enumerate().map(place).collect())
+    Ok(hosts.iter().enumerate().map(location).collect())
 }
 
 /// The other settings of a URL. The driver can add hosts to its settings, but not remove them.
 fn without_hosts(url: &tokio_postgres::Config) -> tokio_postgres::Config {
     let mut config = tokio_postgres::Config::new();
     config.application_name(url.get_application_name().unwrap_or("stentor"));
-    config.connect_timeout(url.get_connect_timeout().copied().unwrap_or(CONNECT_TIME_MAX));
+    config.connect_timeout(url.get_connect_timeout().copied().unwrap_or(CONNECT_TIMEOUT));
     config.channel_binding(url.get_channel_binding());
     config.ssl_negotiation(url.get_ssl_negotiation());
     config.keepalives(url.get_keepalives());
@@ -310,31 +315,31 @@ fn without_hosts(url: &tokio_postgres::Config) -> tokio_postgres::Config {
 }
 
 /// Splits a URL into the part for the driver, and the TLS settings that are handled here.
-fn split(url: &str) -> Result<(String, Option<Mode>, Option<PathBuf>), PostgresError> {
+fn split(url: &str) -> Result<(String, Option<TlsVerification>, Option<PathBuf>), PostgresOpenError> {
     if !url.starts_with("postgresql://") && !url.starts_with("postgres://") {
-        return Err(PostgresError::Url("it must begin with postgresql://".to_owned()));
+        return Err(PostgresOpenError::Url("it must begin with postgresql://".to_owned()));
     }
-    let Some((place, query)) = url.split_once('?') else { return Ok((url.to_owned(), None, None)) };
-    let (mut rest, mut mode, mut ca_file) = (Vec::new(), None, None);
+    let Some((location, query)) = url.split_once('?') else { return Ok((url.to_owned(), None, None)) };
+    let (mut rest, mut verification, mut ca_file) = (Vec::new(), None, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.split_once('=') {
-            Some(("sslmode", "disable")) => mode = Some(Mode::Off),
-            Some(("sslmode", "verify-ca")) => mode = Some(Mode::Authority),
-            Some(("sslmode", "require" | "verify-full")) => mode = Some(Mode::Verify),
+            Some(("sslmode", "disable")) => verification = Some(TlsVerification::Off),
+            Some(("sslmode", "verify-ca")) => verification = Some(TlsVerification::VerifyCa),
+            Some(("sslmode", "require" | "verify-full")) => verification = Some(TlsVerification::VerifyFull),
             Some(("sslmode", other)) => {
                 let reason =
                     format!("sslmode={other} protects nothing; use require, which verifies, or disable");
-                return Err(PostgresError::Url(reason));
+                return Err(PostgresOpenError::Url(reason));
             }
             Some(("sslrootcert", file)) => ca_file = Some(PathBuf::from(file)),
             _ => rest.push(pair),
         }
     }
-    let url = if rest.is_empty() { place.to_owned() } else { format!("{place}?{}", rest.join("&")) };
-    Ok((url, mode, ca_file))
+    let url = if rest.is_empty() { location.to_owned() } else { format!("{location}?{}", rest.join("&")) };
+    Ok((url, verification, ca_file))
 }
 
-fn is_here(host: &Host) -> bool {
+fn is_local(host: &Host) -> bool {
     match host {
         Host::Unix(_) => true,
         Host::Tcp(name) => name.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback()),
@@ -348,17 +353,19 @@ fn shown(host: &Host) -> String {
     }
 }
 
-fn client_config(mode: Mode, ca_file: Option<PathBuf>) -> Result<ClientConfig, String> {
-    match (mode, ca_file) {
-        (Mode::Off, _) => {
+fn client_config(verification: TlsVerification, ca_file: Option<PathBuf>) -> Result<ClientConfig, String> {
+    match (verification, ca_file) {
+        (TlsVerification::Off, _) => {
             let provider = Arc::new(rustls::crypto::ring::default_provider());
             let unused = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
             let unused = unused.map_err(|error| error.to_string())?;
             Ok(unused.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
         }
-        (Mode::Verify, file) => stentor_outbound::tls_client(file.as_deref()),
-        (Mode::Authority, Some(file)) => stentor_outbound::tls_client_for_any_name(&file),
-        (Mode::Authority, None) => Err("sslmode=verify-ca needs their file in sslrootcert".to_owned()),
+        (TlsVerification::VerifyFull, file) => stentor_outbound::tls_client(file.as_deref()),
+        (TlsVerification::VerifyCa, Some(file)) => stentor_outbound::tls_client_for_any_name(&file),
+        (TlsVerification::VerifyCa, None) => {
+            Err("sslmode=verify-ca needs their file in sslrootcert".to_owned())
+        }
     }
 }
 
@@ -379,13 +386,13 @@ mod tests {
             ("postgresql://a@127.0.0.1/c?what=this", None),
             ("postgresql://a@127.0.0.1/c?sslmode=require&sslrootcert=/nowhere/at/all.pem", None),
         ] {
-            let target = Target::of(&PostgresConfig::new(url));
-            let is = target.ok().map(|target| target.config.get_ssl_mode() == SslMode::Require);
+            let context = PostgresContext::from_config(&PostgresConfig::new(url));
+            let is = context.ok().map(|context| context.config.get_ssl_mode() == SslMode::Require);
             assert_eq!(is, is_tls, "{url}");
         }
-        let (_, mode, file) =
+        let (_, verification, file) =
             split("postgresql://a@b/c?sslmode=verify-full&sslrootcert=/x&application_name=y").unwrap();
-        assert_eq!((mode, file), (Some(Mode::Verify), Some(PathBuf::from("/x"))));
+        assert_eq!((verification, file), (Some(TlsVerification::VerifyFull), Some(PathBuf::from("/x"))));
     }
 
     #[test]
@@ -397,9 +404,10 @@ mod tests {
             ("postgresql://a@/c?sslmode=disable&host=one,two,three&port=7,8", None),
             ("postgresql:///c", None),
         ] {
-            let named = |place: &Place| format!("{}:{}", shown(&place.host), place.port);
-            let target = Target::of(&PostgresConfig::new(url)).ok();
-            let found = target.map(|target| target.places.iter().map(named).collect::<Vec<_>>().join(" "));
+            let named = |location: &PostgresEndpoint| format!("{}:{}", shown(&location.host), location.port);
+            let context = PostgresContext::from_config(&PostgresConfig::new(url)).ok();
+            let found =
+                context.map(|context| context.endpoints.iter().map(named).collect::<Vec<_>>().join(" "));
             assert_eq!(found.as_deref(), expected, "{url}");
         }
     }
@@ -410,10 +418,10 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for text in ["secret", "secret\n", "secret\r\nmore", "\u{feff}secret\n", "\n# mine\n 'secret' \n"] {
             std::fs::write(file.path(), text).unwrap();
-            assert_eq!(*password_in(file.path()).unwrap().plain, "secret", "{text:?}");
+            assert_eq!(*read_password(file.path()).unwrap().plain, "secret", "{text:?}");
         }
         std::fs::write(file.path(), "\n").unwrap();
-        assert!(password_in(file.path()).is_err());
+        assert!(read_password(file.path()).is_err());
     }
 
     #[test]

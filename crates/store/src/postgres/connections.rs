@@ -1,7 +1,7 @@
 //! Compares the connections that the servers may open with those that the database allows.
 
-use super::config::{PostgresConfig, PostgresError, Target};
-use super::session::{Live, Purpose, Session, outside};
+use super::config::{PostgresConfig, PostgresContext, PostgresOpenError};
+use super::session::{ConnectionPurpose, PostgresConnection, PostgresSession, run_blocking};
 use std::fmt;
 use std::sync::Arc;
 use tokio_postgres::Error;
@@ -9,7 +9,7 @@ use tokio_postgres::error::SqlState;
 
 /// Connections of a server beside its lanes and readers: two for the register, and one each for lists of owners,
 /// backups and the sweeper.
-const OTHERS: u64 = 5;
+const EXTRA_CONNECTIONS: u64 = 5;
 
 /// The lowest of the limits of the server, the database and the user. The last two are -1 if there is none. The column
 /// `name` says how to raise it.
@@ -25,9 +25,9 @@ const ALLOWED: &str = "SELECT allowed, name FROM (
 
 /// The connections that are needed and allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Connections {
+pub struct ConnectionBudget {
     /// The most connections of one server.
-    pub each: u64,
+    pub per_server: u64,
     /// The number of servers, including this one.
     pub servers: u64,
     /// The connections that the database allows for ordinary users.
@@ -36,56 +36,67 @@ pub struct Connections {
     limit: String,
 }
 
-impl Connections {
+impl ConnectionBudget {
     /// Asks the database once, and changes nothing there. `member` is the name of this member, if it is one. The other
     /// members are assumed to have the same settings.
     ///
     /// # Errors
     /// The settings are invalid, or the database does not answer.
-    pub fn of(config: &PostgresConfig, member: Option<&str>) -> Result<Self, PostgresError> {
-        let target = Arc::new(Target::of(config)?);
-        let mut session = Session::new(Arc::clone(&target), Purpose::Register)?;
-        let asked = outside(|| session.run(target.answer_time, async |live| ask(live, member).await));
-        let failed = |reason| PostgresError::Database { place: target.place.clone(), reason };
-        let (allowed, limit, others) = asked.map_err(|trouble| failed(trouble.to_string()))?;
-        let readers = (target.reading.readers + target.reading.searchers()) as u64;
-        let each = u64::from(target.lanes) + readers + OTHERS;
-        Ok(Self { each, servers: others.unsigned_abs() + 1, allowed: allowed.unsigned_abs(), limit })
+    pub fn query(config: &PostgresConfig, member: Option<&str>) -> Result<Self, PostgresOpenError> {
+        let context = Arc::new(PostgresContext::from_config(config)?);
+        let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
+        let requests = run_blocking(|| {
+            session.run(context.statement_timeout, async |live| query_limits(live, member).await)
+        });
+        let failed = |reason| PostgresOpenError::Database { location: context.location.clone(), reason };
+        let (allowed, limit, others) = requests.map_err(|error| failed(error.to_string()))?;
+        let readers = (context.reading.readers + context.reading.searchers()) as u64;
+        let per_server = u64::from(context.lanes) + readers + EXTRA_CONNECTIONS;
+        Ok(Self { per_server, servers: others.unsigned_abs() + 1, allowed: allowed.unsigned_abs(), limit })
     }
 
     /// The most connections of all servers.
     pub fn needed(&self) -> u64 {
-        self.each * self.servers
+        self.per_server * self.servers
     }
 
     /// True if the database allows all of them.
-    pub fn are_enough(&self) -> bool {
+    pub fn is_sufficient(&self) -> bool {
         self.needed() <= self.allowed
     }
 }
 
 /// The limit with its name, and the number of other members.
-async fn ask(live: &mut Live, member: Option<&str>) -> Result<(i64, String, i64), Error> {
-    let limit = live.client.query_one(ALLOWED, &[]).await?;
-    let others =
-        match live.client.query_one("SELECT count(*) FROM members WHERE name <> $1", &[&member]).await {
-            // No server has used the database yet.
-            Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => 0,
-            row => row?.try_get(0)?,
-        };
+async fn query_limits(
+    connection: &mut PostgresConnection,
+    member: Option<&str>,
+) -> Result<(i64, String, i64), Error> {
+    let limit = connection.client.query_one(ALLOWED, &[]).await?;
+    let others = match connection
+        .client
+        .query_one("SELECT count(*) FROM members WHERE name <> $1", &[&member])
+        .await
+    {
+        // No server has used the database yet.
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => 0,
+        row => row?.try_get(0)?,
+    };
     Ok((limit.try_get(0)?, limit.try_get(1)?, others))
 }
 
 /// The comparison for an operator, with advice if there are too few.
-impl fmt::Display for Connections {
+impl fmt::Display for ConnectionBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self { each, servers, allowed, limit }, needed) = (self, self.needed());
+        let (Self { per_server, servers, allowed, limit }, needed) = (self, self.needed());
         match servers {
-            1 => write!(f, "this server opens up to {each} connections to the database")?,
-            _ => write!(f, "{servers} members open up to {needed} connections to the database, {each} each")?,
+            1 => write!(f, "this server opens up to {per_server} connections to the database")?,
+            _ => write!(
+                f,
+                "{servers} members open up to {needed} connections to the database, {per_server} each"
+            )?,
         }
-        if self.are_enough() {
-            return write!(f, "; it allows {allowed}, which is enough for {}", allowed / each);
+        if self.is_sufficient() {
+            return write!(f, "; it allows {allowed}, which is enough for {}", allowed / per_server);
         }
         let missing = needed - allowed;
         write!(

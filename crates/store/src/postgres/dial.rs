@@ -1,8 +1,8 @@
 //! Connects to the database. It may have several hosts, and a host several addresses. The next one is tried as soon
 //! as the last one has refused, or was silent for a moment. The first that accepts writes is used.
 
-use super::config::Target;
-use super::trouble::Trouble;
+use super::config::PostgresContext;
+use super::error::DatabaseError;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::error::Error as _;
 use std::future::Future;
@@ -17,16 +17,17 @@ use tokio_postgres::{Client, Config, Connection, Error, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// How long an address may be silent before the next one is tried as well.
-const HEAD_START: Duration = Duration::from_millis(500);
+const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 /// The request that asks whether a server supports TLS (PostgreSQL, "Message Formats", `SSLRequest`).
-const HAS_TLS: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
 /// A client, and the task for its bytes.
-pub(super) type Opened = (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);
+pub(super) type RawConnection =
+    (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);
 
 /// A host of the URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct PostgresEndpoint {
     pub(super) host: Host,
     /// Its address, if the URL has one.
     pub(super) address: Option<IpAddr>,
@@ -35,55 +36,64 @@ pub(super) struct Place {
 
 /// Connects to the first host that accepts writes, and returns its position in the URL. It begins with the host that
 /// was the primary last time.
-pub(super) async fn connect(target: &Target) -> Result<(usize, Opened), Trouble> {
-    let hosts = target.places.iter().enumerate().cycle().skip(target.primary.first_host());
-    let hosts = hosts.take(target.places.len());
+pub(super) async fn connect(context: &PostgresContext) -> Result<(usize, RawConnection), DatabaseError> {
+    let hosts = context.endpoints.iter().enumerate().cycle().skip(context.primary.first_host());
+    let hosts = hosts.take(context.endpoints.len());
     let with = async |config| {
-        let to_host = async |(host, place)| Ok((host, connect_host(target, config, place).await?));
+        let to_host = async |(host, endpoint)| Ok((host, connect_host(context, config, endpoint).await?));
         first(hosts.clone().map(to_host)).await
     };
-    let (config, verbatim) = target.configs();
+    let (config, verbatim) = context.configs();
     match (with(&config).await, &verbatim) {
         // The blanks or quotes in the password's file may belong to the password. Another host may have failed for
         // another reason, so the kind of the trouble does not tell.
-        (Err(trouble), Some(verbatim)) => with(verbatim).await.map_err(|other| both(trouble, &other)),
-        (opened, _) => opened,
+        (Err(error), Some(verbatim)) => with(verbatim).await.map_err(|other| combine_errors(error, &other)),
+        (raw_connection, _) => raw_connection,
     }
 }
 
-async fn connect_host(target: &Target, config: &Config, place: &Place) -> Result<Opened, Trouble> {
-    let named = match &place.host {
+async fn connect_host(
+    context: &PostgresContext,
+    config: &Config,
+    endpoint: &PostgresEndpoint,
+) -> Result<RawConnection, DatabaseError> {
+    let named = match &endpoint.host {
         Host::Unix(path) => {
             let mut config = config.clone();
-            return open(target, config.host_path(path).port(place.port), None).await;
+            return open(context, config.host_path(path).port(endpoint.port), None).await;
         }
         Host::Tcp(name) => name,
     };
-    let addresses: Vec<SocketAddr> = match place.address {
-        Some(address) => vec![(address, place.port).into()],
+    let addresses: Vec<SocketAddr> = match endpoint.address {
+        Some(address) => vec![(address, endpoint.port).into()],
         None => {
-            let unknown = |error| Trouble::NotDone(format!("the host {named:?} cannot be found: {error}"));
-            lookup_host((&**named, place.port)).await.map_err(unknown)?.collect()
+            let unknown =
+                |error| DatabaseError::Transient(format!("the host {named:?} cannot be found: {error}"));
+            lookup_host((&**named, endpoint.port)).await.map_err(unknown)?.collect()
         }
     };
     first(addresses.into_iter().map(async |address| {
         let mut config = config.clone();
-        open(target, config.host(named).hostaddr(address.ip()).port(address.port()), Some(address)).await
+        open(context, config.host(named).hostaddr(address.ip()).port(address.port()), Some(address)).await
     }))
     .await
 }
 
-async fn open(target: &Target, config: &Config, address: Option<SocketAddr>) -> Result<Opened, Trouble> {
-    let error = match config.connect(target.tls.clone()).await {
-        Ok(opened) => return Ok(opened),
+async fn open(
+    context: &PostgresContext,
+    config: &Config,
+    address: Option<SocketAddr>,
+) -> Result<RawConnection, DatabaseError> {
+    let error = match config.connect(context.tls.clone()).await {
+        Ok(raw_connection) => return Ok(raw_connection),
         Err(error) => error,
     };
     if let Some(address) = address.filter(|_| is_without_tls(&error))
         && !has_no_tls(address).await
     {
-        return Err(Trouble::NotDone("the database has no room for another connection".to_owned()));
+        return Err(DatabaseError::Transient("the database has no room for another connection".to_owned()));
     }
-    Err(Trouble::from(&error))
+    Err(DatabaseError::from(&error))
 }
 
 /// True if the driver reported a server without TLS. It does so for any answer but "yes".
@@ -96,7 +106,7 @@ fn is_without_tls(error: &Error) -> bool {
 async fn has_no_tls(address: SocketAddr) -> bool {
     let answer = async {
         let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(&HAS_TLS).await?;
+        stream.write_all(&SSL_REQUEST).await?;
         stream.read_u8().await
     };
     answer.await.is_ok_and(|answer| answer == b'N')
@@ -105,37 +115,41 @@ async fn has_no_tls(address: SocketAddr) -> bool {
 /// The first attempt that succeeds. Each begins once the one before it has failed or used up its head start. If one
 /// failure may be temporary, so is the common result.
 async fn first<T>(
-    mut tries: impl Iterator<Item = impl Future<Output = Result<T, Trouble>>>,
-) -> Result<T, Trouble> {
+    mut attempts: impl Iterator<Item = impl Future<Output = Result<T, DatabaseError>>>,
+) -> Result<T, DatabaseError> {
     let mut under_way = FuturesUnordered::new();
-    let mut failed: Option<Trouble> = None;
+    let mut failed: Option<DatabaseError> = None;
     loop {
-        let next = tries.next();
+        let next = attempts.next();
         let ended = if next.is_none() {
             under_way.next().await
         } else {
             under_way.extend(next);
-            match timeout(HEAD_START, under_way.next()).await {
+            match timeout(CONNECTION_ATTEMPT_DELAY, under_way.next()).await {
                 Ok(ended) => ended,
                 Err(_) => continue,
             }
         };
         match ended {
             Some(Ok(connected)) => return Ok(connected),
-            Some(Err(trouble)) => {
-                failed = Some(failed.map_or(trouble.clone(), |before| both(before, &trouble)))
+            Some(Err(error)) => {
+                failed = Some(failed.map_or(error.clone(), |before| combine_errors(before, &error)))
             }
             None => {
-                let nowhere = || Trouble::NotDone("the database's host has no address".to_owned());
+                let nowhere = || DatabaseError::Transient("the database's host has no address".to_owned());
                 return Err(failed.unwrap_or_else(nowhere));
             }
         }
     }
 }
 
-fn both(one: Trouble, other: &Trouble) -> Trouble {
+fn combine_errors(one: DatabaseError, other: &DatabaseError) -> DatabaseError {
     let reason = if one == *other { one.to_string() } else { format!("{one}; {other}") };
-    if one.is_final() && other.is_final() { Trouble::Refused(reason) } else { Trouble::NotDone(reason) }
+    if one.is_permanent() && other.is_permanent() {
+        DatabaseError::Permanent(reason)
+    } else {
+        DatabaseError::Transient(reason)
+    }
 }
 
 #[cfg(test)]
@@ -144,23 +158,26 @@ mod tests {
     use std::future::{pending, ready};
     use std::pin::Pin;
 
-    type Try = Pin<Box<dyn Future<Output = Result<u8, Trouble>>>>;
+    type ConnectAttempt = Pin<Box<dyn Future<Output = Result<u8, DatabaseError>>>>;
 
-    fn check(tries: Vec<Try>, expected: Result<u8, Trouble>) {
+    fn check(attempts: Vec<ConnectAttempt>, expected: Result<u8, DatabaseError>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        assert_eq!(runtime.block_on(first(tries.into_iter())), expected);
+        assert_eq!(runtime.block_on(first(attempts.into_iter())), expected);
     }
 
     #[test]
     fn unavailable_host_leads_to_the_next() {
-        let passes = || Trouble::NotDone("passes".to_owned());
-        let is_final = || Trouble::Refused("final".to_owned());
-        let fails = |trouble| -> Try { Box::pin(ready(Err(trouble))) };
+        let passes = || DatabaseError::Transient("passes".to_owned());
+        let is_final = || DatabaseError::Permanent("final".to_owned());
+        let fails = |error| -> ConnectAttempt { Box::pin(ready(Err(error))) };
         check(vec![Box::pin(ready(Ok(1))), Box::pin(ready(Ok(2)))], Ok(1));
         check(vec![Box::pin(pending()), Box::pin(ready(Ok(2)))], Ok(2));
         check(vec![Box::pin(pending()), fails(is_final()), Box::pin(ready(Ok(3)))], Ok(3));
         check(vec![fails(is_final()), fails(is_final())], Err(is_final()));
-        check(vec![fails(is_final()), fails(passes())], Err(Trouble::NotDone("final; passes".to_owned())));
-        check(vec![], Err(Trouble::NotDone("the database's host has no address".to_owned())));
+        check(
+            vec![fails(is_final()), fails(passes())],
+            Err(DatabaseError::Transient("final; passes".to_owned())),
+        );
+        check(vec![], Err(DatabaseError::Transient("the database's host has no address".to_owned())));
     }
 }

@@ -1,7 +1,7 @@
 //! Finds the settings with which the database would lose writes that it has confirmed.
 
-use super::config::{PostgresConfig, PostgresError, Target};
-use super::session::{Live, Purpose, Session, outside};
+use super::config::{PostgresConfig, PostgresContext, PostgresOpenError};
+use super::session::{ConnectionPurpose, PostgresConnection, PostgresSession, run_blocking};
 use std::sync::Arc;
 use tokio_postgres::Error;
 
@@ -17,7 +17,7 @@ const SETTINGS: &str = "SELECT current_setting('fsync') = 'on', current_setting(
 
 /// The settings that decide whether a commit survives a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Durability {
+pub struct DurabilitySettings {
     has_fsync: bool,
     has_full_page_writes: bool,
     /// As it is in force for the store's connections, which raise `off` and `local` to `on`.
@@ -29,17 +29,21 @@ pub struct Durability {
     hosts: usize,
 }
 
-impl Durability {
+impl DurabilitySettings {
     /// Asks the database once, and changes nothing there.
     ///
     /// # Errors
     /// The settings are invalid, or the database does not answer.
-    pub fn of(config: &PostgresConfig) -> Result<Self, PostgresError> {
-        let target = Arc::new(Target::of(config)?);
-        let mut session = Session::new(Arc::clone(&target), Purpose::Register)?;
-        let hosts = target.places.len();
-        outside(|| session.run(target.answer_time, async |live| ask(live, hosts).await)).map_err(|trouble| {
-            PostgresError::Database { place: target.place.clone(), reason: trouble.to_string() }
+    pub fn query(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
+        let context = Arc::new(PostgresContext::from_config(config)?);
+        let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
+        let hosts = context.endpoints.len();
+        run_blocking(|| {
+            session.run(context.statement_timeout, async |live| query_settings(live, hosts).await)
+        })
+        .map_err(|error| PostgresOpenError::Database {
+            location: context.location.clone(),
+            reason: error.to_string(),
         })
     }
 
@@ -80,9 +84,12 @@ impl Durability {
     }
 }
 
-async fn ask(live: &mut Live, hosts: usize) -> Result<Durability, Error> {
-    let row = live.client.query_one(SETTINGS, &[]).await?;
-    Ok(Durability {
+async fn query_settings(
+    connection: &mut PostgresConnection,
+    hosts: usize,
+) -> Result<DurabilitySettings, Error> {
+    let row = connection.client.query_one(SETTINGS, &[]).await?;
+    Ok(DurabilitySettings {
         has_fsync: row.try_get(0)?,
         has_full_page_writes: row.try_get(1)?,
         synchronous_commit: row.try_get(2)?,

@@ -1,11 +1,11 @@
 //! Reads all rows of one state, as the answer to one statement. The database sends them as fast as they are taken,
 //! without a round trip in between.
 
-use super::config::Target;
+use super::config::PostgresContext;
 use super::names;
-use super::session::{Purpose, Session, Trouble, outside};
-use crate::backend::Fault;
-use crate::row::{OwnedRow, Row};
+use super::session::{ConnectionPurpose, DatabaseError, PostgresSession, run_blocking};
+use crate::backend::StoreError;
+use crate::row::{OwnedRow, StoredRow};
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use std::pin::Pin;
@@ -15,9 +15,9 @@ use tokio_postgres::types::FromSql;
 use tokio_postgres::{Error, RowStream};
 
 /// Rows that are taken from the connection in one go.
-const PORTION_ROWS_MAX: usize = 4_096;
+const BATCH_ROWS_MAX: usize = 4_096;
 /// Their bytes, above which a portion gets no further row.
-const PORTION_BYTES_MAX: usize = 1024 * 1024;
+const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
 /// The statement lasts as long as the export. Only each portion has a time limit. Without sorting, the only plan walks
 /// along the indexes, so the first row comes at once.
@@ -35,21 +35,26 @@ const ROWS: &str = "SELECT o.name, r.* FROM owners o CROSS JOIN LATERAL (
         UNION ALL SELECT o.tail, NULL, NULL, NULL WHERE o.tail > 0
     ) AS r ORDER BY o.owner";
 
-/// See [`crate::Reader::rows`].
-pub(super) fn rows(target: &Arc<Target>, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
-    let mut session = Session::new(Arc::clone(target), Purpose::Reader)?;
-    let begun = outside(|| {
-        session.retry(target.patience, async |live| {
+/// See [`crate::StoreReader::rows`].
+pub(super) fn rows(
+    context: &Arc<PostgresContext>,
+    each: &mut dyn FnMut(OwnedRow) -> bool,
+) -> Result<(), StoreError> {
+    let mut session = PostgresSession::new(Arc::clone(context), ConnectionPurpose::Reader)?;
+    let begun = run_blocking(|| {
+        session.retry(context.retry_timeout, async |live| {
             live.client.batch_execute(SETTINGS).await?;
             live.client.query_raw(ROWS, [0_i32; 0]).await
         })
     });
-    let (mut stream, mut is_ended) = (Box::pin(begun.map_err(fault)?), false);
+    let (mut stream, mut is_ended) = (Box::pin(begun.map_err(to_store_error)?), false);
     while !is_ended {
         // Not repeated: the statement ends with the connection.
-        let taken = outside(|| session.run(target.answer_time, async |_| portion(stream.as_mut()).await));
+        let taken = run_blocking(|| {
+            session.run(context.statement_timeout, async |_| next_batch(stream.as_mut()).await)
+        });
         let rows;
-        (rows, is_ended) = taken.map_err(fault)?;
+        (rows, is_ended) = taken.map_err(to_store_error)?;
         for row in &rows {
             if !each(read(row)?) {
                 return Ok(());
@@ -60,9 +65,9 @@ pub(super) fn rows(target: &Arc<Target>, each: &mut dyn FnMut(OwnedRow) -> bool)
 }
 
 /// The next rows, and whether they are the last.
-async fn portion(mut stream: Pin<&mut RowStream>) -> Result<(Vec<tokio_postgres::Row>, bool), Error> {
+async fn next_batch(mut stream: Pin<&mut RowStream>) -> Result<(Vec<tokio_postgres::Row>, bool), Error> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
-    while rows.len() < PORTION_ROWS_MAX && bytes < PORTION_BYTES_MAX {
+    while rows.len() < BATCH_ROWS_MAX && bytes < BATCH_BYTES_MAX {
         let Some(row) = stream.try_next().await? else { return Ok((rows, true)) };
         bytes += row.raw_size_bytes();
         rows.push(row);
@@ -70,28 +75,28 @@ async fn portion(mut stream: Pin<&mut RowStream>) -> Result<(Vec<tokio_postgres:
     Ok((rows, false))
 }
 
-fn read(row: &tokio_postgres::Row) -> Result<OwnedRow, Fault> {
-    let owner = names::parsed(get(row, 0)?).ok_or(Fault::Corrupt("the name of an owner"))?;
+fn read(row: &tokio_postgres::Row) -> Result<OwnedRow, StoreError> {
+    let owner = names::parsed(get(row, 0)?).ok_or(StoreError::Corrupt("the name of an owner"))?;
     let number = get::<i64>(row, 1)?.unsigned_abs();
     let value = get::<Option<&[u8]>>(row, 2)?.map(Bytes::copy_from_slice);
     let row = match (value, text(row, 3)?, text(row, 4)?) {
-        (None, ..) => Row::Tail(LogId(number)),
-        (Some(value), contact, None) => Row::Entry { id: LogId(number), contact, value },
+        (None, ..) => StoredRow::Tail(LogId(number)),
+        (Some(value), contact, None) => StoredRow::Entry { id: LogId(number), contact, value },
         (Some(value), key, Some(collection)) => {
-            Row::Record { collection, key: key.unwrap_or_default(), version: number, value }
+            StoredRow::Record { collection, key: key.unwrap_or_default(), version: number, value }
         }
     };
     Ok(OwnedRow { owner, row })
 }
 
-fn fault(trouble: Trouble) -> Fault {
-    Fault::Engine(trouble.to_string())
+fn to_store_error(error: DatabaseError) -> StoreError {
+    StoreError::Engine(error.to_string())
 }
 
-fn get<'a, T: FromSql<'a>>(row: &'a tokio_postgres::Row, at: usize) -> Result<T, Fault> {
-    row.try_get(at).map_err(|error| Fault::Engine(error.to_string()))
+fn get<'a, T: FromSql<'a>>(row: &'a tokio_postgres::Row, at: usize) -> Result<T, StoreError> {
+    row.try_get(at).map_err(|error| StoreError::Engine(error.to_string()))
 }
 
-fn text(row: &tokio_postgres::Row, at: usize) -> Result<Option<Box<str>>, Fault> {
+fn text(row: &tokio_postgres::Row, at: usize) -> Result<Option<Box<str>>, StoreError> {
     Ok(get::<Option<&[u8]>>(row, at)?.map(|bytes| String::from_utf8_lossy(bytes).into()))
 }

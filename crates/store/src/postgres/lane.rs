@@ -2,20 +2,24 @@
 //! the same number, so that the database knows whether it was committed. The numbers also show whether the database
 //! was replaced by an older copy.
 
-use super::config::Target;
+use super::config::PostgresContext;
+use super::lane_progress::LaneProgress;
 use super::reader::PostgresReader;
 use super::restore;
-use super::rows::{Rows, number};
-use super::session::{Live, Pause, Purpose, Session, Trouble, outside};
-use super::siblings::Siblings;
-use super::statement::Shape;
+use super::rows::{BatchColumns, number};
+use super::session::{
+    ConnectionPurpose, DatabaseError, PostgresConnection, PostgresRetry, PostgresSession, run_blocking,
+};
+use super::statement::StatementShape;
 use super::sweeper::PostgresSweeper;
-use crate::backend::{Backend, Failure, Fault, Reader, Refusal, Sweeper, refuse_orphans};
+use crate::backend::{
+    LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader, reject_orphans,
+};
 use crate::register::LaneId;
 use crate::row::OwnedRow;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_engine::{Batch, CommitError};
+use stentor_engine::{CommitError, WriteBatch};
 use tokio_postgres::Error;
 
 /// Reads the lane's row by writing it unchanged. A commit waits for stand-bys, and a read does not. After a restart
@@ -25,36 +29,36 @@ const LANE: &str = "UPDATE lanes SET number = number WHERE member = $1 AND lane 
                     RETURNING number, moves, fenced, conflict";
 
 /// Why a lane accepts no more batches.
-const FENCED: Failure = Failure::Fenced("this member was fenced");
-const REPLACED: Failure = Failure::Fenced("another server has opened the store");
+const FENCED: StoreFailure = StoreFailure::Fenced("this member was fenced");
+const REPLACED: StoreFailure = StoreFailure::Fenced("another server has opened the store");
 
 pub(super) struct PostgresLane {
-    target: Arc<Target>,
-    session: Session,
+    target: Arc<PostgresContext>,
+    session: PostgresSession,
     lane: LaneId,
     /// How many times the member has lost slots, as far as this lane knows. `None` before the first batch.
     moves: Option<i64>,
     /// The number of the last batch, for a server without a cluster, which counts itself.
-    alone: Option<i64>,
-    siblings: Arc<Siblings>,
-    failure: Option<Failure>,
+    standalone: Option<i64>,
+    lane_progress: Arc<LaneProgress>,
+    failure: Option<StoreFailure>,
 }
 
 /// The answer to a batch. The numbers are positions of owners in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Verdict {
+struct BatchResult {
     fenced: Vec<i32>,
     conflict: Vec<i32>,
 }
 
 /// The result of one attempt.
-enum Outcome {
-    Done(Verdict),
+enum CommitAttempt {
+    Done(BatchResult),
     /// The lane was taken from this server.
     Fenced,
     /// The row of a lane is older than its last answer. These are the numbers of its last stored batch, and of the
     /// last answered one. Nothing was changed.
-    WentBack(i64, i64),
+    RolledBack(i64, i64),
     /// The lane's row has later batches, which another server has written. Nothing was changed.
     Overtaken,
     /// The member has lost slots since the last batch, or the batch needs the whole statement. Nothing was changed.
@@ -62,77 +66,103 @@ enum Outcome {
 }
 
 impl PostgresLane {
-    pub(super) fn member(target: Arc<Target>, lane: LaneId) -> Result<Self, Fault> {
-        let session = Session::new(Arc::clone(&target), Purpose::Lane).map_err(engine)?;
-        Ok(Self { target, session, lane, moves: None, alone: None, siblings: Arc::default(), failure: None })
+    pub(super) fn for_member(context: Arc<PostgresContext>, lane: LaneId) -> Result<Self, StoreError> {
+        let session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Lane).map_err(engine)?;
+        Ok(Self {
+            target: context,
+            session,
+            lane,
+            moves: None,
+            standalone: None,
+            lane_progress: Arc::default(),
+            failure: None,
+        })
     }
 
     /// The lane of a server without a cluster, after it was opened.
-    pub(super) fn alone(target: Arc<Target>, session: Session, lane: LaneId, moves: i64) -> Self {
+    pub(super) fn standalone(
+        context: Arc<PostgresContext>,
+        session: PostgresSession,
+        lane: LaneId,
+        moves: i64,
+    ) -> Self {
         Self {
-            target,
+            target: context,
             session,
             lane,
             moves: Some(moves),
-            alone: Some(0),
-            siblings: Arc::default(),
+            standalone: Some(0),
+            lane_progress: Arc::default(),
             failure: None,
         }
     }
 
-    fn settle(&mut self, batch: &Batch, rows: &Rows<'_>) -> Result<Verdict, CommitError> {
-        let n = self.alone.map_or_else(|| number(batch.number), |last| last + 1);
-        let mut pause = Pause::until(self.target.patience);
-        let mut shape = rows.shape();
+    fn commit_with_retries(
+        &mut self,
+        batch: &WriteBatch,
+        batch_columns: &BatchColumns<'_>,
+    ) -> Result<BatchResult, CommitError> {
+        let n = self.standalone.map_or_else(|| number(batch.number), |last| last + 1);
+        let mut postgres_retry = PostgresRetry::until(self.target.retry_timeout);
+        let mut shape = batch_columns.shape();
         loop {
             let is_sent = self.moves.is_some();
-            match self.attempt(n, rows, shape) {
-                Ok(Outcome::Done(verdict)) => {
-                    self.alone = self.alone.map(|_| n);
-                    self.siblings.answered(self.lane.lane, n);
-                    return Ok(verdict);
+            match self.attempt(n, batch_columns, shape) {
+                Ok(CommitAttempt::Done(batch_result)) => {
+                    self.standalone = self.standalone.map(|_| n);
+                    self.lane_progress.record(self.lane.lane, n);
+                    return Ok(batch_result);
                 }
-                Ok(Outcome::Moved) if is_sent => shape = Shape { has_rare: true, ..Shape::default() },
-                Ok(Outcome::Moved) => {}
-                Ok(Outcome::Fenced) => {
-                    self.failure = Some(if self.alone.is_some() { REPLACED } else { FENCED });
+                Ok(CommitAttempt::Moved) if is_sent => {
+                    shape = StatementShape { has_rare: true, ..StatementShape::default() }
+                }
+                Ok(CommitAttempt::Moved) => {}
+                Ok(CommitAttempt::Fenced) => {
+                    self.failure = Some(if self.standalone.is_some() { REPLACED } else { FENCED });
                     return Err(CommitError::Fenced);
                 }
-                Ok(Outcome::WentBack(last, answered)) => {
-                    return Err(self.failed(Failure::WentBack(format!(
+                Ok(CommitAttempt::RolledBack(last, answered)) => {
+                    return Err(self.failed(StoreFailure::WentBack(format!(
                         "the database at {} has gone back to an earlier state. A standby without the last writes may \
                          have taken over. The database has this server's commits up to {last}, but {answered} was acknowledged",
-                        self.target.place
+                        self.target.location
                     ))));
                 }
-                Ok(Outcome::Overtaken) => {
+                Ok(CommitAttempt::Overtaken) => {
                     let reason = "this is not the lane's next batch: somebody else writes there".to_owned();
-                    return Err(self.failed(Failure::Broken(reason)));
+                    return Err(self.failed(StoreFailure::Broken(reason)));
                 }
-                Err(trouble) if !trouble.is_final() && pause.wait() => {}
-                Err(trouble) => {
-                    let reason = format!("the database at {}: {trouble}", self.target.place);
-                    return Err(self.failed(Failure::Broken(reason)));
+                Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
+                Err(error) => {
+                    let reason = format!("the database at {}: {error}", self.target.location);
+                    return Err(self.failed(StoreFailure::Broken(reason)));
                 }
             }
         }
     }
 
-    fn failed(&mut self, failure: Failure) -> CommitError {
+    fn failed(&mut self, failure: StoreFailure) -> CommitError {
         CommitError::Store(self.failure.insert(failure).to_string())
     }
 
-    fn attempt(&mut self, n: i64, rows: &Rows<'_>, shape: Shape) -> Result<Outcome, Trouble> {
+    fn attempt(
+        &mut self,
+        n: i64,
+        batch_columns: &BatchColumns<'_>,
+        shape: StatementShape,
+    ) -> Result<CommitAttempt, DatabaseError> {
         let (member, lane) = (number(self.lane.member.0), i32::from(self.lane.lane));
-        let is_alone = self.alone.is_some();
+        let is_alone = self.standalone.is_some();
         if let Some(moves) = self.moves {
-            let parameters = rows.parameters(
+            let parameters = batch_columns.parameters(
                 shape,
-                vec![&member, &lane, &n, &moves, &is_alone, &rows.senders, &rows.followers],
+                vec![&member, &lane, &n, &moves, &is_alone, &batch_columns.senders, &batch_columns.followers],
             );
-            let answer = self.session.run(self.target.answer_time, async |live| {
+            let answer = self.session.run(self.target.statement_timeout, async |live| {
                 let opening = is_alone.then_some(moves);
-                if let Some(lost) = self.siblings.lost(live, (member, self.lane.lane), opening).await? {
+                if let Some(lost) =
+                    self.lane_progress.find_lost_batches(live, (member, self.lane.lane), opening).await?
+                {
                     return Ok(Err(lost));
                 }
                 let statement = live.prepared(shape.statement()).await?;
@@ -140,59 +170,59 @@ impl PostgresLane {
             })?;
             let answer = match answer {
                 Ok(answer) => answer,
-                Err((last, answered)) => return Ok(Outcome::WentBack(last, answered)),
+                Err((last, answered)) => return Ok(CommitAttempt::RolledBack(last, answered)),
             };
             if let Some(row) = answer.filter(|_| !self.session.was_warned()) {
-                return verdict(&row, 0).map(Outcome::Done);
+                return verdict(&row, 0).map(CommitAttempt::Done);
             }
         }
-        let row = self.session.run(self.target.answer_time, async |live| {
+        let row = self.session.run(self.target.statement_timeout, async |live| {
             let statement = live.prepared(LANE).await?;
             live.client.query_opt(&statement, &[&member, &lane]).await
         })?;
         if self.session.was_warned() {
-            return Err(Trouble::NotDone("the database did not wait for its stand-bys".to_owned()));
+            return Err(DatabaseError::Transient("the database did not wait for its stand-bys".to_owned()));
         }
-        let Some(row) = row else { return Ok(Outcome::Fenced) };
+        let Some(row) = row else { return Ok(CommitAttempt::Fenced) };
         let (last, moves): (i64, i64) = (get(&row, 0)?, get(&row, 1)?);
         // For a server without a cluster, this number only changes when another server opens the store.
         let known = self.moves.replace(moves).filter(|_| is_alone).unwrap_or(moves);
         Ok(match n - last {
-            _ if known < moves => Outcome::Fenced,
-            _ if known > moves => Outcome::WentBack(last, n - 1),
-            0 => Outcome::Done(verdict(&row, 2)?),
-            1 => Outcome::Moved,
-            2.. => Outcome::WentBack(last, n - 1),
-            _ => Outcome::Overtaken,
+            _ if known < moves => CommitAttempt::Fenced,
+            _ if known > moves => CommitAttempt::RolledBack(last, n - 1),
+            0 => CommitAttempt::Done(verdict(&row, 2)?),
+            1 => CommitAttempt::Moved,
+            2.. => CommitAttempt::RolledBack(last, n - 1),
+            _ => CommitAttempt::Overtaken,
         })
     }
 }
 
-fn verdict(row: &tokio_postgres::Row, from: usize) -> Result<Verdict, Trouble> {
-    Ok(Verdict { fenced: get(row, from)?, conflict: get(row, from + 1)? })
+fn verdict(row: &tokio_postgres::Row, from: usize) -> Result<BatchResult, DatabaseError> {
+    Ok(BatchResult { fenced: get(row, from)?, conflict: get(row, from + 1)? })
 }
 
 fn get<'a, T: tokio_postgres::types::FromSql<'a>>(
     row: &'a tokio_postgres::Row,
     at: usize,
-) -> Result<T, Trouble> {
-    row.try_get(at).map_err(|error| Trouble::Refused(error.to_string()))
+) -> Result<T, DatabaseError> {
+    row.try_get(at).map_err(|error| DatabaseError::Permanent(error.to_string()))
 }
 
-fn engine(error: impl ToString) -> Fault {
-    Fault::Engine(error.to_string())
+fn engine(error: impl ToString) -> StoreError {
+    StoreError::Engine(error.to_string())
 }
 
-impl Backend for PostgresLane {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
-        let rows = Rows::of(batch);
+impl StoreBackend for PostgresLane {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
+        let batch_columns = BatchColumns::from_batch(batch);
         let verdict = match &self.failure {
-            Some(Failure::Fenced(_)) => Err(CommitError::Fenced),
+            Some(StoreFailure::Fenced(_)) => Err(CommitError::Fenced),
             Some(failure) => Err(CommitError::Store(failure.to_string())),
-            None => outside(|| self.settle(batch, &rows)),
+            None => run_blocking(|| self.commit_with_retries(batch, &batch_columns)),
         };
         let mut refused = Vec::new();
-        for (ix, (owner, known)) in (0..).zip(&rows.owners) {
+        for (ix, (owner, known)) in (0..).zip(&batch_columns.owners) {
             let error = match &verdict {
                 Err(error) => Some(error.clone()),
                 Ok(verdict) if verdict.fenced.contains(&ix) => Some(CommitError::Fenced),
@@ -201,30 +231,31 @@ impl Backend for PostgresLane {
             };
             refused.extend(error.map(|error| ((*owner).clone(), error)));
         }
-        refuse_orphans(batch, &mut refused);
+        reject_orphans(batch, &mut refused);
         refused
     }
 
-    fn refuses_orphans(&self) -> bool {
+    fn rejects_orphans(&self) -> bool {
         true
     }
 
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         Box::new(PostgresReader::new(Arc::clone(&self.target)))
     }
 
-    fn further_lanes(&self) -> Vec<Box<dyn Backend>> {
+    fn extra_lanes(&self) -> Vec<Box<dyn StoreBackend>> {
         let further = |lane| {
-            let mut further = Self::member(Arc::clone(&self.target), LaneId { lane, ..self.lane }).ok()?;
-            (further.moves, further.alone) = (self.moves, self.alone.map(|_| 0));
-            further.siblings = Arc::clone(&self.siblings);
-            Some(Box::new(further) as Box<dyn Backend>)
+            let mut further =
+                Self::for_member(Arc::clone(&self.target), LaneId { lane, ..self.lane }).ok()?;
+            (further.moves, further.standalone) = (self.moves, self.standalone.map(|_| 0));
+            further.lane_progress = Arc::clone(&self.lane_progress);
+            Some(Box::new(further) as Box<dyn StoreBackend>)
         };
         (self.lane.lane + 1..self.target.lanes).map_while(further).collect()
     }
 
-    fn connect(&mut self) -> Result<(), Fault> {
-        outside(|| self.session.run(self.target.answer_time, async |_| Ok(()))).map_err(engine)
+    fn connect(&mut self) -> Result<(), StoreError> {
+        run_blocking(|| self.session.run(self.target.statement_timeout, async |_| Ok(()))).map_err(engine)
     }
 
     fn disconnect(&mut self) {
@@ -235,18 +266,19 @@ impl Backend for PostgresLane {
         self.target.gather_time
     }
 
-    fn sweeper(&self) -> Option<Box<dyn Sweeper>> {
+    fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {
         Some(Box::new(PostgresSweeper::new(Arc::clone(&self.target))))
     }
 
-    fn failure(&self) -> Option<Failure> {
+    fn failure(&self) -> Option<StoreFailure> {
         self.failure.clone()
     }
 
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
-        let rows = restore::Restored::of(rows)?;
-        let patience = self.target.patience;
-        let put = async |live: &mut Live| -> Result<(), Error> { rows.put(live).await };
-        outside(|| self.session.retry(patience, put)).map_err(engine)
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
+        let rows = restore::RestoreRows::from_rows(rows)?;
+        let retry_timeout = self.target.retry_timeout;
+        let put =
+            async |connection: &mut PostgresConnection| -> Result<(), Error> { rows.put(connection).await };
+        run_blocking(|| self.session.retry(retry_timeout, put)).map_err(engine)
     }
 }

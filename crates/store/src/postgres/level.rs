@@ -1,49 +1,56 @@
 //! The format level, which is the version of the tables.
 
-use super::config::Target;
+use super::config::PostgresContext;
 use super::migrate::{self, VERSIONS};
-use super::session::{Live, Purpose, Session, outside};
-use crate::backend::Fault;
-use crate::format::{Format, LevelError, check_members};
+use super::session::{ConnectionPurpose, PostgresConnection, PostgresSession, run_blocking};
+use crate::backend::StoreError;
+use crate::format::{FormatLevelError, StoreFormat, check_members};
 use std::sync::Arc;
 use stentor_engine::{FormatLevel, MemberInfo};
 use tokio_postgres::Error;
 
 /// Renewals of leases wait behind a statement that waits for a lock on their table. So it gives up soon, and is repeated.
-const LOCK_TIME: &str = "SET LOCAL lock_timeout = '500ms'";
+const SET_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '500ms'";
 
 /// Each call has a connection of its own, because calls are rare.
-pub(super) struct PostgresFormat(pub(super) Arc<Target>);
+pub(super) struct PostgresFormat(pub(super) Arc<PostgresContext>);
 
 impl PostgresFormat {
-    fn ask<R: Send>(&self, call: impl AsyncFnMut(&mut Live) -> Result<R, Error> + Send) -> Result<R, Fault> {
-        let mut session = Session::new(Arc::clone(&self.0), Purpose::Register)?;
-        outside(|| session.retry(self.0.patience, call)).map_err(|trouble| Fault::Engine(trouble.to_string()))
+    fn run<R: Send>(
+        &self,
+        call: impl AsyncFnMut(&mut PostgresConnection) -> Result<R, Error> + Send,
+    ) -> Result<R, StoreError> {
+        let mut session = PostgresSession::new(Arc::clone(&self.0), ConnectionPurpose::Register)?;
+        run_blocking(|| session.retry(self.0.retry_timeout, call))
+            .map_err(|error| StoreError::Engine(error.to_string()))
     }
 }
 
-impl Format for PostgresFormat {
-    fn level(&self) -> Result<FormatLevel, Fault> {
-        self.ask(migrate::version).map(|version| VERSIONS.level(version.unsigned_abs()))
+impl StoreFormat for PostgresFormat {
+    fn level(&self) -> Result<FormatLevel, StoreError> {
+        self.run(migrate::version).map(|version| VERSIONS.level(version.unsigned_abs()))
     }
 
-    fn set_level(&self, level: FormatLevel) -> Result<(), LevelError> {
-        self.ask(async |live| set_level(live, level).await)?
+    fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError> {
+        self.run(async |live| set_level(live, level).await)?
     }
 }
 
-async fn set_level(live: &mut Live, level: FormatLevel) -> Result<Result<(), LevelError>, Error> {
-    let transaction = live.client.transaction().await?;
+async fn set_level(
+    connection: &mut PostgresConnection,
+    level: FormatLevel,
+) -> Result<Result<(), FormatLevelError>, Error> {
+    let transaction = connection.client.transaction().await?;
     // The same lock as for a member that joins.
     transaction.query_one("SELECT version FROM cluster FOR UPDATE", &[]).await?;
     let rows = transaction.query("SELECT info FROM members", &[]).await?;
     let members: Option<Vec<MemberInfo>> =
         rows.iter().map(|row| serde_json::from_str(row.try_get(0).ok()?).ok()).collect();
-    let members = members.ok_or(Fault::Corrupt("what a member says of itself").into());
+    let members = members.ok_or(StoreError::Corrupt("what a member says of itself").into());
     if let Err(refusal) = members.and_then(|members| check_members(&members, level)) {
         return transaction.rollback().await.map(|()| Err(refusal));
     }
-    transaction.batch_execute(LOCK_TIME).await?;
+    transaction.batch_execute(SET_LOCK_TIMEOUT).await?;
     let (found, wanted) = (migrate::lock_version(&transaction).await?, migrate::version_of(level));
     migrate::apply(&transaction, found, wanted).await?;
     transaction.execute("UPDATE schema_version SET version = $1", &[&wanted]).await?;

@@ -1,8 +1,8 @@
 //! Creates the tables, and migrates those that are older than format levels. Only `level.rs` migrates them further.
 
-use super::config::{PostgresError, Target};
-use super::session::{Live, Session, Trouble};
-use crate::format::Numbering;
+use super::config::{PostgresContext, PostgresOpenError};
+use super::session::{DatabaseError, PostgresConnection, PostgresSession};
+use crate::format::LevelNumbering;
 use std::time::Duration;
 use stentor_engine::FormatLevel;
 use tokio_postgres::{Error, Transaction};
@@ -24,13 +24,13 @@ const MIGRATIONS: &[&str] = &[
 ];
 
 /// The versions of the format levels.
-pub(super) const VERSIONS: Numbering = Numbering(7);
+pub(super) const VERSIONS: LevelNumbering = LevelNumbering(7);
 
 const _: () =
     assert!(MIGRATIONS.len() == VERSIONS.number(FormatLevel::NEWEST) as usize, "each level has a version");
 
 /// The longest time for the update of the tables to a new version. It may have to create an index of all messages.
-const TIME_MAX: Duration = Duration::from_secs(4 * 3_600);
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
 
 /// The name in quotes for SQL.
 pub(super) fn quoted(name: &str) -> String {
@@ -38,44 +38,46 @@ pub(super) fn quoted(name: &str) -> String {
 }
 
 /// Creates or migrates the tables. Several members may do this at the same time.
-pub(super) fn run(session: &mut Session, target: &Target) -> Result<(), PostgresError> {
+pub(super) fn run(session: &mut PostgresSession, context: &PostgresContext) -> Result<(), PostgresOpenError> {
     let known = version_of(FormatLevel::NEWEST);
-    let failed = |trouble: Trouble| PostgresError::Database {
-        place: target.place.clone(),
-        reason: trouble.to_string(),
+    let failed = |error: DatabaseError| PostgresOpenError::Database {
+        location: context.location.clone(),
+        reason: error.to_string(),
     };
     // If two members create a schema or a table at the same time, one of them gets a uniqueness error, even with `IF
     // NOT EXISTS`.
     let mut tries = 0..3;
     loop {
-        match session.retry(target.patience, async |live| make_versions(live, &target.schema).await) {
+        match session
+            .retry(context.retry_timeout, async |live| create_version_table(live, &context.schema).await)
+        {
             Ok(()) => break,
-            Err(trouble) if trouble.is_final() && tries.next().is_some() => {}
-            Err(trouble) => return Err(failed(trouble)),
+            Err(error) if error.is_permanent() && tries.next().is_some() => {}
+            Err(error) => return Err(failed(error)),
         }
     }
-    let found = session.retry(target.patience, version).map_err(failed)?;
+    let found = session.retry(context.retry_timeout, version).map_err(failed)?;
     let is_behind = found < version_at_start(found);
     if is_behind && found > 0 {
         tracing::info!("migrating the database's tables; with many messages this takes minutes");
     }
-    let time = if is_behind { TIME_MAX } else { target.answer_time };
+    let time = if is_behind { MIGRATION_TIMEOUT } else { context.statement_timeout };
     let found =
-        session.retry_each(target.patience, time, async |live| migrate(live).await).map_err(failed)?;
+        session.retry_each(context.retry_timeout, time, async |live| migrate(live).await).map_err(failed)?;
     if found > known {
-        return Err(PostgresError::Newer { found, known });
+        return Err(PostgresOpenError::Newer { found, known });
     }
-    super::marks::migrate(session, target).map_err(failed)
+    super::owner_index::migrate(session, context).map_err(failed)
 }
 
-async fn make_versions(live: &mut Live, schema: &str) -> Result<(), Error> {
+async fn create_version_table(connection: &mut PostgresConnection, schema: &str) -> Result<(), Error> {
     let is_there = "SELECT 1 FROM schema_version";
-    if live.client.simple_query(is_there).await.is_ok() {
+    if connection.client.simple_query(is_there).await.is_ok() {
         return Ok(());
     }
     // A user with access to a schema may not be allowed to create one, even if it exists.
     let named = "SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = $1";
-    let is_made = live.client.query_opt(named, &[&schema]).await?.is_some();
+    let is_made = connection.client.query_opt(named, &[&schema]).await?.is_some();
     let schema = quoted(schema);
     let make = if is_made { String::new() } else { format!("CREATE SCHEMA IF NOT EXISTS {schema};") };
     let sql = format!(
@@ -85,12 +87,12 @@ async fn make_versions(live: &mut Live, schema: &str) -> Result<(), Error> {
          );
          INSERT INTO {schema}.schema_version (version) VALUES (0) ON CONFLICT DO NOTHING"
     );
-    live.client.batch_execute(&sql).await
+    connection.client.batch_execute(&sql).await
 }
 
 /// Migrates the tables, and returns the version before. If several members call it, one migrates and the others wait.
-async fn migrate(live: &mut Live) -> Result<i32, Error> {
-    let transaction = live.client.transaction().await?;
+async fn migrate(connection: &mut PostgresConnection) -> Result<i32, Error> {
+    let transaction = connection.client.transaction().await?;
     transaction.batch_execute("SET LOCAL statement_timeout = 0").await?;
     let found = lock_version(&transaction).await?;
     apply(&transaction, found, version_at_start(found)).await?;
@@ -100,15 +102,15 @@ async fn migrate(live: &mut Live) -> Result<i32, Error> {
 
 /// The version that a server needs of tables that have this one. New tables get the newest level.
 fn version_at_start(found: i32) -> i32 {
-    version_of(if found == 0 { FormatLevel::NEWEST } else { FormatLevel::READ.0 })
+    version_of(if found == 0 { FormatLevel::NEWEST } else { FormatLevel::READABLE.0 })
 }
 
 pub(super) fn version_of(level: FormatLevel) -> i32 {
     VERSIONS.number(level).cast_signed()
 }
 
-pub(super) async fn version(live: &mut Live) -> Result<i32, Error> {
-    live.client.query_one("SELECT version FROM schema_version", &[]).await?.try_get(0)
+pub(super) async fn version(connection: &mut PostgresConnection) -> Result<i32, Error> {
+    connection.client.query_one("SELECT version FROM schema_version", &[]).await?.try_get(0)
 }
 
 pub(super) async fn lock_version(transaction: &Transaction<'_>) -> Result<i32, Error> {

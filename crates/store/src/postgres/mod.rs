@@ -9,9 +9,9 @@
 //! - `migrate.rs`: creates the tables, and migrates old ones. `level.rs`: reads and raises the format level.
 //! - `select.rs`: one statement for the queries of many owners. `questions.rs`: asks it, and isolates a question that
 //!   fails.
-//! - `siblings.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
+//! - `lane_progress.rs`: what the lanes of a server know of each other. `connections.rs`: how many connections it needs.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
-//!   `config.rs`: the address and TLS settings. `trouble.rs`: the errors after which a retry makes sense.
+//!   `config.rs`: the address and TLS settings. `error.rs`: the errors after which a retry makes sense.
 //! - `primary.rs`: keeps the connections on the newest primary. `durability.rs`: finds settings of the database that
 //!   would lose commits.
 //!
@@ -21,61 +21,61 @@ mod config;
 mod connections;
 mod dial;
 mod durability;
+mod error;
 mod export;
-mod foreign;
+mod external;
 mod lane;
+mod lane_progress;
 mod level;
-mod marks;
 mod migrate;
 mod names;
+mod owner_index;
 mod primary;
-mod questions;
+mod queries;
 mod reader;
 mod register;
 mod restore;
 mod rows;
 mod select;
 mod session;
-mod siblings;
 mod statement;
 mod sweeper;
-mod trouble;
 
-pub use config::{PostgresConfig, PostgresError};
-pub use connections::Connections;
-pub use durability::Durability;
-pub use foreign::{ForeignDatabase, TextRows};
+pub use config::{PostgresConfig, PostgresOpenError};
+pub use connections::ConnectionBudget;
+pub use durability::DurabilitySettings;
+pub use external::{ExternalDatabase, TextRows};
 
-use crate::backend::{Backend, Fault};
-use crate::export_format::Secret;
+use crate::backend::{StoreBackend, StoreError};
+use crate::export_format::StoreSecret;
 use crate::limits::LANES_MAX;
-use crate::register::{LaneId, Register, Shared};
-use config::Target;
+use crate::register::{ClusterRegister, LaneId, SharedStore};
+use config::PostgresContext;
 use lane::PostgresLane;
-use session::{Live, Purpose, Session, Trouble, outside};
+use session::{ConnectionPurpose, DatabaseError, PostgresConnection, PostgresSession, run_blocking};
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{MemberId, RegisterReply, RegisterRequest};
+use stentor_engine::{MemberId, RegistryRequest, RegistryResponse};
 use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
 
 /// A store in a PostgreSQL database. Clones have connections of their own.
-pub struct Postgres {
-    target: Arc<Target>,
-    register: Option<Session>,
+pub struct PostgresStore {
+    target: Arc<PostgresContext>,
+    register: Option<PostgresSession>,
 }
 
-impl Postgres {
+impl PostgresStore {
     /// Connects, and creates or migrates the tables. Waits for an unreachable database as long as
-    /// [`PostgresConfig::patience`].
+    /// [`PostgresConfig::retry_timeout`].
     ///
     /// # Errors
-    /// See [`PostgresError`].
-    pub fn open(config: &PostgresConfig) -> Result<Self, PostgresError> {
-        let target = Arc::new(Target::of(config)?);
-        let mut session = Session::new(Arc::clone(&target), Purpose::Register)?;
-        outside(|| migrate::run(&mut session, &target))?;
-        Ok(Self { target, register: Some(session) })
+    /// See [`PostgresOpenError`].
+    pub fn open(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
+        let context = Arc::new(PostgresContext::from_config(config)?);
+        let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
+        run_blocking(|| migrate::run(&mut session, &context))?;
+        Ok(Self { target: context, register: Some(session) })
     }
 
     /// The store of a server without a cluster. Slots and epochs are not checked, and the caller need not number its
@@ -84,14 +84,14 @@ impl Postgres {
     /// store, or a member joins.
     ///
     /// # Errors
-    /// [`PostgresError::HasMembers`], or the database failed.
-    pub fn alone(&self) -> Result<Box<dyn Backend>, PostgresError> {
-        let mut session = Session::new(Arc::clone(&self.target), Purpose::Lane)?;
-        let taken = outside(|| session.retry(self.target.patience, take_alone));
-        let taken = taken.map_err(|trouble| self.failed(&trouble))?;
-        let lane = LaneId { member: MemberId(register::ALONE.unsigned_abs()), lane: 0 };
-        let moves = taken.map_err(PostgresError::HasMembers)?;
-        Ok(Box::new(PostgresLane::alone(Arc::clone(&self.target), session, lane, moves)))
+    /// [`PostgresOpenError::HasMembers`], or the database failed.
+    pub fn open_standalone(&self) -> Result<Box<dyn StoreBackend>, PostgresOpenError> {
+        let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Lane)?;
+        let taken = run_blocking(|| session.retry(self.target.retry_timeout, claim_standalone_lanes));
+        let taken = taken.map_err(|error| self.database_error(&error))?;
+        let lane = LaneId { member: MemberId(register::STANDALONE_MEMBER_ID.unsigned_abs()), lane: 0 };
+        let moves = taken.map_err(PostgresOpenError::HasMembers)?;
+        Ok(Box::new(PostgresLane::standalone(Arc::clone(&self.target), session, lane, moves)))
     }
 
     /// The common secret of all servers that open this store. The first one offers it, and all later ones get the
@@ -99,38 +99,45 @@ impl Postgres {
     ///
     /// # Errors
     /// The database failed, or contains an invalid secret.
-    pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], PostgresError> {
+    pub fn secret(&self, offered: [u8; 32]) -> Result<[u8; 32], PostgresOpenError> {
         let agree = "UPDATE cluster SET secret = coalesce(secret, $1) RETURNING secret";
-        Ok(self.ask_secret(agree, &[&offered.as_slice()])?.map_or(offered, |agreed| agreed.0))
+        Ok(self.query_secret(agree, &[&offered.as_slice()])?.map_or(offered, |agreed| agreed.0))
     }
 
     /// That secret, if a server has offered one.
     ///
     /// # Errors
     /// The same.
-    pub fn kept_secret(&self) -> Result<Option<Secret>, PostgresError> {
-        self.ask_secret("SELECT secret FROM cluster", &[])
+    pub fn stored_secret(&self) -> Result<Option<StoreSecret>, PostgresOpenError> {
+        self.query_secret("SELECT secret FROM cluster", &[])
     }
 
     /// Replaces that secret by the one of a backup. No server may run.
     ///
     /// # Errors
     /// The database failed.
-    pub fn replace_secret(&self, secret: Secret) -> Result<(), PostgresError> {
-        self.ask_secret("UPDATE cluster SET secret = $1 RETURNING secret", &[&secret.0.as_slice()]).map(drop)
+    pub fn replace_secret(&self, secret: StoreSecret) -> Result<(), PostgresOpenError> {
+        self.query_secret("UPDATE cluster SET secret = $1 RETURNING secret", &[&secret.0.as_slice()])
+            .map(drop)
     }
 
-    fn ask_secret(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Option<Secret>, PostgresError> {
-        let mut session = Session::new(Arc::clone(&self.target), Purpose::Register)?;
-        let kept = outside(|| {
-            session.retry(self.target.patience, async |live| {
+    fn query_secret(
+        &self,
+        sql: &str,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Option<StoreSecret>, PostgresOpenError> {
+        let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?;
+        let kept = run_blocking(|| {
+            session.retry(self.target.retry_timeout, async |live| {
                 live.client.query_one(sql, values).await?.try_get::<_, Option<Vec<u8>>>(0)
             })
         });
-        let kept = kept.map_err(|trouble| self.failed(&trouble))?;
-        kept.map(|bytes| bytes.try_into().map(Secret)).transpose().map_err(|_| PostgresError::Database {
-            place: self.target.place.clone(),
-            reason: "the secret in its table \"cluster\" does not have 32 bytes".to_owned(),
+        let kept = kept.map_err(|error| self.database_error(&error))?;
+        kept.map(|bytes| bytes.try_into().map(StoreSecret)).transpose().map_err(|_| {
+            PostgresOpenError::Database {
+                location: self.target.location.clone(),
+                reason: "the secret in its table \"cluster\" does not have 32 bytes".to_owned(),
+            }
         })
     }
 
@@ -138,11 +145,11 @@ impl Postgres {
     /// joining.
     ///
     /// # Errors
-    /// [`PostgresError::OtherCluster`], or the database failed.
-    pub fn claim(&self, cluster: &str) -> Result<(), PostgresError> {
-        let mut session = Session::new(Arc::clone(&self.target), Purpose::Register)?;
-        let kept = outside(|| {
-            session.retry(self.target.patience, async |live| {
+    /// [`PostgresOpenError::OtherCluster`], or the database failed.
+    pub fn claim(&self, cluster: &str) -> Result<(), PostgresOpenError> {
+        let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?;
+        let kept = run_blocking(|| {
+            session.retry(self.target.retry_timeout, async |live| {
                 let claim = "WITH claimed AS (
                                  UPDATE cluster SET name = $1
                                  WHERE name IS NULL OR name = $1 OR NOT EXISTS (SELECT 1 FROM members)
@@ -152,18 +159,18 @@ impl Postgres {
                 live.client.query_one(claim, &[&cluster]).await?.try_get::<_, String>(0)
             })
         });
-        let kept = kept.map_err(|trouble| self.failed(&trouble))?;
-        if kept == cluster { Ok(()) } else { Err(PostgresError::OtherCluster(kept)) }
+        let kept = kept.map_err(|error| self.database_error(&error))?;
+        if kept == cluster { Ok(()) } else { Err(PostgresOpenError::OtherCluster(kept)) }
     }
 
-    fn failed(&self, trouble: &Trouble) -> PostgresError {
-        PostgresError::Database { place: self.target.place.clone(), reason: trouble.to_string() }
+    fn database_error(&self, error: &DatabaseError) -> PostgresOpenError {
+        PostgresOpenError::Database { location: self.target.location.clone(), reason: error.to_string() }
     }
 }
 
 /// Takes over the lanes of a server without a cluster. Returns the name of a member if there is one.
-async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
-    let transaction = live.client.transaction().await?;
+async fn claim_standalone_lanes(connection: &mut PostgresConnection) -> Result<Result<i64, String>, Error> {
+    let transaction = connection.client.transaction().await?;
     // The same lock as for a member that joins.
     transaction.query_one("SELECT version FROM cluster FOR UPDATE", &[]).await?;
     if let Some(row) = transaction.query_opt("SELECT name FROM members ORDER BY id LIMIT 1", &[]).await? {
@@ -171,46 +178,46 @@ async fn take_alone(live: &mut Live) -> Result<Result<i64, String>, Error> {
         return Ok(Err(row.try_get(0)?));
     }
     let next = "SELECT coalesce(max(moves), 0) + 1 FROM lanes WHERE member = $1";
-    let moves: i64 = transaction.query_one(next, &[&register::ALONE]).await?.try_get(0)?;
+    let moves: i64 = transaction.query_one(next, &[&register::STANDALONE_MEMBER_ID]).await?.try_get(0)?;
     let take = "INSERT INTO lanes (member, lane, number, moves, fenced, conflict) \
                 SELECT $1, generate_series(0, $3::integer - 1), 0, $2, '{}', '{}' \
                 ON CONFLICT (member, lane) DO UPDATE SET number = 0, moves = excluded.moves";
-    transaction.execute(take, &[&register::ALONE, &moves, &i32::from(LANES_MAX)]).await?;
+    transaction.execute(take, &[&register::STANDALONE_MEMBER_ID, &moves, &i32::from(LANES_MAX)]).await?;
     transaction.commit().await?;
     Ok(Ok(moves))
 }
 
-impl Clone for Postgres {
+impl Clone for PostgresStore {
     fn clone(&self) -> Self {
         Self { target: Arc::clone(&self.target), register: None }
     }
 }
 
-impl fmt::Debug for Postgres {
+impl fmt::Debug for PostgresStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Postgres").field("place", &self.target.place).finish_non_exhaustive()
+        f.debug_struct("Postgres").field("place", &self.target.location).finish_non_exhaustive()
     }
 }
 
-impl Register for Postgres {
-    fn ask(&mut self, request: &RegisterRequest) -> RegisterReply {
+impl ClusterRegister for PostgresStore {
+    fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
         let session = match &mut self.register {
             Some(session) => session,
-            place => match Session::new(Arc::clone(&self.target), Purpose::Register) {
+            place => match PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register) {
                 Ok(session) => place.insert(session),
-                Err(error) => return RegisterReply::Failed(error.to_string()),
+                Err(error) => return RegistryResponse::Failed(error.to_string()),
             },
         };
-        outside(|| register::ask(session, request))
+        run_blocking(|| register::handle_request(session, request))
     }
 
-    fn beside(&self) -> Option<Box<dyn Register>> {
+    fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {
         Some(Box::new(self.clone()))
     }
 }
 
-impl Shared for Postgres {
-    fn backend(&self, lane: LaneId) -> Result<Box<dyn Backend>, Fault> {
-        Ok(Box::new(PostgresLane::member(Arc::clone(&self.target), lane)?))
+impl SharedStore for PostgresStore {
+    fn backend(&self, lane: LaneId) -> Result<Box<dyn StoreBackend>, StoreError> {
+        Ok(Box::new(PostgresLane::for_member(Arc::clone(&self.target), lane)?))
     }
 }

@@ -2,7 +2,7 @@
 //! name is cut, and a digest replaces the rest. Long names with the same beginning are ordered by their digests. All
 //! others are ordered like strings in the program.
 
-use crate::row::Owner;
+use crate::row::RowOwner;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 
@@ -53,9 +53,9 @@ pub(super) fn owner(name: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// The owner with this name. `None` if the name is invalid.
-pub(super) fn parsed(name: &[u8]) -> Option<Owner> {
+pub(super) fn parsed(name: &[u8]) -> Option<RowOwner> {
     let (kind, address) = name.split_first()?;
-    Some(Owner { kind: *kind, address: std::str::from_utf8(address).ok()?.into() })
+    Some(RowOwner { kind: *kind, address: std::str::from_utf8(address).ok()?.into() })
 }
 
 #[cfg(test)]

@@ -10,19 +10,19 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 /// How long a lower timeline is refused if no other host answers. After that it counts as a restored backup, which the
 /// lanes notice by their numbers. This is longer than Patroni needs to stop an old primary, and shorter than
-/// [`PostgresConfig::patience`](super::PostgresConfig::patience).
-const REFUSAL_TIME: Duration = Duration::from_secs(60);
+/// [`PostgresConfig::retry_timeout`](super::PostgresConfig::retry_timeout).
+const OLD_TIMELINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The name of a WAL file begins with the timeline. Ordinary users may call both functions.
 const TIMELINE: &str = "SELECT left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)";
 
 /// The timeline of a primary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Timeline(u32);
+pub(super) struct WalTimeline(u32);
 
-impl Timeline {
+impl WalTimeline {
     /// Asks the database. `None` if it has no timelines, or does not show them.
-    pub(super) async fn of(client: &Client) -> Result<Option<Self>, Error> {
+    pub(super) async fn query(client: &Client) -> Result<Option<Self>, Error> {
         let answer = match client.simple_query(TIMELINE).await {
             Err(error) if error.as_db_error().is_some() => return Ok(None),
             answer => answer?,
@@ -36,18 +36,18 @@ impl Timeline {
 
 /// The newest primary that any connection of the store has reached.
 #[derive(Default)]
-pub(super) struct Primary(Mutex<Known>);
+pub(super) struct PrimaryTracker(Mutex<PrimaryState>);
 
 #[derive(Default)]
-struct Known {
-    timeline: Timeline,
+struct PrimaryState {
+    timeline: WalTimeline,
     first_host: usize,
     /// The first refusal since the last accepted connection.
     refused: Option<Instant>,
 }
 
-impl Primary {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl PrimaryTracker {
+    fn known(&self) -> MutexGuard<'_, PrimaryState> {
         self.0.lock()
     }
 
@@ -57,19 +57,21 @@ impl Primary {
     }
 
     /// Notes a new connection to the host at this position. Returns false if it must not be used.
-    pub(super) fn admit(&self, host: usize, timeline: Option<Timeline>, now: Instant) -> bool {
-        let mut known = self.known();
-        let timeline = timeline.unwrap_or(known.timeline);
-        if timeline < known.timeline && now.duration_since(*known.refused.get_or_insert(now)) < REFUSAL_TIME {
-            known.first_host = host + 1;
+    pub(super) fn admit(&self, host: usize, timeline: Option<WalTimeline>, now: Instant) -> bool {
+        let mut primary_state = self.known();
+        let timeline = timeline.unwrap_or(primary_state.timeline);
+        if timeline < primary_state.timeline
+            && now.duration_since(*primary_state.refused.get_or_insert(now)) < OLD_TIMELINE_TIMEOUT
+        {
+            primary_state.first_host = host + 1;
             return false;
         }
-        *known = Known { timeline, first_host: host, refused: None };
+        *primary_state = PrimaryState { timeline, first_host: host, refused: None };
         true
     }
 
     /// True if another primary has replaced that of an open connection.
-    pub(super) fn has_replaced(&self, timeline: Option<Timeline>) -> bool {
+    pub(super) fn has_replaced(&self, timeline: Option<WalTimeline>) -> bool {
         timeline.is_some_and(|timeline| timeline < self.known().timeline)
     }
 }
@@ -80,7 +82,7 @@ mod tests {
 
     #[test]
     fn lower_timeline_is_refused_until_only_it_remains() {
-        let (start, primary) = (Instant::now(), Primary::default());
+        let (start, primary) = (Instant::now(), PrimaryTracker::default());
         for (second, host, timeline, is_admitted, first_host) in [
             (0, 0, Some(1), true, 0),
             (1, 2, Some(2), true, 2),
@@ -90,9 +92,9 @@ mod tests {
             (159, 0, Some(1), false, 1),
             (160, 0, Some(1), true, 0),
         ] {
-            let found = primary.admit(host, timeline.map(Timeline), start + Duration::from_secs(second));
+            let found = primary.admit(host, timeline.map(WalTimeline), start + Duration::from_secs(second));
             assert_eq!((found, primary.first_host()), (is_admitted, first_host), "{second}");
         }
-        assert!(!primary.has_replaced(Some(Timeline(1))));
+        assert!(!primary.has_replaced(Some(WalTimeline(1))));
     }
 }

@@ -1,41 +1,43 @@
 //! The reading side. It has its own connection, which is opened for the first question.
 
-use super::config::Target;
+use super::config::PostgresContext;
 use super::export;
 use super::level::PostgresFormat;
-use super::questions;
-use super::session::{Purpose, Session, Trouble, outside};
-use crate::backend::{Fault, Reader};
-use crate::format::Format;
-use crate::marks::{List, Mark};
-use crate::readers::Reading;
+use super::queries;
+use super::session::{ConnectionPurpose, DatabaseError, PostgresSession, run_blocking};
+use crate::backend::{StoreError, StoreReader};
+use crate::format::StoreFormat;
+use crate::owner_index::{IndexEntry, OwnerList};
+use crate::readers::ReadStrategy;
 use crate::row::OwnedRow;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use stentor_engine::{Key, Query, Rows};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 
 pub(super) struct PostgresReader {
-    target: Arc<Target>,
+    target: Arc<PostgresContext>,
     /// A panic in a call does no harm: the next call opens another connection.
-    session: Mutex<Option<Session>>,
+    session: Mutex<Option<PostgresSession>>,
 }
 
 impl PostgresReader {
-    pub(super) fn new(target: Arc<Target>) -> Self {
-        Self { target, session: Mutex::new(None) }
+    pub(super) fn new(context: Arc<PostgresContext>) -> Self {
+        Self { target: context, session: Mutex::new(None) }
     }
 
     fn with<R: Send>(
         &self,
-        call: impl FnOnce(&mut Session) -> Result<R, Trouble> + Send,
-    ) -> Result<R, Trouble> {
-        outside(|| {
+        call: impl FnOnce(&mut PostgresSession) -> Result<R, DatabaseError> + Send,
+    ) -> Result<R, DatabaseError> {
+        run_blocking(|| {
             let mut place = self.session.lock();
-            let io = |error: std::io::Error| Trouble::Refused(error.to_string());
+            let io = |error: std::io::Error| DatabaseError::Permanent(error.to_string());
             let mut session = match place.take() {
                 Some(session) => session,
-                None => Session::new(Arc::clone(&self.target), Purpose::Reader).map_err(io)?,
+                None => {
+                    PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Reader).map_err(io)?
+                }
             };
             let answer = call(&mut session);
             *place = Some(session);
@@ -44,20 +46,24 @@ impl PostgresReader {
     }
 }
 
-impl Reader for PostgresReader {
-    fn query(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+impl StoreReader for PostgresReader {
+    fn query(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
         let mut answers = Vec::new();
-        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, rows| answers = rows);
+        self.query_all(&[(owner.clone(), queries.to_vec())], &mut |_, query_result| answers = query_result);
         answers
     }
 
-    fn query_all(&self, asked: &[(Key, Vec<Query>)], answer: &mut (dyn FnMut(usize, Vec<Rows>) + Send)) {
+    fn query_all(
+        &self,
+        requests: &[(EntityKey, Vec<StoreQuery>)],
+        answer: &mut (dyn FnMut(usize, Vec<QueryResult>) + Send),
+    ) {
         let done = self.with(|session| {
-            questions::ask(session, &self.target, asked, answer);
+            queries::query_all(session, &self.target, requests, answer);
             Ok(())
         });
-        if let Err(trouble) = done {
-            questions::fail(0, asked, &trouble, answer);
+        if let Err(error) = done {
+            queries::fail(0, requests, &error, answer);
         }
     }
 
@@ -65,7 +71,7 @@ impl Reader for PostgresReader {
         self.session.lock().take();
     }
 
-    fn reading(&self) -> Reading {
+    fn read_strategy(&self) -> ReadStrategy {
         self.target.reading
     }
 
@@ -73,19 +79,25 @@ impl Reader for PostgresReader {
         Arc::clone(&self.target.statements)
     }
 
-    fn format(&self) -> Arc<dyn Format> {
+    fn format(&self) -> Arc<dyn StoreFormat> {
         Arc::new(PostgresFormat(Arc::clone(&self.target)))
     }
 
-    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), Fault> {
+    fn rows(&self, each: &mut dyn FnMut(OwnedRow) -> bool) -> Result<(), StoreError> {
         export::rows(&self.target, each)
     }
 
-    fn marks(&self, list: &List, after: Option<&Mark>, limit: usize) -> Result<Vec<Mark>, Fault> {
+    fn index_entries(
+        &self,
+        list: &OwnerList,
+        after: Option<&IndexEntry>,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
         let page = self.with(|session| {
-            session
-                .retry(self.target.patience, async |live| super::marks::page(live, list, after, limit).await)
+            session.retry(self.target.retry_timeout, async |live| {
+                super::owner_index::page(live, list, after, limit).await
+            })
         });
-        page.map_err(|trouble| Fault::Engine(trouble.to_string()))?
+        page.map_err(|error| StoreError::Engine(error.to_string()))?
     }
 }

@@ -4,20 +4,20 @@
 //! its locks until the next question.
 
 use super::rows::number;
-use super::session::{Live, Pause, Session, Trouble};
+use super::session::{DatabaseError, PostgresConnection, PostgresRetry, PostgresSession};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use stentor_engine::{
-    Epoch, Member, MemberId, MemberInfo, Owner, RegisterReply, RegisterRequest, Slot, Table, TableChange,
-    TableDifference,
+    ClusterMember, Epoch, MemberId, MemberInfo, RegistryRequest, RegistryResponse, RoutingTable,
+    RoutingTableChange, RoutingTableDiff, Slot, SlotOwner,
 };
 use tokio_postgres::{Client, Error, Row, Transaction};
 
 /// The longest time for a request. The member that asks has a lease of a few seconds.
-const TIME_MAX: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The member id for the lane of a server without a cluster.
-pub(super) const ALONE: i64 = 0;
+pub(super) const STANDALONE_MEMBER_ID: i64 = 0;
 
 const RENEW: &str = "WITH renewed AS (UPDATE members SET lease = lease + 1 WHERE id = $1 RETURNING id) \
                      SELECT version, (SELECT count(*) FROM renewed) FROM cluster";
@@ -42,35 +42,35 @@ const NAMED_SLOTS: &str = table_with_slots!("number = ANY ($1)");
 const VERSION: &str = "SELECT version, last_member, digest FROM cluster FOR UPDATE";
 
 /// Answers a request. It is repeated only if nothing was done, or if repeating does no harm.
-pub(super) fn ask(session: &mut Session, request: &RegisterRequest) -> RegisterReply {
-    let mut pause = Pause::until(TIME_MAX);
+pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRequest) -> RegistryResponse {
+    let mut postgres_retry = PostgresRetry::until(REQUEST_TIMEOUT);
     loop {
         let (is_repeatable, answer) = match request {
-            RegisterRequest::Join(info) => {
-                (false, session.run(TIME_MAX, async |live| join(&mut live.client, info).await))
+            RegistryRequest::Join(info) => {
+                (false, session.run(REQUEST_TIMEOUT, async |live| join(&mut live.client, info).await))
             }
-            RegisterRequest::Renew(member) => {
-                (true, session.run(TIME_MAX, async |live| renew(live, *member).await))
+            RegistryRequest::Renew(member) => {
+                (true, session.run(REQUEST_TIMEOUT, async |live| renew(live, *member).await))
             }
-            RegisterRequest::Leases => (true, session.run(TIME_MAX, leases)),
-            RegisterRequest::Table => (true, session.run(TIME_MAX, table)),
-            RegisterRequest::Difference(since) => {
-                (true, session.run(TIME_MAX, async |live| difference(live, *since).await))
+            RegistryRequest::Leases => (true, session.run(REQUEST_TIMEOUT, leases)),
+            RegistryRequest::Table => (true, session.run(REQUEST_TIMEOUT, table)),
+            RegistryRequest::Difference(since) => {
+                (true, session.run(REQUEST_TIMEOUT, async |live| difference(live, *since).await))
             }
-            RegisterRequest::Change(made) => {
-                (false, session.run(TIME_MAX, async |live| change(&mut live.client, made).await))
+            RegistryRequest::Change(made) => {
+                (false, session.run(REQUEST_TIMEOUT, async |live| change(&mut live.client, made).await))
             }
         };
         match answer {
             Ok(reply) => return reply,
-            Err(Trouble::Unknown(reason)) if !is_repeatable => return RegisterReply::Failed(reason),
-            Err(trouble) if !trouble.is_final() && pause.wait() => {}
-            Err(trouble) => return RegisterReply::Failed(trouble.to_string()),
+            Err(DatabaseError::Unknown(reason)) if !is_repeatable => return RegistryResponse::Failed(reason),
+            Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
+            Err(error) => return RegistryResponse::Failed(error.to_string()),
         }
     }
 }
 
-async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegisterReply, Error> {
+async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegistryResponse, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
     let (version, member): (i64, i64) = (row.try_get::<_, i64>(0)? + 1, row.try_get::<_, i64>(1)? + 1);
@@ -78,7 +78,7 @@ async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegisterReply, E
     if let Some(row) = transaction.query_opt(named, &[&&*info.name]).await? {
         let (member, counter) = (MemberId(unsigned(&row, 0)?), unsigned(&row, 1)?);
         transaction.rollback().await?;
-        return Ok(RegisterReply::NameInUse { member, counter });
+        return Ok(RegistryResponse::NameInUse { member, counter });
     }
     let enter = "INSERT INTO members (id, name, info, is_draining, lease) VALUES ($1, $2, $3, false, 1)";
     // It consists of numbers, strings and addresses, which JSON can always represent.
@@ -88,28 +88,28 @@ async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegisterReply, E
                  SELECT $1, generate_series(0, $2::integer - 1), 0, 0, '{}', '{}'";
     transaction.execute(lanes, &[&member, &i32::from(crate::limits::LANES_MAX)]).await?;
     // A server without a cluster must not write beside members.
-    transaction.execute("DELETE FROM lanes WHERE member = $1", &[&ALONE]).await?;
+    transaction.execute("DELETE FROM lanes WHERE member = $1", &[&STANDALONE_MEMBER_ID]).await?;
     let count = "UPDATE cluster SET version = $1, last_member = $2";
     transaction.execute(count, &[&version, &member]).await?;
     transaction.commit().await?;
-    Ok(RegisterReply::Joined { member: MemberId(member.unsigned_abs()), version: version.unsigned_abs() })
+    Ok(RegistryResponse::Joined { member: MemberId(member.unsigned_abs()), version: version.unsigned_abs() })
 }
 
-async fn renew(live: &mut Live, member: MemberId) -> Result<RegisterReply, Error> {
-    let statement = live.prepared(RENEW).await?;
-    let row = live.client.query_one(&statement, &[&number(member.0)]).await?;
+async fn renew(connection: &mut PostgresConnection, member: MemberId) -> Result<RegistryResponse, Error> {
+    let statement = connection.prepared(RENEW).await?;
+    let row = connection.client.query_one(&statement, &[&number(member.0)]).await?;
     let renewed: i64 = row.try_get(1)?;
     Ok(if renewed == 0 {
-        RegisterReply::Fenced
+        RegistryResponse::Fenced
     } else {
-        RegisterReply::Renewed { version: unsigned(&row, 0)? }
+        RegistryResponse::Renewed { version: unsigned(&row, 0)? }
     })
 }
 
-async fn leases(live: &mut Live) -> Result<RegisterReply, Error> {
-    let statement = live.prepared(LEASES).await?;
+async fn leases(connection: &mut PostgresConnection) -> Result<RegistryResponse, Error> {
+    let statement = connection.prepared(LEASES).await?;
     let (mut version, mut counters) = (0, Vec::new());
-    for row in live.client.query(&statement, &[]).await? {
+    for row in connection.client.query(&statement, &[]).await? {
         version = unsigned(&row, 0)?;
         if let (Some(member), Some(lease)) =
             (row.try_get::<_, Option<i64>>(1)?, row.try_get::<_, Option<i64>>(2)?)
@@ -117,37 +117,37 @@ async fn leases(live: &mut Live) -> Result<RegisterReply, Error> {
             counters.push((MemberId(member.unsigned_abs()), lease.unsigned_abs()));
         }
     }
-    Ok(RegisterReply::Leases { version, counters })
+    Ok(RegistryResponse::Leases { version, counters })
 }
 
-async fn table(live: &mut Live) -> Result<RegisterReply, Error> {
-    let statement = live.prepared(TABLE).await?;
-    let parts = parts(&live.client.query_one(&statement, &[]).await?)?;
-    Ok(parts.map_or_else(RegisterReply::Failed, |parts| RegisterReply::Table(table_of(parts))))
+async fn table(connection: &mut PostgresConnection) -> Result<RegistryResponse, Error> {
+    let statement = connection.prepared(TABLE).await?;
+    let parts = parts(&connection.client.query_one(&statement, &[]).await?)?;
+    Ok(parts.map_or_else(RegistryResponse::Failed, |parts| RegistryResponse::Table(table_of(parts))))
 }
 
-async fn difference(live: &mut Live, since: u64) -> Result<RegisterReply, Error> {
-    let statement = live.prepared(DIFFERENCE).await?;
-    let row = live.client.query_one(&statement, &[&number(since)]).await?;
+async fn difference(connection: &mut PostgresConnection, since: u64) -> Result<RegistryResponse, Error> {
+    let statement = connection.prepared(DIFFERENCE).await?;
+    let row = connection.client.query_one(&statement, &[&number(since)]).await?;
     if row.try_get::<_, Option<i64>>("digest")?.is_none() {
-        return table(live).await;
+        return table(connection).await;
     }
-    Ok(parts(&row)?.map_or_else(RegisterReply::Failed, RegisterReply::Difference))
+    Ok(parts(&row)?.map_or_else(RegistryResponse::Failed, RegistryResponse::Difference))
 }
 
 /// A table in which only the slots that were read have an owner.
-fn table_of(parts: TableDifference) -> Table {
-    Table::from_parts(parts.version, parts.members, parts.slots)
+fn table_of(parts: RoutingTableDiff) -> RoutingTable {
+    RoutingTable::from_parts(parts.version, parts.members, parts.slots)
 }
 
 /// The result of a statement that reads the table, or the reason why it is damaged.
-fn parts(row: &Row) -> Result<Result<TableDifference, String>, Error> {
+fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
     let (ids, infos, draining): (Vec<i64>, Vec<String>, Vec<bool>) =
         (row.try_get(1)?, row.try_get(2)?, row.try_get(3)?);
     let mut members = BTreeMap::new();
     for ((id, info), is_draining) in ids.into_iter().zip(infos).zip(draining) {
         match serde_json::from_str(&info) {
-            Ok(info) => members.insert(MemberId(id.unsigned_abs()), Member { info, is_draining }),
+            Ok(info) => members.insert(MemberId(id.unsigned_abs()), ClusterMember { info, is_draining }),
             Err(error) => return Ok(Err(format!("what member {id} says of itself cannot be read: {error}"))),
         };
     }
@@ -156,28 +156,29 @@ fn parts(row: &Row) -> Result<Result<TableDifference, String>, Error> {
     let slots = numbers.into_iter().zip(owners).zip(epochs).filter_map(|((number, member), epoch)| {
         let slot = u16::try_from(number).ok().and_then(Slot::new)?;
         let (member, epoch) = (Some(MemberId(member.unsigned_abs())), Epoch(epoch.unsigned_abs()));
-        Some((slot, Owner { member, epoch }))
+        Some((slot, SlotOwner { member, epoch }))
     });
     let digest = row.try_get::<_, Option<i64>>("digest")?.unwrap_or(0).cast_unsigned();
-    Ok(Ok(TableDifference { version: unsigned(row, 0)?, members, slots: slots.collect(), digest }))
+    Ok(Ok(RoutingTableDiff { version: unsigned(row, 0)?, members, slots: slots.collect(), digest }))
 }
 
-async fn change(client: &mut Client, change: &TableChange) -> Result<RegisterReply, Error> {
+async fn change(client: &mut Client, change: &RoutingTableChange) -> Result<RegistryResponse, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
     let (version, digest) = (unsigned(&row, 0)?, row.try_get::<_, Option<i64>>("digest")?);
     // The slots that the change names are enough to decide about it. The first digest needs all.
-    let named = change.moves.iter().map(|(slot, _)| *slot).chain(change.given.iter().map(|(slot, _)| *slot));
+    let named =
+        change.moves.iter().map(|(slot, _)| *slot).chain(change.released.iter().map(|(slot, _)| *slot));
     let slots: Vec<Slot> = if digest.is_some() { named.collect() } else { Slot::all().collect() };
     let numbers: Vec<i32> = slots.into_iter().map(|slot| slot.number().into()).collect();
     let mut table = match parts(&transaction.query_one(NAMED_SLOTS, &[&numbers]).await?)? {
         Ok(parts) => table_of(parts),
-        Err(reason) => return transaction.rollback().await.map(|()| RegisterReply::Failed(reason)),
+        Err(reason) => return transaction.rollback().await.map(|()| RegistryResponse::Failed(reason)),
     };
     let of_others = digest.map_or(0, |digest| digest.cast_unsigned() ^ table.digest());
     if table.apply(change).is_err() || !are_unchanged(&transaction, &change.unchanged).await? {
         transaction.rollback().await?;
-        return Ok(RegisterReply::Stale { version });
+        return Ok(RegistryResponse::Stale { version });
     }
     let removed: Vec<i64> = change.removed.iter().map(|member| number(member.0)).collect();
     move_slots(&transaction, &change.moves, &removed, table.version()).await?;
@@ -191,7 +192,7 @@ async fn change(client: &mut Client, change: &TableChange) -> Result<RegisterRep
     let digest = (of_others ^ table.digest()).cast_signed();
     transaction.execute("UPDATE cluster SET version = version + 1, digest = $1", &[&digest]).await?;
     transaction.commit().await?;
-    Ok(RegisterReply::Changed { version: table.version() })
+    Ok(RegistryResponse::Changed { version: table.version() })
 }
 
 /// Checks that these leases are unchanged, and locks them. A renewal then waits. Afterwards it finds no lease, or

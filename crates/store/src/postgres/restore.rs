@@ -3,10 +3,10 @@
 
 use super::names;
 use super::rows::number;
-use super::session::Live;
-use crate::backend::Fault;
+use super::session::PostgresConnection;
+use crate::backend::StoreError;
 use crate::limits::{KEY_BYTES_MAX, LOG_ID_MAX};
-use crate::row::{OwnedRow, Row};
+use crate::row::{OwnedRow, StoredRow};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use stentor_engine::LogId;
@@ -29,82 +29,94 @@ const REPLACING: [&str; 2] = [
 
 /// Valid rows by their keys in the tables, each once.
 #[derive(Default)]
-pub(super) struct Restored {
-    owners: BTreeMap<Vec<u8>, Owner>,
+pub(super) struct RestoreRows {
+    owners: BTreeMap<Vec<u8>, RestoredOwner>,
     records: BTreeMap<RecordKey, (i64, Bytes)>,
-    entries: BTreeMap<(Vec<u8>, i64), Entry>,
-    marks: super::marks::Restored,
+    entries: BTreeMap<(Vec<u8>, i64), RestoredEntry>,
+    index_entries: super::owner_index::RestoredIndexEntries,
 }
 
 /// The owner, the collection and the name.
 type RecordKey = (Vec<u8>, Box<str>, Box<str>);
 
-struct Owner {
+struct RestoredOwner {
     name: Vec<u8>,
     slot: i32,
     tail: i64,
 }
 
-struct Entry {
+struct RestoredEntry {
     contact: Option<Box<str>>,
     value: Bytes,
 }
 
-impl Restored {
+impl RestoreRows {
     /// Prepares rows for the tables.
     ///
     /// # Errors
     /// A name is too long, or an id is too high for this engine.
-    pub(super) fn of(rows: Vec<OwnedRow>) -> Result<Self, Fault> {
-        let mut restored = Self { marks: super::marks::Restored::of(&rows), ..Self::default() };
+    pub(super) fn from_rows(rows: Vec<OwnedRow>) -> Result<Self, StoreError> {
+        let mut restored = Self {
+            index_entries: super::owner_index::RestoredIndexEntries::from_rows(&rows),
+            ..Self::default()
+        };
         for OwnedRow { owner, row } in rows {
             let (id, bytes) = match &row {
-                Row::Record { collection, key, .. } if collection.len() <= names::COLLECTION_BYTES_MAX => {
+                StoredRow::Record { collection, key, .. }
+                    if collection.len() <= names::COLLECTION_BYTES_MAX =>
+                {
                     (LogId(0), key.len())
                 }
-                Row::Record { .. } => return Err(Fault::Corrupt("the name of a collection is too long")),
-                Row::Entry { id, .. } | Row::Tail(id) => (*id, 0),
+                StoredRow::Record { .. } => {
+                    return Err(StoreError::Corrupt("the name of a collection is too long"));
+                }
+                StoredRow::Entry { id, .. } | StoredRow::Tail(id) => (*id, 0),
             };
             if id.0 > LOG_ID_MAX {
-                return Err(Fault::Corrupt("the id of an entry is too great"));
+                return Err(StoreError::Corrupt("the id of an entry is too great"));
             }
             if owner.address.len() + bytes > KEY_BYTES_MAX {
-                return Err(Fault::Corrupt("a key is too long"));
+                return Err(StoreError::Corrupt("a key is too long"));
             }
             let name = names::name(owner.kind, &owner.address);
             let stored = names::owner(&name).into_owned();
             let slot = owner.slot().number().into();
-            let known = restored.owners.entry(stored.clone()).or_insert(Owner { name, slot, tail: 0 });
+            let known =
+                restored.owners.entry(stored.clone()).or_insert(RestoredOwner { name, slot, tail: 0 });
             known.tail = known.tail.max(number(id.0));
             match row {
-                Row::Record { collection, key, version, value } => {
+                StoredRow::Record { collection, key, version, value } => {
                     restored.records.insert((stored, collection, key), (number(version), value));
                 }
-                Row::Entry { id, contact, value } => {
-                    restored.entries.insert((stored, number(id.0)), Entry { contact, value });
+                StoredRow::Entry { id, contact, value } => {
+                    restored.entries.insert((stored, number(id.0)), RestoredEntry { contact, value });
                 }
-                Row::Tail(_) => {}
+                StoredRow::Tail(_) => {}
             }
         }
         Ok(restored)
     }
 
     /// Writes all rows in one transaction. Some are there already if the answer to an earlier attempt was lost.
-    pub(super) async fn put(&self, live: &mut Live) -> Result<(), Error> {
-        match self.put_with(live, ["", ""]).await {
+    pub(super) async fn put(&self, connection: &mut PostgresConnection) -> Result<(), Error> {
+        match self.put_with(connection, ["", ""]).await {
             Err(error) if error.code() == Some(&SqlState::UNIQUE_VIOLATION) => {
-                self.put_with(live, REPLACING).await
+                self.put_with(connection, REPLACING).await
             }
             put => put,
         }
     }
 
-    async fn put_with(&self, live: &mut Live, [of_records, of_entries]: [&str; 2]) -> Result<(), Error> {
-        let transaction = live.client.transaction().await?;
+    async fn put_with(
+        &self,
+        connection: &mut PostgresConnection,
+        [of_records, of_entries]: [&str; 2],
+    ) -> Result<(), Error> {
+        let transaction = connection.client.transaction().await?;
         self.put_owners(&transaction).await?;
         self.put_records(&transaction, of_records).await?;
         self.put_entries(&transaction, of_entries).await?;
-        self.marks.put(&transaction).await?;
+        self.index_entries.put(&transaction).await?;
         transaction.commit().await
     }
 

@@ -1,104 +1,104 @@
 //! A batch as the parameters of its statement. The rows of each part are columns.
 
 use super::names;
-use super::statement::Shape;
-use crate::backend::by_owner;
-use crate::fold::{Change, Folded, Version};
+use super::statement::StatementShape;
+use crate::backend::group_by_owner;
+use crate::fold::{FoldedVersion, FoldedWrites, RecordChange};
 use crate::limits::LOG_ID_MAX;
-use crate::marks::{ACCOUNT, skeleton};
+use crate::owner_index::{ACCOUNT, skeleton};
 use bytes::BytesMut;
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use stentor_engine::{Batch, CommitError, Epoch, Key, Write, WriteSet};
+use stentor_engine::{CommitError, EntityKey, Epoch, StoreWrite, WriteBatch, WriteSet};
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
-type Parameter<'a> = &'a (dyn ToSql + Sync);
+type SqlParameter<'a> = &'a (dyn ToSql + Sync);
 
 /// The rows of a batch, and refusals that are known without the database. The parts are those of `statement.rs`.
 #[derive(Debug, Default)]
-pub(super) struct Rows<'a> {
+pub(super) struct BatchColumns<'a> {
     /// The owners, by their position in the batch.
-    pub(super) owners: Vec<(&'a Key, Option<CommitError>)>,
+    pub(super) owners: Vec<(&'a EntityKey, Option<CommitError>)>,
     /// The positions of the owners whose offers were taken, and of those that have taken one.
     pub(super) senders: Vec<i32>,
     pub(super) followers: Vec<i32>,
-    set: Owners,
-    tails: Tails,
-    entries: Valued<'a>,
+    set: OwnerEpochColumns,
+    tails: TailColumns,
+    entries: EntryValueColumns<'a>,
     /// The contacts of the entries.
     contacts: Vec<Option<&'a [u8]>>,
-    named: Names,
-    puts: Puts<'a>,
-    removed: Numbered,
+    named: OwnerNameColumns,
+    puts: PutColumns<'a>,
+    removed: EntryIdColumns,
     /// Ranges of entries: their first ids, and their last ones.
-    trimmed: (Numbered, Vec<i64>),
-    amended: Valued<'a>,
-    replaced: Puts<'a>,
-    deleted: Named<'a>,
-    erased: Erased,
-    guards: Guards<'a>,
+    trimmed: (EntryIdColumns, Vec<i64>),
+    amended: EntryValueColumns<'a>,
+    replaced: PutColumns<'a>,
+    deleted: RecordKeyColumns<'a>,
+    erased: ErasureColumns,
+    guards: GuardColumns<'a>,
     /// The owners that write the record of an account, and the skeletons of their names.
-    accounts: (Whose, Vec<Vec<u8>>),
+    accounts: (OwnerColumns, Vec<Vec<u8>>),
 }
 
 /// The owner of each row: its position in the batch, and its stored name.
 #[derive(Debug, Default)]
-struct Whose {
+struct OwnerColumns {
     ix: Vec<i32>,
-    owner: Vec<Owner>,
+    owner: Vec<StoredOwnerName>,
 }
 
 /// The stored name. All rows of an owner share it.
 #[derive(Clone, Debug)]
-struct Owner(Arc<[u8]>);
+struct StoredOwnerName(Arc<[u8]>);
 
 #[derive(Debug, Default)]
-struct Owners {
-    whose: Whose,
+struct OwnerEpochColumns {
+    owners: OwnerColumns,
     slot: Vec<i32>,
     epoch: Vec<i64>,
 }
 
 #[derive(Debug, Default)]
-struct Names {
-    whose: Whose,
+struct OwnerNameColumns {
+    owners: OwnerColumns,
     slot: Vec<i32>,
     name: Vec<Vec<u8>>,
 }
 
 /// Logs whose last id changes.
 #[derive(Debug, Default)]
-struct Tails {
-    names: Names,
+struct TailColumns {
+    names: OwnerNameColumns,
     first: Vec<i64>,
     tail: Vec<i64>,
 }
 
 #[derive(Debug, Default)]
-struct Erased {
-    whose: Whose,
+struct ErasureColumns {
+    owners: OwnerColumns,
     first: Vec<i64>,
     is_kept: Vec<bool>,
 }
 
 /// Records.
 #[derive(Debug, Default)]
-struct Named<'a> {
-    whose: Whose,
+struct RecordKeyColumns<'a> {
+    owners: OwnerColumns,
     collection: Vec<&'a [u8]>,
     key: Vec<Cow<'a, [u8]>>,
 }
 
 #[derive(Debug, Default)]
-struct Guards<'a> {
-    named: Named<'a>,
+struct GuardColumns<'a> {
+    named: RecordKeyColumns<'a>,
     version: Vec<i64>,
 }
 
 #[derive(Debug, Default)]
-struct Puts<'a> {
-    named: Named<'a>,
+struct PutColumns<'a> {
+    named: RecordKeyColumns<'a>,
     long_key: Vec<Option<&'a [u8]>>,
     version: Vec<i64>,
     value: Vec<&'a [u8]>,
@@ -106,14 +106,14 @@ struct Puts<'a> {
 
 /// Log entries.
 #[derive(Debug, Default)]
-struct Numbered {
-    whose: Whose,
+struct EntryIdColumns {
+    owners: OwnerColumns,
     id: Vec<i64>,
 }
 
 #[derive(Debug, Default)]
-struct Valued<'a> {
-    numbered: Numbered,
+struct EntryValueColumns<'a> {
+    numbered: EntryIdColumns,
     value: Vec<&'a [u8]>,
 }
 
@@ -128,32 +128,32 @@ const _: () = assert!(
 );
 
 /// Refuses writes whose names do not fit into an index.
-fn fitting(folded: Folded<'_>) -> Result<Folded<'_>, CommitError> {
+fn check_name_lengths(folded: FoldedWrites<'_>) -> Result<FoldedWrites<'_>, CommitError> {
     if folded.records.keys().any(|(collection, _)| collection.len() > names::COLLECTION_BYTES_MAX) {
         return Err(CommitError::Store("the name of a collection is too long".to_owned()));
     }
     Ok(folded)
 }
 
-impl<'a> Rows<'a> {
-    pub(super) fn of(batch: &'a Batch) -> Self {
+impl<'a> BatchColumns<'a> {
+    pub(super) fn from_batch(batch: &'a WriteBatch) -> Self {
         let epochs = epochs(&batch.sets);
         let mut rows = Self::default();
-        let fold = |(owner, sets): (_, Vec<&'a [Write]>)| {
-            (owner, Folded::of(owner, sets.into_iter().flatten()).and_then(fitting))
+        let fold = |(owner, sets): (_, Vec<&'a [StoreWrite]>)| {
+            (owner, FoldedWrites::from_writes(owner, sets.into_iter().flatten()).and_then(check_name_lengths))
         };
-        let all: Vec<_> = by_owner(batch).into_iter().map(fold).collect();
+        let all: Vec<_> = group_by_owner(batch).into_iter().map(fold).collect();
         let orphans = batch.orphans(|key| all.iter().any(|(owner, folded)| folded.is_err() && *owner == key));
-        let ties = batch.sets.iter().filter_map(|set| Some((set.follows()?.sender(), &set.owner)));
+        let ties = batch.sets.iter().filter_map(|set| Some((set.offer_taken()?.sender(), &set.owner)));
         let (senders, followers): (HashSet<_>, HashSet<_>) = ties.unzip();
         for (ix, (owner, folded)) in (0..).zip(all) {
             rows.senders.extend(senders.contains(owner).then_some(ix));
             rows.followers.extend(followers.contains(owner).then_some(ix));
             let (folded, error) = match folded {
-                _ if orphans.contains(owner) => (Folded::default(), Some(CommitError::Orphaned)),
+                _ if orphans.contains(owner) => (FoldedWrites::default(), Some(CommitError::Orphaned)),
                 Ok(folded) => (folded, None),
                 // Then the statement only checks the owner's slot.
-                Err(error) => (Folded::default(), Some(error)),
+                Err(error) => (FoldedWrites::default(), Some(error)),
             };
             // Sets of two different epochs cannot both belong to the slot, so the epoch -1 refuses them.
             let epoch = epochs.get(owner).copied().flatten();
@@ -163,18 +163,18 @@ impl<'a> Rows<'a> {
         rows
     }
 
-    fn push(&mut self, ix: i32, key: &Key, epoch: i64, folded: Folded<'a>) {
+    fn push(&mut self, ix: i32, key: &EntityKey, epoch: i64, folded: FoldedWrites<'a>) {
         let (kind, address) = key.parts();
         let (name, slot) = (names::name(kind, address), i32::from(key.slot().number()));
-        let owner = &Owner(Arc::from(&*names::owner(&name)));
-        self.set.whose.push(ix, owner);
+        let owner = &StoredOwnerName(Arc::from(&*names::owner(&name)));
+        self.set.owners.push(ix, owner);
         self.set.slot.push(slot);
         self.set.epoch.push(epoch);
         // The highest number, so that any log is accepted.
         let first = folded.first.map_or(i64::MAX, |id| number(id.0));
-        let is_kept = folded.is_kept();
+        let is_kept = folded.has_rows();
         if folded.is_erased {
-            self.erased.whose.push(ix, owner);
+            self.erased.owners.push(ix, owner);
             self.erased.first.push(first);
             self.erased.is_kept.push(is_kept);
         }
@@ -186,7 +186,7 @@ impl<'a> Rows<'a> {
             self.named.push(ix, owner, slot, name);
         }
         for ((collection, key), cell) in folded.records {
-            if collection == ACCOUNT.0 && matches!(cell.change, Change::Put(_)) {
+            if collection == ACCOUNT.0 && matches!(cell.change, RecordChange::Put(_)) {
                 self.accounts.0.push(ix, owner);
                 self.accounts.1.push(skeleton::digest(address).into());
             }
@@ -195,14 +195,16 @@ impl<'a> Rows<'a> {
                 self.guards.version.push(number(expected));
             }
             match (cell.change, cell.version) {
-                (Change::Put(value), Version::Added(n)) => {
+                (RecordChange::Put(value), FoldedVersion::Added(n)) => {
                     self.puts.push(ix, owner, (collection, key), n, value)
                 }
-                (Change::Put(value), Version::Known(n)) => {
+                (RecordChange::Put(value), FoldedVersion::Known(n)) => {
                     self.replaced.push(ix, owner, (collection, key), n, value)
                 }
-                (Change::Delete, _) if !folded.is_erased => self.deleted.push(ix, owner, collection, key),
-                (Change::Delete | Change::None, _) => {}
+                (RecordChange::Delete, _) if !folded.is_erased => {
+                    self.deleted.push(ix, owner, collection, key)
+                }
+                (RecordChange::Delete | RecordChange::None, _) => {}
             }
         }
         for (id, value) in folded.entries {
@@ -224,7 +226,7 @@ impl<'a> Rows<'a> {
     }
 
     /// The kind of statement that the batch needs.
-    pub(super) fn shape(&self) -> Shape {
+    pub(super) fn shape(&self) -> StatementShape {
         let is_rare = !self.amended.numbered.id.is_empty()
             || !self.replaced.version.is_empty()
             || !self.deleted.key.is_empty()
@@ -232,7 +234,7 @@ impl<'a> Rows<'a> {
             || !self.accounts.1.is_empty()
             || !self.guards.version.is_empty();
         if is_rare {
-            return Shape { has_rare: true, ..Shape::default() };
+            return StatementShape { has_rare: true, ..StatementShape::default() };
         }
         let [tails, entries, named, puts, removed, trimmed] = [
             self.tails.tail.len(),
@@ -242,8 +244,8 @@ impl<'a> Rows<'a> {
             self.removed.id.len(),
             self.trimmed.1.len(),
         ];
-        Shape {
-            is_one: self.owners.len() == 1
+        StatementShape {
+            is_scalar: self.owners.len() == 1
                 && tails == entries
                 && entries.max(puts).max(removed).max(trimmed) <= 1,
             has_appended: tails > 0,
@@ -256,44 +258,48 @@ impl<'a> Rows<'a> {
     }
 
     /// The parameters of that statement. `first` are those that come before the rows.
-    pub(super) fn parameters<'r>(&'r self, shape: Shape, first: Vec<Parameter<'r>>) -> Vec<Parameter<'r>> {
-        let mut to = Parameters { is_one: shape.is_one, all: first };
-        match shape.is_one {
-            true => to.column(&self.set.whose.owner),
-            false => self.set.whose.give(&mut to),
+    pub(super) fn parameters<'r>(
+        &'r self,
+        shape: StatementShape,
+        first: Vec<SqlParameter<'r>>,
+    ) -> Vec<SqlParameter<'r>> {
+        let mut to = SqlParameters { is_scalar: shape.is_scalar, all: first };
+        match shape.is_scalar {
+            true => to.column(&self.set.owners.owner),
+            false => self.set.owners.bind(&mut to),
         }
         to.column(&self.set.slot);
         to.column(&self.set.epoch);
         if shape.has_appended || shape.has_rare {
-            self.tails.names.give(&mut to);
+            self.tails.names.bind(&mut to);
             to.column(&self.tails.first);
             to.column(&self.tails.tail);
-            self.entries.give(&mut to);
+            self.entries.bind(&mut to);
             to.column(&self.contacts);
         }
         if shape.has_named || shape.has_rare {
-            self.named.give(&mut to);
+            self.named.bind(&mut to);
         }
         if shape.has_put || shape.has_rare {
-            self.puts.give(&mut to);
+            self.puts.bind(&mut to);
         }
         if shape.has_removed || shape.has_rare {
-            self.removed.give(&mut to);
+            self.removed.bind(&mut to);
         }
         if shape.has_trimmed || shape.has_rare {
-            self.trimmed.0.give(&mut to);
+            self.trimmed.0.bind(&mut to);
             to.column(&self.trimmed.1);
         }
         if shape.has_rare {
-            self.amended.give(&mut to);
-            self.replaced.give(&mut to);
-            self.deleted.give(&mut to);
-            self.erased.whose.give(&mut to);
+            self.amended.bind(&mut to);
+            self.replaced.bind(&mut to);
+            self.deleted.bind(&mut to);
+            self.erased.owners.bind(&mut to);
             to.column(&self.erased.first);
             to.column(&self.erased.is_kept);
-            self.guards.named.give(&mut to);
+            self.guards.named.bind(&mut to);
             to.column(&self.guards.version);
-            self.accounts.0.give(&mut to);
+            self.accounts.0.bind(&mut to);
             to.column(&self.accounts.1);
         }
         to.all
@@ -301,7 +307,7 @@ impl<'a> Rows<'a> {
 }
 
 /// The epoch of each owner's sets. `None` if they have several.
-fn epochs(sets: &[WriteSet]) -> HashMap<&Key, Option<Epoch>> {
+fn epochs(sets: &[WriteSet]) -> HashMap<&EntityKey, Option<Epoch>> {
     let mut epochs = HashMap::with_capacity(sets.len());
     for set in sets {
         let epoch = epochs.entry(&set.owner).or_insert(Some(set.epoch));
@@ -313,108 +319,115 @@ fn epochs(sets: &[WriteSet]) -> HashMap<&Key, Option<Epoch>> {
 }
 
 /// Parameters: columns, or the values of the only row.
-struct Parameters<'r> {
-    is_one: bool,
-    all: Vec<Parameter<'r>>,
+struct SqlParameters<'r> {
+    is_scalar: bool,
+    all: Vec<SqlParameter<'r>>,
 }
 
-impl<'r> Parameters<'r> {
+impl<'r> SqlParameters<'r> {
     fn column<T: ToSql + Sync>(&mut self, values: &'r Vec<T>) {
         match values.first() {
-            Some(value) if self.is_one => self.all.push(value),
+            Some(value) if self.is_scalar => self.all.push(value),
             _ => self.all.push(values),
         }
     }
 
     /// Adds a column that is not needed if there is only one owner.
     fn column_of_owners<T: ToSql + Sync>(&mut self, values: &'r Vec<T>) {
-        if !self.is_one {
+        if !self.is_scalar {
             self.all.push(values);
         }
     }
 }
 
-impl Whose {
-    fn push(&mut self, ix: i32, owner: &Owner) {
+impl OwnerColumns {
+    fn push(&mut self, ix: i32, owner: &StoredOwnerName) {
         self.ix.push(ix);
         self.owner.push(owner.clone());
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
         to.column_of_owners(&self.ix);
         to.column_of_owners(&self.owner);
     }
 }
 
-impl Names {
-    fn push(&mut self, ix: i32, owner: &Owner, slot: i32, name: Vec<u8>) {
-        self.whose.push(ix, owner);
+impl OwnerNameColumns {
+    fn push(&mut self, ix: i32, owner: &StoredOwnerName, slot: i32, name: Vec<u8>) {
+        self.owners.push(ix, owner);
         self.slot.push(slot);
         self.name.push(name);
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
-        self.whose.give(to);
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
+        self.owners.bind(to);
         to.column_of_owners(&self.slot);
         to.column(&self.name);
     }
 }
 
-impl<'a> Named<'a> {
-    fn push(&mut self, ix: i32, owner: &Owner, collection: &'a str, key: &'a str) {
-        self.whose.push(ix, owner);
+impl<'a> RecordKeyColumns<'a> {
+    fn push(&mut self, ix: i32, owner: &StoredOwnerName, collection: &'a str, key: &'a str) {
+        self.owners.push(ix, owner);
         self.collection.push(collection.as_bytes());
         self.key.push(names::key(key));
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
-        self.whose.give(to);
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
+        self.owners.bind(to);
         to.column(&self.collection);
         to.column(&self.key);
     }
 }
 
-impl<'a> Puts<'a> {
-    fn push(&mut self, ix: i32, owner: &Owner, name: (&'a str, &'a str), version: u64, value: &'a [u8]) {
+impl<'a> PutColumns<'a> {
+    fn push(
+        &mut self,
+        ix: i32,
+        owner: &StoredOwnerName,
+        name: (&'a str, &'a str),
+        version: u64,
+        value: &'a [u8],
+    ) {
         self.named.push(ix, owner, name.0, name.1);
         self.long_key.push(names::long_key(name.1));
         self.version.push(number(version));
         self.value.push(value);
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
-        self.named.give(to);
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
+        self.named.bind(to);
         to.column(&self.long_key);
         to.column(&self.version);
         to.column(&self.value);
     }
 }
 
-impl Numbered {
-    fn push(&mut self, ix: i32, owner: &Owner, id: u64) {
-        self.whose.push(ix, owner);
+impl EntryIdColumns {
+    fn push(&mut self, ix: i32, owner: &StoredOwnerName, id: u64) {
+        self.owners.push(ix, owner);
         self.id.push(number(id));
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
-        self.whose.give(to);
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
+        self.owners.bind(to);
         to.column(&self.id);
     }
 }
 
-impl<'a> Valued<'a> {
-    fn push(&mut self, ix: i32, owner: &Owner, id: u64, value: &'a [u8]) {
+impl<'a> EntryValueColumns<'a> {
+    fn push(&mut self, ix: i32, owner: &StoredOwnerName, id: u64, value: &'a [u8]) {
         self.numbered.push(ix, owner, id);
         self.value.push(value);
     }
 
-    fn give<'r>(&'r self, to: &mut Parameters<'r>) {
-        self.numbered.give(to);
+    fn bind<'r>(&'r self, to: &mut SqlParameters<'r>) {
+        self.numbered.bind(to);
         to.column(&self.value);
     }
 }
 
-impl ToSql for Owner {
+impl ToSql for StoredOwnerName {
     fn to_sql(
         &self,
         ty: &Type,

@@ -8,13 +8,13 @@
 use super::names;
 use bytes::Bytes;
 use std::sync::OnceLock;
-use stentor_engine::{Collection, Key, LogId, LogRow, Query, Record, Rows};
+use stentor_engine::{Collection, EntityKey, LogId, LogRow, QueryResult, StoreQuery, StoredRecord};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Error, Row};
 
 /// A kind of read. Its number is its place in [`PARTS`].
 #[derive(Clone, Copy, Debug)]
-enum Kind {
+enum ReadKind {
     Records,
     RecordsBackward,
     Forward,
@@ -27,12 +27,12 @@ enum Kind {
 
 /// A column of the reads of one kind.
 #[derive(Clone, Copy, Debug)]
-enum Column {
+enum ReadColumn {
     /// The number of the read in the statement.
     Ix,
     Owner,
     /// The most rows.
-    Most,
+    Limit,
     /// A collection, or a contact.
     Name,
     /// The first key, and the first one after the range.
@@ -43,50 +43,50 @@ enum Column {
     Before,
 }
 
-use Column::{After, Before, End, First, Ix, Most, Name, Owner};
+use ReadColumn::{After, Before, End, First, Ix, Limit, Name, Owner};
 
 const ENTRY: &str = "NULL::bytea, NULL::bytea, id, value";
 
 /// For each kind: the columns of its reads `q`, those of its rows, and where the rows of one read are. All rows
 /// have a key, a long key, a number and a value.
-const PARTS: [(&[Column], &str, &str); 8] = [
+const PARTS: [(&[ReadColumn], &str, &str); 8] = [
     (
-        &[Ix, Owner, Most, Name, First, End],
+        &[Ix, Owner, Limit, Name, First, End],
         "key, long_key, version, value",
         "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
          ORDER BY key LIMIT q.most",
     ),
     (
-        &[Ix, Owner, Most, Name, First, End],
+        &[Ix, Owner, Limit, Name, First, End],
         "key, long_key, version, value",
         "records WHERE owner = q.owner AND collection = q.name AND key >= q.first AND key < q.stop \
          ORDER BY key DESC LIMIT q.most",
     ),
     (
-        &[Ix, Owner, Most, After, Before],
+        &[Ix, Owner, Limit, After, Before],
         ENTRY,
         "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id LIMIT q.most",
     ),
     (
-        &[Ix, Owner, Most, After, Before],
+        &[Ix, Owner, Limit, After, Before],
         ENTRY,
         "log_of(q.owner) WHERE id > q.after AND id < q.before ORDER BY id DESC LIMIT q.most",
     ),
     (
-        &[Ix, Owner, Most, Name, After, Before],
+        &[Ix, Owner, Limit, Name, After, Before],
         ENTRY,
         "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
          ORDER BY contact, id LIMIT q.most",
     ),
     (
-        &[Ix, Owner, Most, Name, After, Before],
+        &[Ix, Owner, Limit, Name, After, Before],
         ENTRY,
         "log_of(q.owner) WHERE contact = q.name AND id > q.after AND id < q.before \
          ORDER BY contact DESC, id DESC LIMIT q.most",
     ),
-    // A record has the ranges of open entries, in the format of `stentor_engine::OpenRuns`.
+    // A record has the ranges of open entries, in the format of `stentor_engine::UnsettledRanges`.
     (
-        &[Ix, Owner, Most],
+        &[Ix, Owner, Limit],
         ENTRY,
         "jsonb_array_elements(coalesce((\
              SELECT convert_from(value, 'UTF8')::jsonb -> 'runs' FROM records \
@@ -106,12 +106,12 @@ static STATEMENTS: [OnceLock<String>; 1 << PARTS.len()] = [const { OnceLock::new
 /// Greater than any stored key, since UTF-8 has no such byte.
 const AFTER_ALL_KEYS: u8 = 0xff;
 
-impl Column {
+impl ReadColumn {
     fn name_and_type(self) -> (&'static str, &'static str) {
         match self {
             Ix => ("ix", "integer"),
             Owner => ("owner", "bytea"),
-            Most => ("most", "bigint"),
+            Limit => ("most", "bigint"),
             Name => ("name", "bytea"),
             First => ("first", "bytea"),
             End => ("stop", "bytea"),
@@ -123,10 +123,10 @@ impl Column {
 
 /// The reads of one kind. Only the columns of that kind are filled.
 #[derive(Debug, Default)]
-struct Columns {
+struct ReadColumns {
     ix: Vec<i32>,
     owner: Vec<Vec<u8>>,
-    most: Vec<i64>,
+    limit: Vec<i64>,
     name: Vec<Vec<u8>>,
     first: Vec<Vec<u8>>,
     end: Vec<Vec<u8>>,
@@ -134,31 +134,31 @@ struct Columns {
     before: Vec<i64>,
 }
 
-impl Columns {
-    fn push(&mut self, ix: i32, owner: &[u8], range: Range<'_>, limit: u32) {
+impl ReadColumns {
+    fn push(&mut self, ix: i32, owner: &[u8], range: ReadRange<'_>, limit: u32) {
         self.ix.push(ix);
         self.owner.push(owner.into());
-        self.most.push(limit.into());
+        self.limit.push(limit.into());
         match range {
-            Range::Keys(collection, first, end) => {
+            ReadRange::Keys(collection, first, end) => {
                 self.name.push(collection.into());
                 self.first.push(first);
                 self.end.push(end);
             }
-            Range::Ids(contact, after, before) => {
+            ReadRange::Ids(contact, after, before) => {
                 self.name.extend(contact.map(Vec::from));
                 self.after.push(i64::try_from(after.0).unwrap_or(i64::MAX));
                 self.before.push(i64::try_from(before.0).unwrap_or(i64::MAX));
             }
-            Range::Whole => {}
+            ReadRange::Whole => {}
         }
     }
 
-    fn get(&self, column: Column) -> &(dyn ToSql + Sync) {
+    fn get(&self, column: ReadColumn) -> &(dyn ToSql + Sync) {
         match column {
             Ix => &self.ix,
             Owner => &self.owner,
-            Most => &self.most,
+            Limit => &self.limit,
             Name => &self.name,
             First => &self.first,
             End => &self.end,
@@ -169,7 +169,7 @@ impl Columns {
 }
 
 /// The rows of a read.
-enum Range<'a> {
+enum ReadRange<'a> {
     /// Records of a collection, from the first key to before the second.
     Keys(&'a str, Vec<u8>, Vec<u8>),
     /// Entries between two ids, of one contact or of all.
@@ -177,65 +177,71 @@ enum Range<'a> {
     Whole,
 }
 
-impl Range<'_> {
-    fn of_key(collection: Collection, key: &str) -> Self {
-        Self::Keys(collection.0, names::key(key).into_owned(), following(key))
+impl ReadRange<'_> {
+    fn from_key(collection: Collection, key: &str) -> Self {
+        Self::Keys(collection.0, names::key(key).into_owned(), next_key(key))
     }
 
     fn between_keys(collection: Collection, after: Option<&str>, before: Option<&str>) -> Self {
         let end = before.map_or_else(|| vec![AFTER_ALL_KEYS], |before| names::key(before).into_owned());
-        Self::Keys(collection.0, after.map(following).unwrap_or_default(), end)
+        Self::Keys(collection.0, after.map(next_key).unwrap_or_default(), end)
     }
 }
 
 /// The next key in order: the same with a zero byte.
-fn following(key: &str) -> Vec<u8> {
+fn next_key(key: &str) -> Vec<u8> {
     [&*names::key(key), &[0]].concat()
 }
 
 /// Passes each read of a query to `read`, with its kind and its limit.
-fn reads<'a>(query: &'a Query, mut read: impl FnMut(Kind, Range<'a>, u32)) {
+fn reads<'a>(query: &'a StoreQuery, mut read: impl FnMut(ReadKind, ReadRange<'a>, u32)) {
     match query {
-        Query::Record { collection, key } => read(Kind::Records, Range::of_key(*collection, key), 1),
-        Query::RecordsNamed { collection, keys } => {
-            keys.iter().for_each(|key| read(Kind::Records, Range::of_key(*collection, key), 1));
+        StoreQuery::Record { collection, key } => {
+            read(ReadKind::Records, ReadRange::from_key(*collection, key), 1)
         }
-        Query::Records { collection, after, limit } => {
-            read(Kind::Records, Range::between_keys(*collection, after.as_deref(), None), *limit);
+        StoreQuery::RecordsByKey { collection, keys } => {
+            keys.iter().for_each(|key| read(ReadKind::Records, ReadRange::from_key(*collection, key), 1));
         }
-        Query::RecordsBetween { collection, after, before, is_backward, limit } => {
-            let kind = if *is_backward { Kind::RecordsBackward } else { Kind::Records };
-            read(kind, Range::between_keys(*collection, after.as_deref(), before.as_deref()), *limit);
+        StoreQuery::Records { collection, after, limit } => {
+            read(ReadKind::Records, ReadRange::between_keys(*collection, after.as_deref(), None), *limit);
         }
-        Query::LogAfter { after, limit } => read(Kind::Forward, Range::Ids(None, *after, LogId::END), *limit),
-        Query::LogBefore { before, limit } => {
-            read(Kind::Backward, Range::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit);
+        StoreQuery::RecordsBetween { collection, after, before, is_backward, limit } => {
+            let kind = if *is_backward { ReadKind::RecordsBackward } else { ReadKind::Records };
+            read(kind, ReadRange::between_keys(*collection, after.as_deref(), before.as_deref()), *limit);
         }
-        Query::LogBetween { contact, after, before, is_backward, limit } => {
+        StoreQuery::LogAfter { after, limit } => {
+            read(ReadKind::Forward, ReadRange::Ids(None, *after, LogId::END), *limit)
+        }
+        StoreQuery::LogBefore { before, limit } => {
+            read(ReadKind::Backward, ReadRange::Ids(None, LogId(0), before.unwrap_or(LogId::END)), *limit);
+        }
+        StoreQuery::LogBetween { contact, after, before, is_backward, limit } => {
             let kind = match (contact.is_some(), is_backward) {
-                (false, false) => Kind::Forward,
-                (false, true) => Kind::Backward,
-                (true, false) => Kind::ContactForward,
-                (true, true) => Kind::ContactBackward,
+                (false, false) => ReadKind::Forward,
+                (false, true) => ReadKind::Backward,
+                (true, false) => ReadKind::ContactForward,
+                (true, true) => ReadKind::ContactBackward,
             };
-            read(kind, Range::Ids(contact.as_deref(), *after, *before), *limit);
+            read(kind, ReadRange::Ids(contact.as_deref(), *after, *before), *limit);
         }
-        Query::LogOpen { limit } => read(Kind::Open, Range::Whole, *limit),
-        Query::Tail | Query::Of(..) | Query::Paced(_) => read(Kind::Tail, Range::Whole, 1),
+        StoreQuery::LogOpen { limit } => read(ReadKind::Open, ReadRange::Whole, *limit),
+        StoreQuery::Tail | StoreQuery::ForOwner(..) | StoreQuery::Throttled(_) => {
+            read(ReadKind::Tail, ReadRange::Whole, 1)
+        }
     }
 }
 
 /// The statement for some questions, each an owner with its queries.
-pub(super) struct Select<'a> {
-    questions: &'a [(Key, Vec<Query>)],
-    parts: [Columns; PARTS.len()],
+pub(super) struct SelectStatement<'a> {
+    requests: &'a [(EntityKey, Vec<StoreQuery>)],
+    parts: [ReadColumns; PARTS.len()],
 }
 
-impl<'a> Select<'a> {
-    pub(super) fn of(questions: &'a [(Key, Vec<Query>)]) -> Self {
-        let mut parts: [Columns; PARTS.len()] = Default::default();
+impl<'a> SelectStatement<'a> {
+    pub(super) fn new(requests: &'a [(EntityKey, Vec<StoreQuery>)]) -> Self {
+        let mut parts: [ReadColumns; PARTS.len()] = Default::default();
         let mut ix = 0;
-        for (owner, queries) in questions {
+        for (owner, queries) in requests {
             let (kind, address) = owner.parts();
             let name = names::name(kind, address);
             let owner = names::owner(&name);
@@ -248,7 +254,7 @@ impl<'a> Select<'a> {
                 });
             }
         }
-        Self { questions, parts }
+        Self { requests, parts }
     }
 
     /// The statement. `None` if nothing is to be read.
@@ -260,32 +266,32 @@ impl<'a> Select<'a> {
 
     /// The parameters of that statement.
     pub(super) fn parameters(&self) -> Vec<&(dyn ToSql + Sync)> {
-        let asked = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
-        asked.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
+        let requests = self.parts.iter().zip(&PARTS).filter(|(part, _)| !part.ix.is_empty());
+        requests.flat_map(|(part, (columns, ..))| columns.iter().map(|column| part.get(*column))).collect()
     }
 
     /// The answers to each question, from the rows of the statement.
     ///
     /// # Errors
     /// A column has another type than this program gave it.
-    pub(super) fn answers(&self, rows: &[Row]) -> Result<Vec<Vec<Rows>>, Error> {
+    pub(super) fn results(&self, query_result: &[Row]) -> Result<Vec<Vec<QueryResult>>, Error> {
         let mut found: Vec<Vec<&Row>> = vec![Vec::new(); self.parts.iter().map(|part| part.ix.len()).sum()];
-        for row in rows {
+        for row in query_result {
             let ix = row.try_get::<_, i32>(0)?.unsigned_abs() as usize;
-            found.get_mut(ix).into_iter().for_each(|rows| rows.push(row));
+            found.get_mut(ix).into_iter().for_each(|query_result| query_result.push(row));
         }
         let mut found = found.into_iter();
-        let answers = |(_, queries): &(Key, Vec<Query>)| {
-            queries.iter().map(|query| answer(query, &mut found)).collect()
+        let answers = |(_, queries): &(EntityKey, Vec<StoreQuery>)| {
+            queries.iter().map(|query| build_result(query, &mut found)).collect()
         };
-        self.questions.iter().map(answers).collect()
+        self.requests.iter().map(answers).collect()
     }
 }
 
 fn render(kinds: usize) -> String {
     let mut numbers = 1..;
-    let asked = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
-    let part = |(_, (columns, row, source)): (usize, &(&[Column], &str, &str))| {
+    let requests = PARTS.iter().enumerate().filter(|(at, _)| kinds & (1 << at) != 0);
+    let part = |(_, (columns, row, source)): (usize, &(&[ReadColumn], &str, &str))| {
         let columns = || columns.iter().map(|column| column.name_and_type());
         let arrays: Vec<String> =
             columns().zip(&mut numbers).map(|((_, of), n)| format!("${n}::{of}[]")).collect();
@@ -296,49 +302,56 @@ fn render(kinds: usize) -> String {
              CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
         )
     };
-    asked.map(part).collect::<Vec<_>>().join(" UNION ALL ")
+    requests.map(part).collect::<Vec<_>>().join(" UNION ALL ")
 }
 
 /// The answer to a query, from the rows of the next reads. The statement promises no order, so they are sorted here.
-fn answer<'a>(query: &Query, found: &mut impl Iterator<Item = Vec<&'a Row>>) -> Result<Rows, Error> {
-    let count = if let Query::RecordsNamed { keys, .. } = query { keys.len() } else { 1 };
-    let mut rows: Vec<&Row> = found.take(count).flatten().collect();
+fn build_result<'a>(
+    query: &StoreQuery,
+    found: &mut impl Iterator<Item = Vec<&'a Row>>,
+) -> Result<QueryResult, Error> {
+    let count = if let StoreQuery::RecordsByKey { keys, .. } = query { keys.len() } else { 1 };
+    let mut query_result: Vec<&Row> = found.take(count).flatten().collect();
     match query {
-        Query::Record { .. } => return rows.pop().map(record).transpose().map(Rows::Record),
-        Query::Tail => return rows.pop().map_or(Ok(0), number).map(|tail| Rows::Tail(LogId(tail))),
-        Query::Of(..) | Query::Paced(_) => {
-            return Ok(Rows::Failed("a question that the readers have not split".to_owned()));
+        StoreQuery::Record { .. } => {
+            return query_result.pop().map(record).transpose().map(QueryResult::Record);
         }
-        Query::RecordsNamed { .. } => {}
-        Query::Records { .. } | Query::RecordsBetween { .. } => {
-            rows.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
+        StoreQuery::Tail => {
+            return query_result.pop().map_or(Ok(0), number).map(|tail| QueryResult::Tail(LogId(tail)));
         }
-        Query::LogAfter { .. }
-        | Query::LogBefore { .. }
-        | Query::LogBetween { .. }
-        | Query::LogOpen { .. } => {
-            rows.sort_by_key(|row| number(row).unwrap_or_default());
+        StoreQuery::ForOwner(..) | StoreQuery::Throttled(_) => {
+            return Ok(QueryResult::Failed("a question that the readers have not split".to_owned()));
+        }
+        StoreQuery::RecordsByKey { .. } => {}
+        StoreQuery::Records { .. } | StoreQuery::RecordsBetween { .. } => {
+            query_result.sort_by_key(|row| row.try_get::<_, &[u8]>(1).unwrap_or_default());
+        }
+        StoreQuery::LogAfter { .. }
+        | StoreQuery::LogBefore { .. }
+        | StoreQuery::LogBetween { .. }
+        | StoreQuery::LogOpen { .. } => {
+            query_result.sort_by_key(|row| number(row).unwrap_or_default());
         }
     }
-    if let Query::LogBefore { .. }
-    | Query::LogBetween { is_backward: true, .. }
-    | Query::RecordsBetween { is_backward: true, .. } = query
+    if let StoreQuery::LogBefore { .. }
+    | StoreQuery::LogBetween { is_backward: true, .. }
+    | StoreQuery::RecordsBetween { is_backward: true, .. } = query
     {
-        rows.reverse();
+        query_result.reverse();
     }
     match query {
-        Query::Records { .. } | Query::RecordsBetween { .. } | Query::RecordsNamed { .. } => {
-            rows.into_iter().map(record).collect::<Result<_, _>>().map(Rows::Records)
+        StoreQuery::Records { .. } | StoreQuery::RecordsBetween { .. } | StoreQuery::RecordsByKey { .. } => {
+            query_result.into_iter().map(record).collect::<Result<_, _>>().map(QueryResult::Records)
         }
-        _ => rows.into_iter().map(entry).collect::<Result<_, _>>().map(Rows::Log),
+        _ => query_result.into_iter().map(entry).collect::<Result<_, _>>().map(QueryResult::Log),
     }
 }
 
-fn record(row: &Row) -> Result<Record, Error> {
+fn record(row: &Row) -> Result<StoredRecord, Error> {
     let (short, long): (&[u8], Option<&[u8]>) = (row.try_get(1)?, row.try_get(2)?);
     // Stored keys are always valid strings.
     let key = String::from_utf8_lossy(long.unwrap_or(short)).into();
-    Ok(Record { key, version: number(row)?, value: value(row)? })
+    Ok(StoredRecord { key, version: number(row)?, value: value(row)? })
 }
 
 fn entry(row: &Row) -> Result<LogRow, Error> {

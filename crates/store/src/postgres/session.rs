@@ -2,11 +2,11 @@
 //!
 //! It has its own runtime, which runs only during a call. There is nothing to do between calls.
 
-use super::config::Target;
-use super::dial::{self, Opened};
+use super::config::PostgresContext;
+use super::dial::{self, RawConnection};
+pub(super) use super::error::DatabaseError;
 use super::migrate;
-use super::primary::Timeline;
-pub(super) use super::trouble::Trouble;
+use super::primary::WalTimeline;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -20,19 +20,19 @@ use tokio_postgres::error::Severity;
 use tokio_postgres::{AsyncMessage, Client, Error, Statement};
 
 /// The longest time to open a connection.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member may pause in the middle of a change. This is less than the duration of a lease.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(2);
+const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pauses between attempts.
-const PAUSES: Backoff = Backoff::from_millis(20, 1_000);
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 /// How long to wait until the server has learned that a connection is given up.
-const GOODBYE_TIME_MAX: Duration = Duration::from_millis(200);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Failures in a row that make an outage. Single ones are normal under load.
 const OUTAGE_FAILURES: u32 = 2;
 
 /// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum ConnectionPurpose {
     /// Commits batches.
     Lane,
     /// Leases and the routing table.
@@ -41,10 +41,10 @@ pub(super) enum Purpose {
     Reader,
 }
 
-pub(super) struct Session {
-    target: Arc<Target>,
-    purpose: Purpose,
-    live: Option<Live>,
+pub(super) struct PostgresSession {
+    target: Arc<PostgresContext>,
+    purpose: ConnectionPurpose,
+    live: Option<PostgresConnection>,
     /// The calls that have failed since the last answer, and the start of the first one.
     failures: Option<(u32, Instant)>,
     /// `None` once this is dropped.
@@ -52,11 +52,11 @@ pub(super) struct Session {
 }
 
 /// An open connection.
-pub(super) struct Live {
+pub(super) struct PostgresConnection {
     pub(super) client: Client,
     statements: HashMap<&'static str, Statement>,
     driver: JoinHandle<()>,
-    timeline: Option<Timeline>,
+    timeline: Option<WalTimeline>,
     /// True if the database has sent a warning since the last check.
     is_warned: Arc<AtomicBool>,
     /// Counts the prepared statements that are run. `None` for the register, which neither reads nor commits rows.
@@ -65,13 +65,13 @@ pub(super) struct Live {
 
 /// True if a warning of the database may mean that a commit is not safe. One warning is ignored: when transaction
 /// numbers run short, which takes months, every transaction gets it, and is as durable as any other.
-fn warns(severity: Option<Severity>, routine: Option<&str>) -> bool {
+fn is_unsafe_warning(severity: Option<Severity>, routine: Option<&str>) -> bool {
     severity == Some(Severity::Warning)
         && !matches!(routine, Some("GetNewTransactionId" | "GetNewMultiXactId"))
 }
 
-impl Live {
-    fn new((client, mut connection): Opened, count: Option<Arc<AtomicU64>>) -> Self {
+impl PostgresConnection {
+    fn new((client, mut connection): RawConnection, count: Option<Arc<AtomicU64>>) -> Self {
         let is_warned = Arc::new(AtomicBool::new(false));
         let warn = Arc::clone(&is_warned);
         let driver = tokio::spawn(async move {
@@ -79,7 +79,10 @@ impl Live {
                 match poll_fn(|context| connection.poll_message(context)).await {
                     Some(Ok(AsyncMessage::Notice(notice))) => {
                         tracing::debug!(%notice, "the database says");
-                        warn.fetch_or(warns(notice.parsed_severity(), notice.routine()), Ordering::Relaxed);
+                        warn.fetch_or(
+                            is_unsafe_warning(notice.parsed_severity(), notice.routine()),
+                            Ordering::Relaxed,
+                        );
                     }
                     Some(Ok(_)) => {}
                     Some(Err(error)) => return tracing::debug!(%error, "a connection to the database ended"),
@@ -97,10 +100,10 @@ impl Live {
 
     /// Closes the connection. The server learns of it, unless it does not answer. So an unfinished transaction ends,
     /// and releases its locks.
-    async fn end(self) {
+    async fn close(self) {
         let Self { client, mut driver, .. } = self;
         drop(client);
-        if timeout(GOODBYE_TIME_MAX, &mut driver).await.is_err() {
+        if timeout(CLOSE_TIMEOUT, &mut driver).await.is_err() {
             driver.abort();
             // The result only says that the task was aborted.
             let _ = driver.await;
@@ -121,33 +124,33 @@ impl Live {
     }
 }
 
-impl Session {
+impl PostgresSession {
     /// Creates the session without connecting.
-    pub(super) fn new(target: Arc<Target>, purpose: Purpose) -> std::io::Result<Self> {
+    pub(super) fn new(context: Arc<PostgresContext>, purpose: ConnectionPurpose) -> std::io::Result<Self> {
         let runtime = Some(Builder::new_current_thread().enable_all().build()?);
-        Ok(Self { target, purpose, live: None, failures: None, runtime })
+        Ok(Self { target: context, purpose, live: None, failures: None, runtime })
     }
 
     /// Runs `call` on a connection, for `time` at most.
     pub(super) fn run<R>(
         &mut self,
         time: Duration,
-        call: impl AsyncFnOnce(&mut Live) -> Result<R, Error>,
-    ) -> Result<R, Trouble> {
+        call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
         let began = Instant::now();
         let answer = self.attempt(time, call);
         match &answer {
             Ok(_) => {
                 if self.failures.take().is_some_and(|(count, _)| count >= OUTAGE_FAILURES) {
-                    self.target.outage.ended();
+                    self.target.outage.record_success();
                 }
             }
-            Err(trouble) if trouble.is_final() => {}
-            Err(trouble) => {
+            Err(error) if error.is_permanent() => {}
+            Err(error) => {
                 let (count, since) = self.failures.get_or_insert((0, began));
                 *count = count.saturating_add(1);
                 if *count >= OUTAGE_FAILURES {
-                    self.target.outage.failed(trouble, *since);
+                    self.target.outage.record_failure(error, *since);
                 }
             }
         }
@@ -157,34 +160,36 @@ impl Session {
     fn attempt<R>(
         &mut self,
         time: Duration,
-        call: impl AsyncFnOnce(&mut Live) -> Result<R, Error>,
-    ) -> Result<R, Trouble> {
-        let gone = || Trouble::Refused("the store was closed".to_owned());
+        call: impl AsyncFnOnce(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
+        let gone = || DatabaseError::Permanent("the store was closed".to_owned());
         let runtime = self.runtime.as_ref().ok_or_else(gone)?;
-        let (target, purpose, live) = (&self.target, self.purpose, &mut self.live);
+        let (target, purpose, connection) = (&self.target, self.purpose, &mut self.live);
         runtime.block_on(async {
             // The server may have closed the connection since the last call.
             for _ in 0..2 {
                 yield_now().await;
             }
-            if live.as_ref().is_some_and(|live| live.client.is_closed()) {
-                *live = None;
+            if connection.as_ref().is_some_and(|connection| connection.client.is_closed()) {
+                *connection = None;
             }
-            if let Some(old) = live.take_if(|live| target.primary.has_replaced(live.timeline)) {
-                old.end().await;
+            if let Some(old) =
+                connection.take_if(|connection| target.primary.has_replaced(connection.timeline))
+            {
+                old.close().await;
             }
-            let open = match live {
+            let open = match connection {
                 Some(open) => open,
-                None => live.insert(connect(target, purpose).await?),
+                None => connection.insert(connect(target, purpose).await?),
             };
             let answer = match timeout(time, call(open)).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(error)) => Err(Trouble::from(&error)),
-                Err(_) => Err(Trouble::Unknown(format!("no answer within {} s", time.as_secs()))),
+                Ok(Err(error)) => Err(DatabaseError::from(&error)),
+                Err(_) => Err(DatabaseError::Unknown(format!("no answer within {} s", time.as_secs()))),
             };
             // Unfinished work on the connection ends with it.
-            if let Some(live) = live.take() {
-                live.end().await;
+            if let Some(connection) = connection.take() {
+                connection.close().await;
             }
             answer
         })
@@ -193,7 +198,7 @@ impl Session {
     /// Closes the connection. The next call opens another.
     pub(super) fn disconnect(&mut self) {
         if let Some((live, runtime)) = self.live.take().zip(self.runtime.as_ref()) {
-            outside(|| runtime.block_on(live.end()));
+            run_blocking(|| runtime.block_on(live.close()));
         }
     }
 
@@ -207,22 +212,22 @@ impl Session {
     pub(super) fn retry<R>(
         &mut self,
         time: Duration,
-        call: impl AsyncFnMut(&mut Live) -> Result<R, Error>,
-    ) -> Result<R, Trouble> {
-        self.retry_each(time, self.target.answer_time, call)
+        call: impl AsyncFnMut(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
+        self.retry_each(time, self.target.statement_timeout, call)
     }
 
-    /// Like [`Session::retry`], with a time limit for each attempt.
+    /// Like [`PostgresSession::retry`], with a time limit for each attempt.
     pub(super) fn retry_each<R>(
         &mut self,
         time: Duration,
         each: Duration,
-        mut call: impl AsyncFnMut(&mut Live) -> Result<R, Error>,
-    ) -> Result<R, Trouble> {
-        let mut pause = Pause::until(time);
+        mut call: impl AsyncFnMut(&mut PostgresConnection) -> Result<R, Error>,
+    ) -> Result<R, DatabaseError> {
+        let mut postgres_retry = PostgresRetry::until(time);
         loop {
             match self.run(each, &mut call) {
-                Err(trouble) if !trouble.is_final() && pause.wait() => {}
+                Err(error) if !error.is_permanent() && postgres_retry.wait() => {}
                 answer => return answer,
             }
         }
@@ -230,12 +235,12 @@ impl Session {
 }
 
 /// The pauses between attempts. Each is twice as long as the last one.
-pub(super) struct Pause {
+pub(super) struct PostgresRetry {
     count: u32,
     end: Instant,
 }
 
-impl Pause {
+impl PostgresRetry {
     pub(super) fn until(time: Duration) -> Self {
         Self { count: 0, end: Instant::now() + time }
     }
@@ -246,7 +251,7 @@ impl Pause {
         reason = "the thread is there to wait for the database; no arbiter's is"
     )]
     pub(super) fn wait(&mut self) -> bool {
-        let pause = PAUSES.pause(self.count);
+        let pause = RETRY_BACKOFF.delay(self.count);
         if Instant::now() + pause > self.end {
             return false;
         }
@@ -256,47 +261,59 @@ impl Pause {
     }
 }
 
-async fn connect(target: &Target, purpose: Purpose) -> Result<Live, Trouble> {
+async fn connect(
+    context: &PostgresContext,
+    purpose: ConnectionPurpose,
+) -> Result<PostgresConnection, DatabaseError> {
     let connecting = async {
-        let count = (purpose != Purpose::Register).then(|| Arc::clone(&target.statements));
-        let (host, opened) = dial::connect(target).await?;
-        let mut live = Live::new(opened, count);
-        settle(&live.client, target, purpose).await.map_err(|error| Trouble::from(&error))?;
-        live.timeline = Timeline::of(&live.client).await.map_err(|error| Trouble::from(&error))?;
-        if !target.primary.admit(host, live.timeline, Instant::now()) {
-            live.end().await;
-            return Err(Trouble::NotDone("the host was the primary before the last failover".to_owned()));
+        let count = (purpose != ConnectionPurpose::Register).then(|| Arc::clone(&context.statements));
+        let (host, opened) = dial::connect(context).await?;
+        let mut connection = PostgresConnection::new(opened, count);
+        configure(&connection.client, context, purpose).await.map_err(|error| DatabaseError::from(&error))?;
+        connection.timeline =
+            WalTimeline::query(&connection.client).await.map_err(|error| DatabaseError::from(&error))?;
+        if !context.primary.admit(host, connection.timeline, Instant::now()) {
+            connection.close().await;
+            return Err(DatabaseError::Transient(
+                "the host was the primary before the last failover".to_owned(),
+            ));
         }
-        Ok(live)
+        Ok(connection)
     };
-    let silent = |_| Err(Trouble::NotDone("the database cannot be reached: it does not answer".to_owned()));
-    match timeout(CONNECT_TIME_MAX, connecting).await.unwrap_or_else(silent) {
-        Ok(live) => {
-            target.was_reached.store(true, Ordering::Relaxed);
-            Ok(live)
+    let silent =
+        |_| Err(DatabaseError::Transient("the database cannot be reached: it does not answer".to_owned()));
+    match timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(silent) {
+        Ok(connection) => {
+            context.has_connected.store(true, Ordering::Relaxed);
+            Ok(connection)
         }
         // For example, the password is being changed.
-        Err(Trouble::Refused(reason)) if target.was_reached.load(Ordering::Relaxed) => {
-            Err(Trouble::NotDone(reason))
+        Err(DatabaseError::Permanent(reason)) if context.has_connected.load(Ordering::Relaxed) => {
+            Err(DatabaseError::Transient(reason))
         }
-        Err(trouble) => Err(trouble.of_connecting()),
+        Err(trouble) => Err(trouble.into_connect_error()),
     }
 }
 
 /// Settings of the connection. Whatever the database's own settings are, a commit is on disk when it is answered.
-async fn settle(client: &Client, target: &Target, purpose: Purpose) -> Result<(), Error> {
-    let time = target.answer_time.as_millis();
+async fn configure(
+    client: &Client,
+    context: &PostgresContext,
+    purpose: ConnectionPurpose,
+) -> Result<(), Error> {
+    let time = context.statement_timeout.as_millis();
     // Each batch reads this as a boolean. So it fails where a pool runs it with the settings of another connection.
-    let is_lane = if purpose == Purpose::Lane { "true" } else { "another connection" };
+    let is_lane = if purpose == ConnectionPurpose::Lane { "true" } else { "another connection" };
     let mut settings = format!(
         "SET search_path TO {}; SET statement_timeout = {time}; SET client_min_messages = warning; \
          SET stentor.is_lane = '{is_lane}'; SELECT set_config('synchronous_commit', 'on', false) \
          WHERE current_setting('synchronous_commit') IN ('off', 'local');",
-        migrate::quoted(&target.schema)
+        migrate::quoted(&context.schema)
     );
-    if purpose == Purpose::Register {
+    if purpose == ConnectionPurpose::Register {
         // A member that pauses in the middle of a change must not block the others.
-        settings += &format!("SET idle_in_transaction_session_timeout = {};", IDLE_TIME_MAX.as_millis());
+        settings +=
+            &format!("SET idle_in_transaction_session_timeout = {};", IDLE_TRANSACTION_TIMEOUT.as_millis());
     }
     client.batch_execute(&settings).await?;
     // Every statement finds its rows by an index, whatever the size of the tables was when it was planned. A bitmap
@@ -311,7 +328,7 @@ async fn settle(client: &Client, target: &Target, purpose: Purpose) -> Result<()
 }
 
 /// Runs a blocking call. If this thread belongs to an async runtime, which must not block, it uses another thread.
-pub(super) fn outside<R: Send>(call: impl FnOnce() -> R + Send) -> R {
+pub(super) fn run_blocking<R: Send>(call: impl FnOnce() -> R + Send) -> R {
     if Handle::try_current().is_err() {
         return call();
     }
@@ -321,7 +338,7 @@ pub(super) fn outside<R: Send>(call: impl FnOnce() -> R + Send) -> R {
     })
 }
 
-impl Drop for Session {
+impl Drop for PostgresSession {
     fn drop(&mut self) {
         self.disconnect();
         if let Some(runtime) = self.runtime.take() {
@@ -337,8 +354,8 @@ mod tests {
     #[test]
     fn numbers_that_run_short_say_nothing_of_a_commit() {
         let warning = Some(Severity::Warning);
-        assert!(warns(warning, Some("SyncRepWaitForLSN")) && warns(warning, None));
-        assert!(!warns(warning, Some("GetNewTransactionId")));
-        assert!(!warns(Some(Severity::Notice), Some("SyncRepWaitForLSN")));
+        assert!(is_unsafe_warning(warning, Some("SyncRepWaitForLSN")) && is_unsafe_warning(warning, None));
+        assert!(!is_unsafe_warning(warning, Some("GetNewTransactionId")));
+        assert!(!is_unsafe_warning(Some(Severity::Notice), Some("SyncRepWaitForLSN")));
     }
 }

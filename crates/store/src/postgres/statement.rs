@@ -2,7 +2,7 @@
 //! database time, even without rows. With little load, a batch is mostly one message, and then the parameters need no
 //! arrays either.
 
-use crate::limits::ERASED_AT_ONCE;
+use crate::limits::INLINE_ERASE_MAX;
 use std::fmt::Write;
 use std::sync::OnceLock;
 
@@ -14,9 +14,9 @@ pub(super) const FIRST: usize = 7;
 
 /// The kind of a statement. There are few kinds, because each connection prepares every statement that it uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(super) struct StatementShape {
     /// True if there is one owner, and at most one row in each part. Then the parameters are no arrays.
-    pub(super) is_one: bool,
+    pub(super) is_scalar: bool,
     pub(super) has_appended: bool,
     pub(super) has_named: bool,
     pub(super) has_put: bool,
@@ -28,7 +28,7 @@ pub(super) struct Shape {
 
 /// Parts that a statement always has together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Group {
+enum PartGroup {
     Always,
     Appended,
     Named,
@@ -39,7 +39,7 @@ enum Group {
 }
 
 /// The rows of a part: its group, its name, its alias, and the columns with their types.
-type Part = (Group, &'static str, &'static str, &'static [(&'static str, &'static str)]);
+type StatementPart = (PartGroup, &'static str, &'static str, &'static [(&'static str, &'static str)]);
 
 const IX: (&str, &str) = ("ix", "integer");
 const OWNER: (&str, &str) = ("owner", "bytea");
@@ -55,20 +55,20 @@ const VALUE: (&str, &str) = ("value", "bytea");
 const RECORD: &[(&str, &str)] = &[IX, OWNER, COLLECTION, KEY, LONG_KEY, VERSION, VALUE];
 
 /// The parts in the order of their parameters.
-const PARTS: &[Part] = &[
-    (Group::Always, "owners", "o", &[IX, OWNER, SLOT, ("epoch", "bigint")]),
-    (Group::Appended, "tails", "t", &[IX, OWNER, SLOT, NAME, FIRST_ID, ("tail", "bigint")]),
-    (Group::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
-    (Group::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
-    (Group::Put, "puts", "p", RECORD),
-    (Group::Removed, "removed", "a", &[IX, OWNER, ID]),
-    (Group::Trimmed, "trimmed", "b", &[IX, OWNER, ID, ("last", "bigint")]),
-    (Group::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
-    (Group::Rare, "replaced", "q", RECORD),
-    (Group::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
-    (Group::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
-    (Group::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
-    (Group::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
+const PARTS: &[StatementPart] = &[
+    (PartGroup::Always, "owners", "o", &[IX, OWNER, SLOT, ("epoch", "bigint")]),
+    (PartGroup::Appended, "tails", "t", &[IX, OWNER, SLOT, NAME, FIRST_ID, ("tail", "bigint")]),
+    (PartGroup::Appended, "entries", "e", &[IX, OWNER, ID, VALUE, ("contact", "bytea")]),
+    (PartGroup::Named, "named", "n", &[IX, OWNER, SLOT, NAME]),
+    (PartGroup::Put, "puts", "p", RECORD),
+    (PartGroup::Removed, "removed", "a", &[IX, OWNER, ID]),
+    (PartGroup::Trimmed, "trimmed", "b", &[IX, OWNER, ID, ("last", "bigint")]),
+    (PartGroup::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
+    (PartGroup::Rare, "replaced", "q", RECORD),
+    (PartGroup::Rare, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
+    (PartGroup::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
+    (PartGroup::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),
+    (PartGroup::Rare, "accounts", "k", &[IX, OWNER, ("skeleton", "bytea")]),
 ];
 
 /// The number of the kind that has all parts. The others are below it.
@@ -77,38 +77,38 @@ const WHOLE: usize = 64;
 /// The statement of each kind, from its first use on.
 static STATEMENTS: [OnceLock<String>; WHOLE + 1] = [const { OnceLock::new() }; _];
 
-impl Shape {
+impl StatementShape {
     fn number(self) -> usize {
-        let Self { is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare } = self;
-        let bits = [is_one, has_appended, has_named, has_put, has_removed, has_trimmed];
+        let Self { is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare } = self;
+        let bits = [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed];
         if has_rare { WHOLE } else { bits.iter().rev().fold(0, |number, bit| number * 2 + usize::from(*bit)) }
     }
 
-    /// The statement. `Rows::parameters` has the parameters after the first ones.
+    /// The statement. `BatchColumns::parameters` has the parameters after the first ones.
     pub(super) fn statement(self) -> &'static str {
         STATEMENTS.get(self.number()).map_or("", |statement| statement.get_or_init(|| self.render()))
     }
 
-    fn has(self, group: Group) -> bool {
+    fn has(self, group: PartGroup) -> bool {
         self.has_rare
             || match group {
-                Group::Always => true,
-                Group::Appended => self.has_appended,
-                Group::Named => self.has_named,
-                Group::Put => self.has_put,
-                Group::Removed => self.has_removed,
-                Group::Trimmed => self.has_trimmed,
-                Group::Rare => false,
+                PartGroup::Always => true,
+                PartGroup::Appended => self.has_appended,
+                PartGroup::Named => self.has_named,
+                PartGroup::Put => self.has_put,
+                PartGroup::Removed => self.has_removed,
+                PartGroup::Trimmed => self.has_trimmed,
+                PartGroup::Rare => false,
             }
     }
 
     fn has_section(self, name: &str) -> bool {
         match name {
-            "appended" => self.has(Group::Appended),
-            "named" => self.has(Group::Named),
-            "put" => self.has(Group::Put),
-            "removed" => self.has(Group::Removed),
-            "trimmed" => self.has(Group::Trimmed),
+            "appended" => self.has(PartGroup::Appended),
+            "named" => self.has(PartGroup::Named),
+            "put" => self.has(PartGroup::Put),
+            "removed" => self.has(PartGroup::Removed),
+            "trimmed" => self.has(PartGroup::Trimmed),
             "usual" => !self.has_rare,
             _ => self.has_rare,
         }
@@ -136,30 +136,30 @@ impl Shape {
             let names: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
             sql = sql.replace(&format!("{{{name}}}"), &format!("{rows} AS {alias}({})", names.join(", ")));
         }
-        sql.replace("{erased_at_once}", &ERASED_AT_ONCE.to_string())
+        sql.replace("{erased_at_once}", &INLINE_ERASE_MAX.to_string())
     }
 
-    fn rows(self, group: Group, columns: &[(&str, &str)], parameters: &mut usize) -> String {
-        let mut rows = String::from(if self.is_one { "(VALUES (" } else { "unnest(" });
+    fn rows(self, group: PartGroup, columns: &[(&str, &str)], parameters: &mut usize) -> String {
+        let mut rows = String::from(if self.is_scalar { "(VALUES (" } else { "unnest(" });
         for (number, column) in columns.iter().enumerate() {
             let comma = if number == 0 { "" } else { ", " };
             // The only owner is the first of the batch. Its own parameters follow the common ones.
             let known = match *column {
-                _ if !self.is_one => None,
+                _ if !self.is_scalar => None,
                 IX => Some("0".to_owned()),
-                OWNER if group != Group::Always => Some(format!("${}", FIRST + 1)),
-                SLOT if group != Group::Always => Some(format!("${}", FIRST + 2)),
+                OWNER if group != PartGroup::Always => Some(format!("${}", FIRST + 1)),
+                SLOT if group != PartGroup::Always => Some(format!("${}", FIRST + 2)),
                 _ => None,
             };
             let value = known.unwrap_or_else(|| {
                 *parameters += 1;
                 format!("${parameters}")
             });
-            let array = if self.is_one { "" } else { "[]" };
+            let array = if self.is_scalar { "" } else { "[]" };
             // Writing into a string cannot fail.
             let _ = write!(rows, "{comma}{value}::{}{array}", column.1);
         }
-        rows + if self.is_one { "))" } else { ")" }
+        rows + if self.is_scalar { "))" } else { ")" }
     }
 }
 
@@ -171,10 +171,17 @@ mod tests {
     #[test]
     fn each_statement_numbers_its_parameters_without_gaps() {
         for number in 0..=WHOLE {
-            let [is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare] =
+            let [is_scalar, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare] =
                 std::array::from_fn(|bit| number >> bit & 1 == 1);
-            let shape =
-                Shape { is_one, has_appended, has_named, has_put, has_removed, has_trimmed, has_rare };
+            let shape = StatementShape {
+                is_scalar,
+                has_appended,
+                has_named,
+                has_put,
+                has_removed,
+                has_trimmed,
+                has_rare,
+            };
             assert_eq!(shape.number(), number);
             let sql = shape.statement();
             assert!(!sql.contains(['{', '}']) && !sql.contains("--"), "{sql}");
@@ -189,7 +196,7 @@ mod tests {
 
     #[test]
     fn appending_one_message_needs_two_inserts() {
-        let shape = Shape { is_one: true, has_appended: true, ..Shape::default() };
+        let shape = StatementShape { is_scalar: true, has_appended: true, ..StatementShape::default() };
         let sql = shape.statement();
         assert_eq!(sql.matches("INSERT").count(), 2, "{sql}");
         assert!(!sql.contains("unnest") && !sql.contains("DELETE") && !sql.contains("records"), "{sql}");

@@ -1,9 +1,9 @@
-//! Deletes the entries of erased logs, see [`Sweeper`]. It needs no lane, because nobody sees what it deletes. It has
+//! Deletes the entries of erased logs, see [`LogSweeper`]. It needs no lane, because nobody sees what it deletes. It has
 //! a connection only while there is work.
 
-use super::config::Target;
-use super::session::{Purpose, Session, outside};
-use crate::backend::{Fault, Sweeper};
+use super::config::PostgresContext;
+use super::session::{ConnectionPurpose, PostgresSession, run_blocking};
+use crate::backend::{LogSweeper, StoreError};
 use crate::limits::SWEPT_ENTRIES_MAX;
 use std::sync::Arc;
 
@@ -35,32 +35,33 @@ const SWEEP: &str = "WITH floor AS (
     SELECT entries FROM portion";
 
 pub(super) struct PostgresSweeper {
-    target: Arc<Target>,
-    session: Option<Session>,
+    target: Arc<PostgresContext>,
+    session: Option<PostgresSession>,
 }
 
 impl PostgresSweeper {
-    pub(super) fn new(target: Arc<Target>) -> Self {
-        Self { target, session: None }
+    pub(super) fn new(context: Arc<PostgresContext>) -> Self {
+        Self { target: context, session: None }
     }
 }
 
-impl Sweeper for PostgresSweeper {
-    fn sweep(&mut self) -> Result<Option<usize>, Fault> {
+impl LogSweeper for PostgresSweeper {
+    fn sweep(&mut self) -> Result<Option<usize>, StoreError> {
         let mut session = match self.session.take() {
             Some(session) => session,
-            None => Session::new(Arc::clone(&self.target), Purpose::Lane)?,
+            None => PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Lane)?,
         };
-        let (time, most) = (self.target.answer_time, i64::try_from(SWEPT_ENTRIES_MAX).unwrap_or(i64::MAX));
-        let swept = outside(|| {
+        let (time, most) =
+            (self.target.statement_timeout, i64::try_from(SWEPT_ENTRIES_MAX).unwrap_or(i64::MAX));
+        let swept = run_blocking(|| {
             session.run(time, async |live| {
                 live.client.batch_execute(SETTINGS).await?;
-                // Not by `Live::prepared`, which counts the statements of lanes and readers.
+                // Not by `PostgresConnection::prepared`, which counts the statements of lanes and readers.
                 let row = live.client.query_opt(SWEEP, &[&most]).await?;
                 row.map(|row| row.try_get::<_, i64>(0)).transpose()
             })
         });
-        let entries = swept.map_err(|trouble| Fault::Engine(trouble.to_string()))?;
+        let entries = swept.map_err(|error| StoreError::Engine(error.to_string()))?;
         self.session = entries.map(|_| session);
         Ok(entries.map(|entries| usize::try_from(entries).unwrap_or_default()))
     }

@@ -4,7 +4,7 @@
 //! - while the database keeps up, so that a message leaves at once. With a fixed interval: while there are few writes;
 //! - while the waiting brings no further sets. Then the writers wait for their own results, as an import does.
 
-use crate::backend::Batching;
+use crate::backend::BatchLimits;
 use std::time::{Duration, Instant};
 use stentor_engine::Backoff;
 
@@ -19,29 +19,37 @@ const BUSY_SETS: u32 = 2;
 const BUSY_INTERVAL: u32 = 2;
 /// Waits in a row whose second half brought no set, after which the waiting is suspended. Near the least
 /// steady traffic, most waits are such.
-const FRUITLESS_MAX: u32 = 16;
+const EMPTY_WAITS_MAX: u32 = 16;
 /// The suspensions. Each is twice as long as the last one, until a wait brings a set again.
 const SUSPENSIONS: Backoff = Backoff::from_millis(1_000, 16_000);
 
 /// The recent traffic of a writer, and how much its waiting has gained.
 #[derive(Debug)]
-pub(super) struct Gathering {
+pub(super) struct GroupCommitPolicy {
     fixed: Option<Duration>,
-    batching: Batching,
+    batching: BatchLimits,
     /// The beginning of the current window, its sets, and those of the window before.
     window: (Instant, usize, usize),
     /// Since when the next batch has waited.
     since: Option<Instant>,
-    fruitless: u32,
+    empty_waits: u32,
     suspended_until: Instant,
     suspensions: u32,
 }
 
-impl Gathering {
+impl GroupCommitPolicy {
     /// A fixed interval of zero turns the waiting off.
-    pub(super) fn new(fixed: Option<Duration>, batching: Batching, now: Instant) -> Self {
+    pub(super) fn new(fixed: Option<Duration>, batch_limits: BatchLimits, now: Instant) -> Self {
         let (window, suspensions) = ((now, 0, 0), 0);
-        Self { fixed, batching, window, since: None, fruitless: 0, suspended_until: now, suspensions }
+        Self {
+            fixed,
+            batching: batch_limits,
+            window,
+            since: None,
+            empty_waits: 0,
+            suspended_until: now,
+            suspensions,
+        }
     }
 
     fn window_length(&self) -> Duration {
@@ -56,7 +64,7 @@ impl Gathering {
     }
 
     /// Counts new sets.
-    pub(super) fn arrived(&mut self, sets: usize, now: Instant) {
+    pub(super) fn record_sets(&mut self, sets: usize, now: Instant) {
         let (length, (begin, current, _)) = (self.window_length(), self.window);
         if now >= begin + length {
             self.window = (now, 0, if now < begin + length * 2 { current } else { 0 });
@@ -66,26 +74,31 @@ impl Gathering {
 
     /// For how many sets the next batch waits, and until when at most. `None` if it does not wait. `last` is the
     /// beginning of the batch before it, and `commit` the usual time of a batch.
-    pub(super) fn due(&mut self, last: Instant, commit: Duration, now: Instant) -> Option<(usize, Instant)> {
+    pub(super) fn wait_target(
+        &mut self,
+        last: Instant,
+        commit: Duration,
+        now: Instant,
+    ) -> Option<(usize, Instant)> {
         let at = last + self.interval(commit)?;
         if now >= at || now < self.suspended_until {
             return None;
         }
         self.since.get_or_insert(now);
-        Some((self.batching.enough, at))
+        Some((self.batching.sets_target, at))
     }
 
     /// A batch begins. `joined` tells when the last set arrived during a wait.
-    pub(super) fn began(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
+    pub(super) fn on_batch_started(&mut self, now: Instant, joined: impl FnOnce() -> Option<Instant>) {
         let Some(since) = self.since.take().filter(|since| *since < now) else { return };
         if joined().is_some_and(|joined| joined >= since + (now - since) / 2) {
-            (self.fruitless, self.suspensions) = (0, 0);
+            (self.empty_waits, self.suspensions) = (0, 0);
             return;
         }
-        self.fruitless += 1;
-        if self.fruitless == FRUITLESS_MAX {
-            self.suspended_until = now + SUSPENSIONS.pause(self.suspensions);
-            (self.fruitless, self.suspensions) = (0, self.suspensions + 1);
+        self.empty_waits += 1;
+        if self.empty_waits == EMPTY_WAITS_MAX {
+            self.suspended_until = now + SUSPENSIONS.delay(self.suspensions);
+            (self.empty_waits, self.suspensions) = (0, self.suspensions + 1);
         }
     }
 }
@@ -99,7 +112,7 @@ mod tests {
     const INTERVAL: Option<Duration> = Some(Duration::from_millis(15));
     const NEVER: Option<Duration> = Some(Duration::ZERO);
     const COMMIT: Duration = Duration::from_millis(1);
-    const TRIAL: Duration = Duration::from_secs(60);
+    const TEST_DURATION: Duration = Duration::from_secs(60);
 
     /// Runs one lane on a virtual clock. Each of the `writes` is a time, and the number of sets that follow it, each
     /// once the one before is committed. Returns the numbers of batches, of sets, and of batches that waited.
@@ -109,20 +122,20 @@ mod tests {
     ) -> (usize, usize, usize) {
         let start = Instant::now();
         let mut coming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
-        let mut gathering = Gathering::new(interval, Batching::default(), start);
+        let mut policy = GroupCommitPolicy::new(interval, BatchLimits::default(), start);
         let (mut now, mut last, mut counts) = (start, start, (0, 0, 0));
-        while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TRIAL) {
+        while let Some(Reverse((first, _))) = coming.peek().filter(|_| now < start + TEST_DURATION) {
             now = now.max(*first);
-            gathering.arrived(0, now);
-            let (enough, end) = gathering.due(last, COMMIT, now).unwrap_or((usize::MAX, now));
+            policy.record_sets(0, now);
+            let (enough, end) = policy.wait_target(last, COMMIT, now).unwrap_or((usize::MAX, now));
             let mut batch = Vec::new();
             while batch.len() < enough && coming.peek().is_some_and(|Reverse((at, _))| *at <= end) {
                 batch.extend(coming.pop().map(|Reverse(write)| write));
             }
             let joined = batch.last().map(|(at, _)| *at).unwrap();
             last = if batch.len() < enough { end } else { joined.max(now) };
-            gathering.arrived(batch.len(), last);
-            gathering.began(last, || Some(joined).filter(|joined| *joined > now));
+            policy.record_sets(batch.len(), last);
+            policy.on_batch_started(last, || Some(joined).filter(|joined| *joined > now));
             counts = (counts.0 + 1, counts.1 + batch.len(), counts.2 + usize::from(last > now));
             now = last + COMMIT;
             let following = batch.iter().filter_map(|(_, more)| more.checked_sub(1));

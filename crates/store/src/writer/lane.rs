@@ -1,47 +1,47 @@
 //! The lanes of a server: writing connections, which any of the writer's threads may use.
 
-use crate::backend::{Backend, Failure, Refusal};
-use crate::limits::SPARE_CONNECTION_TIME;
-use crate::queue::Queue;
-use crate::store::{Arbiters, shielded};
+use crate::backend::{RejectedOwner, StoreBackend, StoreFailure};
+use crate::limits::IDLE_CONNECTION_TIMEOUT;
+use crate::queue::BoundedQueue;
+use crate::store::{CommitNotifier, catch_panic};
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use stentor_engine::{Batch, CommitError, Key, Write};
+use stentor_engine::{CommitError, EntityKey, StoreWrite, WriteBatch};
 
 /// The pause after a further lane could not connect.
-const CONNECT_PAUSE: Duration = Duration::from_secs(30);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_secs(30);
 const PANICKED: &str = "the engine panicked";
 
-pub(super) struct Lane {
+pub(super) struct WriterLane {
     pub(super) number: usize,
-    backend: Box<dyn Backend>,
+    backend: Box<dyn StoreBackend>,
 }
 
-impl Lane {
+impl WriterLane {
     /// Once a lane has failed, no lane commits any more. After a panic, the engine counts as failed, because its memory
     /// may be inconsistent. `erasures` wakes the sweeper.
     pub(super) fn commit(
         &mut self,
-        batch: &Batch,
-        erasures: &Queue<()>,
-        arbiters: &Arbiters,
-    ) -> Vec<Refusal> {
-        if let Some(failure) = arbiters.failure() {
-            return refuse_all(batch, failure);
+        batch: &WriteBatch,
+        erasures: &BoundedQueue<()>,
+        notifier: &CommitNotifier,
+    ) -> Vec<RejectedOwner> {
+        if let Some(failure) = notifier.failure() {
+            return reject_all(batch, failure);
         }
         let began = Instant::now();
-        let Some(refused) = shielded(|| self.backend.commit(batch)) else {
-            let failure = Failure::Broken(PANICKED.to_owned());
-            arbiters.failed(failure.clone());
-            return refuse_all(batch, &failure);
+        let Some(refused) = catch_panic(|| self.backend.commit(batch)) else {
+            let failure = StoreFailure::Broken(PANICKED.to_owned());
+            notifier.record_failure(failure.clone());
+            return reject_all(batch, &failure);
         };
         if let Some(reason) = (!refused.is_empty()).then(|| self.backend.failure()).flatten() {
-            arbiters.failed(reason);
+            notifier.record_failure(reason);
         }
-        arbiters.commit_times.observe(began.elapsed());
-        arbiters.batches.fetch_add(1, Ordering::Relaxed);
-        if batch.sets.iter().any(|set| set.writes.contains(&Write::Erase)) {
+        notifier.commit_times.observe(began.elapsed());
+        notifier.batches.fetch_add(1, Ordering::Relaxed);
+        if batch.sets.iter().any(|set| set.writes.contains(&StoreWrite::Erase)) {
             // If the queue is full, the sweeper is woken already.
             let _ = erasures.push(0, 0, ());
         }
@@ -50,43 +50,48 @@ impl Lane {
 
     /// Returns whether the lane has a connection now.
     pub(super) fn connect(&mut self) -> bool {
-        let connected = shielded(|| self.backend.connect());
-        if let Some(Err(fault)) = &connected {
-            tracing::warn!(%fault, "could not open a further connection for writes; continuing with fewer");
+        let connected = catch_panic(|| self.backend.connect());
+        if let Some(Err(error)) = &connected {
+            tracing::warn!(fault = %error, "could not open a further connection for writes; continuing with fewer");
         }
         connected == Some(Ok(()))
     }
 
     pub(super) fn disconnect(&mut self) {
-        shielded(|| self.backend.disconnect());
+        catch_panic(|| self.backend.disconnect());
     }
 }
 
-fn refuse_all(batch: &Batch, failure: &Failure) -> Vec<Refusal> {
+fn reject_all(batch: &WriteBatch, failure: &StoreFailure) -> Vec<RejectedOwner> {
     let error = match failure {
-        Failure::Fenced(_) => CommitError::Fenced,
-        Failure::Broken(reason) | Failure::WentBack(reason) => CommitError::Store(reason.clone()),
+        StoreFailure::Fenced(_) => CommitError::Fenced,
+        StoreFailure::Broken(reason) | StoreFailure::WentBack(reason) => CommitError::Store(reason.clone()),
     };
-    let owners: HashSet<&Key> = batch.sets.iter().map(|set| &set.owner).collect();
+    let owners: HashSet<&EntityKey> = batch.sets.iter().map(|set| &set.owner).collect();
     owners.into_iter().map(|owner| (owner.clone(), error.clone())).collect()
 }
 
 /// The lanes that no thread uses at the moment.
-pub(super) struct Pool {
+pub(super) struct LanePool {
     /// Those with a connection, each with the end of its last use. They are sorted by number. The first is used
     /// first, so that the others become spare.
-    free: Vec<(Lane, Instant)>,
+    free: Vec<(WriterLane, Instant)>,
     /// Those without a connection. The last one connects next.
-    closed: Vec<Lane>,
+    closed: Vec<WriterLane>,
     /// The time from which one of them may connect. `None` while one does.
     connects_from: Option<Instant>,
 }
 
-impl Pool {
-    /// The first lane needs no [`Lane::connect`], and is never spare.
-    pub(super) fn new(first: Box<dyn Backend>, further: Vec<Box<dyn Backend>>, now: Instant) -> Self {
-        let further = further.into_iter().enumerate().map(|(at, backend)| Lane { number: at + 1, backend });
-        let free = vec![(Lane { number: 0, backend: first }, now)];
+impl LanePool {
+    /// The first lane needs no [`WriterLane::connect`], and is never spare.
+    pub(super) fn new(
+        first: Box<dyn StoreBackend>,
+        further: Vec<Box<dyn StoreBackend>>,
+        now: Instant,
+    ) -> Self {
+        let further =
+            further.into_iter().enumerate().map(|(at, backend)| WriterLane { number: at + 1, backend });
+        let free = vec![(WriterLane { number: 0, backend: first }, now)];
         Self { free, closed: further.rev().collect(), connects_from: Some(now) }
     }
 
@@ -95,18 +100,18 @@ impl Pool {
     }
 
     /// Takes a lane that can commit.
-    pub(super) fn take_free(&mut self) -> Option<Lane> {
+    pub(super) fn take_free(&mut self) -> Option<WriterLane> {
         self.has_free().then(|| self.free.remove(0).0)
     }
 
-    /// Takes a lane that is to connect. Give it back by [`Pool::connected`].
-    pub(super) fn take_closed(&mut self, now: Instant) -> Option<Lane> {
+    /// Takes a lane that is to connect. Give it back by [`LanePool::connected`].
+    pub(super) fn take_closed(&mut self, now: Instant) -> Option<WriterLane> {
         self.connects_from.take_if(|from| *from <= now && !self.closed.is_empty())?;
         self.closed.pop()
     }
 
-    /// Takes a lane that is to disconnect. Give it back by [`Pool::put_closed`].
-    pub(super) fn take_spare(&mut self, now: Instant) -> Option<Lane> {
+    /// Takes a lane that is to disconnect. Give it back by [`LanePool::put_closed`].
+    pub(super) fn take_spare(&mut self, now: Instant) -> Option<WriterLane> {
         let (at, _) = self.next_spare().filter(|(_, from)| *from <= now)?;
         Some(self.free.remove(at).0)
     }
@@ -118,21 +123,21 @@ impl Pool {
 
     fn next_spare(&self) -> Option<(usize, Instant)> {
         let further = self.free.iter().enumerate().filter(|(_, (lane, _))| lane.number > 0);
-        further.map(|(at, (_, used))| (at, *used + SPARE_CONNECTION_TIME)).min_by_key(|(_, from)| *from)
+        further.map(|(at, (_, used))| (at, *used + IDLE_CONNECTION_TIMEOUT)).min_by_key(|(_, from)| *from)
     }
 
-    pub(super) fn put_free(&mut self, lane: Lane, now: Instant) {
+    pub(super) fn put_free(&mut self, lane: WriterLane, now: Instant) {
         let at = self.free.partition_point(|(other, _)| other.number < lane.number);
         self.free.insert(at, (lane, now));
     }
 
-    pub(super) fn put_closed(&mut self, lane: Lane) {
+    pub(super) fn put_closed(&mut self, lane: WriterLane) {
         self.closed.push(lane);
     }
 
     /// A lane has tried to connect.
-    pub(super) fn connected(&mut self, lane: Lane, has_connection: bool, now: Instant) {
-        self.connects_from = Some(if has_connection { now } else { now + CONNECT_PAUSE });
+    pub(super) fn connected(&mut self, lane: WriterLane, has_connection: bool, now: Instant) {
+        self.connects_from = Some(if has_connection { now } else { now + CONNECT_RETRY_DELAY });
         if has_connection { self.put_free(lane, now) } else { self.put_closed(lane) }
     }
 }

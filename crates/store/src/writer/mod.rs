@@ -12,15 +12,15 @@
 mod gather;
 mod lane;
 
-use crate::backend::{Backend, Refusal};
-use crate::queue::{Queue, Woken};
-use crate::store::{Arbiters, Committed, shielded};
-use gather::Gathering;
-use lane::{Lane, Pool};
+use crate::backend::{RejectedOwner, StoreBackend};
+use crate::queue::{BoundedQueue, WakeReason};
+use crate::store::{CommitNotifier, CommitResult, catch_panic};
+use gather::GroupCommitPolicy;
+use lane::{LanePool, WriterLane};
 use parking_lot::Mutex;
 use std::thread::Builder;
 use std::time::{Duration, Instant};
-use stentor_engine::{Batch, Lanes, Settled, WriteSet};
+use stentor_engine::{CommitOutcome, LaneScheduler, WriteBatch, WriteSet};
 
 /// A batch is slow when it has taken so many times as long as usual. Then another lane takes the sets that wait. If all
 /// batches take long, the database is short of CPU, and more of them at once would only cost it more.
@@ -31,26 +31,31 @@ const SLOW_AFTER: (Duration, Duration) = (Duration::from_millis(25), Duration::f
 const CONNECT_AFTER: Duration = Duration::from_millis(100);
 
 /// Write sets, each with the number of its arbiter.
-type Sets = Queue<(u16, WriteSet)>;
+type WriteSetQueue = BoundedQueue<(u16, WriteSet)>;
 
 /// Runs until the queue is closed and empty, and every set has its result.
-pub(crate) fn run(backend: Box<dyn Backend>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
-    let (now, further) = (Instant::now(), backend.further_lanes());
-    let (count, batching) = (further.len() + 1, backend.batching());
-    let writer = Mutex::new(Writer {
-        sets,
-        arbiters,
-        lanes: Lanes::new(count).with_sets_max(batching.sets_max),
-        gathering: Gathering::new(backend.gather_time(), batching, now),
-        pool: Pool::new(backend, further, now),
+pub(crate) fn run(
+    backend: Box<dyn StoreBackend>,
+    queue: &WriteSetQueue,
+    erasures: &BoundedQueue<()>,
+    notifier: &CommitNotifier,
+) {
+    let (now, further) = (Instant::now(), backend.extra_lanes());
+    let (count, batching) = (further.len() + 1, backend.batch_limits());
+    let writer = Mutex::new(BatchWriter {
+        sets: queue,
+        arbiters: notifier,
+        lanes: LaneScheduler::new(count).with_sets_max(batching.sets_max),
+        group_commit: GroupCommitPolicy::new(backend.gather_time(), batching, now),
+        pool: LanePool::new(backend, further, now),
         sets_max: batching.sets_max,
         waiting_max: batching.sets_max * count,
         committing: 0,
         began: now,
-        usual: Duration::ZERO,
+        average_commit_time: Duration::ZERO,
         is_open: true,
     });
-    let serve = || serve(&writer, sets, erasures, arbiters);
+    let serve = || serve(&writer, queue, erasures, notifier);
     std::thread::scope(|scope| {
         let start = |_| Builder::new().name("store-writer".to_owned()).spawn_scoped(scope, serve).map(drop);
         if let Err(error) = (1..count).try_for_each(start) {
@@ -61,42 +66,47 @@ pub(crate) fn run(backend: Box<dyn Backend>, sets: &Sets, erasures: &Queue<()>, 
 }
 
 /// The loop of each thread. It holds the lock only between its steps.
-fn serve(writer: &Mutex<Writer<'_>>, sets: &Sets, erasures: &Queue<()>, arbiters: &Arbiters) {
+fn serve(
+    writer: &Mutex<BatchWriter<'_>>,
+    queue: &WriteSetQueue,
+    erasures: &BoundedQueue<()>,
+    notifier: &CommitNotifier,
+) {
     // Calls to other crates are shielded, so no thread panics with the lock.
     let writer = || writer.lock();
     loop {
         let step = writer().next_step(Instant::now());
         match step {
-            Step::Commit(mut lane, batch) => {
+            WriterStep::Commit(mut lane, batch) => {
                 let began = Instant::now();
-                let refused = lane.commit(&batch, erasures, arbiters);
+                let refused = lane.commit(&batch, erasures, notifier);
                 writer().finish(lane, &refused, began);
             }
-            Step::Connect(mut lane) => {
+            WriterStep::Connect(mut lane) => {
                 let has_connection = lane.connect();
                 writer().pool.connected(lane, has_connection, Instant::now());
             }
-            Step::Disconnect(mut lane) => {
+            WriterStep::Disconnect(mut lane) => {
                 lane.disconnect();
                 writer().pool.put_closed(lane);
             }
-            Step::Wait(until) => {
-                if sets.wait(until) == Woken::Closed {
+            WriterStep::Wait(until) => {
+                if queue.wait(until) == WakeReason::Closed {
                     writer().is_open = false;
                 }
             }
-            Step::End => return,
+            WriterStep::End => return,
         }
     }
 }
 
 /// The shared state of the threads.
-struct Writer<'a> {
-    sets: &'a Sets,
-    arbiters: &'a Arbiters,
-    lanes: Lanes<u16>,
-    gathering: Gathering,
-    pool: Pool,
+struct BatchWriter<'a> {
+    sets: &'a WriteSetQueue,
+    arbiters: &'a CommitNotifier,
+    lanes: LaneScheduler<u16>,
+    group_commit: GroupCommitPolicy,
+    pool: LanePool,
     /// The sets of a full batch.
     sets_max: usize,
     /// Sets that may wait in `lanes`: enough for a batch in each. All further sets stay in the queue, which is bounded.
@@ -106,109 +116,118 @@ struct Writer<'a> {
     /// When the last batch began.
     began: Instant,
     /// The moving average of the time that a batch takes.
-    usual: Duration,
+    average_commit_time: Duration,
     is_open: bool,
 }
 
 /// The next step of a thread.
-enum Step {
-    Commit(Lane, Batch),
-    Connect(Lane),
-    Disconnect(Lane),
+enum WriterStep {
+    Commit(WriterLane, WriteBatch),
+    Connect(WriterLane),
+    Disconnect(WriterLane),
     /// Wait for the sets that the queue was told to want, at most until then.
     Wait(Option<Instant>),
     /// The queue is closed. If sets are left, a thread that commits goes on with them.
     End,
 }
 
-impl Writer<'_> {
-    fn next_step(&mut self, now: Instant) -> Step {
+impl BatchWriter<'_> {
+    fn next_step(&mut self, now: Instant) -> WriterStep {
         let is_ended = !self.take_sets(now);
         let ready = self.lanes.ready();
-        let (wanted, until) = match self.due(ready, now) {
+        let (wanted, until) = match self.wait_target(ready, now) {
             Some((enough, at)) if ready < enough && now < at => (enough - ready, Some(at)),
             _ if ready == 0 => (1, None),
             _ => match self.begin(now) {
-                Some(step) => return self.leave_for(step),
+                Some(step) => return self.yield_for(step),
                 None => (usize::MAX, None),
             },
         };
         if !self.is_open && (is_ended || self.committing > 0) {
-            return Step::End;
+            return WriterStep::End;
         }
         if let Some(lane) = self.pool.take_spare(now) {
-            return self.leave_for(Step::Disconnect(lane));
+            return self.yield_for(WriterStep::Disconnect(lane));
         }
-        self.sets.want(if self.lanes.waiting() < self.waiting_max { wanted } else { usize::MAX });
-        Step::Wait(until.into_iter().chain(self.pool.spare_from()).min())
+        self.sets.set_wake_threshold(if self.lanes.waiting() < self.waiting_max {
+            wanted
+        } else {
+            usize::MAX
+        });
+        WriterStep::Wait(until.into_iter().chain(self.pool.spare_from()).min())
     }
 
     /// Moves sets from the queue to `lanes`. Returns false if the queue is closed and empty.
     fn take_sets(&mut self, now: Instant) -> bool {
         let (room, mut taken) = (self.waiting_max.saturating_sub(self.lanes.waiting()), Vec::new());
         let Some(refused) = self.sets.take(room, false, &mut taken) else { return false };
-        self.arbiters.room(refused);
-        self.gathering.arrived(taken.len(), now);
+        self.arbiters.notify_capacity(refused);
+        self.group_commit.record_sets(taken.len(), now);
         let settled = taken.into_iter().filter_map(|(tag, set)| self.lanes.push_tagged(tag, set));
         report(settled.collect(), self.arbiters);
         true
     }
 
     /// For how many sets the next batch waits, and until when at most.
-    fn due(&mut self, ready: usize, now: Instant) -> Option<(usize, Instant)> {
+    fn wait_target(&mut self, ready: usize, now: Instant) -> Option<(usize, Instant)> {
         if self.committing > 0 {
             let least = if self.pool.has_free() { SLOW_AFTER.0 } else { CONNECT_AFTER };
-            Some((self.sets_max, self.began + (self.usual * SLOW_FACTOR).clamp(least, SLOW_AFTER.1)))
+            Some((
+                self.sets_max,
+                self.began + (self.average_commit_time * SLOW_FACTOR).clamp(least, SLOW_AFTER.1),
+            ))
         } else if ready > 0 && self.is_open {
-            self.gathering.due(self.began, self.usual, now)
+            self.group_commit.wait_target(self.began, self.average_commit_time, now)
         } else {
             None
         }
     }
 
     /// Begins a batch. If no lane is free, one more may connect.
-    fn begin(&mut self, now: Instant) -> Option<Step> {
-        let Some(lane) = self.pool.take_free() else { return self.pool.take_closed(now).map(Step::Connect) };
+    fn begin(&mut self, now: Instant) -> Option<WriterStep> {
+        let Some(lane) = self.pool.take_free() else {
+            return self.pool.take_closed(now).map(WriterStep::Connect);
+        };
         let Some(batch) = self.lanes.next_batch(lane.number) else {
             self.pool.put_free(lane, now);
             return None;
         };
         (self.committing, self.began) = (self.committing + 1, now);
-        self.gathering.began(now, || self.sets.last_joined());
-        Some(Step::Commit(lane, batch))
+        self.group_commit.on_batch_started(now, || self.sets.last_push());
+        Some(WriterStep::Commit(lane, batch))
     }
 
     /// This thread will block. Another one is woken at once if sets are ready, and else by the next set.
-    fn leave_for(&self, step: Step) -> Step {
-        self.sets.want(usize::from(self.lanes.ready() == 0));
+    fn yield_for(&self, step: WriterStep) -> WriterStep {
+        self.sets.set_wake_threshold(usize::from(self.lanes.ready() == 0));
         step
     }
 
     /// Reports the results of a batch. This needs the lock, or those of the owners' next batch could overtake them.
-    fn finish(&mut self, lane: Lane, refused: &[Refusal], began: Instant) {
-        report(self.lanes.finished(lane.number, refused), self.arbiters);
+    fn finish(&mut self, lane: WriterLane, refused: &[RejectedOwner], began: Instant) {
+        report(self.lanes.finish_batch(lane.number, refused), self.arbiters);
         let now = Instant::now();
         // One batch that waited for a lock must not hide the next slow ones for long.
-        self.usual = (self.usual * 7 + (now - began).min(SLOW_AFTER.1)) / 8;
+        self.average_commit_time = (self.average_commit_time * 7 + (now - began).min(SLOW_AFTER.1)) / 8;
         self.committing -= 1;
         self.pool.put_free(lane, now);
     }
 }
 
 /// Sends one message to each arbiter that has results.
-fn report(settled: Vec<Settled<u16>>, arbiters: &Arbiters) {
-    let mut messages: Vec<(u16, Vec<Committed>)> = Vec::new();
-    for Settled { tag, owner, epoch, ticket, result } in settled {
-        let committed = Committed { owner, epoch, ticket, result };
+fn report(commit_outcome: Vec<CommitOutcome<u16>>, notifier: &CommitNotifier) {
+    let mut messages: Vec<(u16, Vec<CommitResult>)> = Vec::new();
+    for CommitOutcome { tag, owner, epoch, ticket, result } in commit_outcome {
+        let commit_result = CommitResult { owner, epoch, ticket, result };
         match messages.iter_mut().find(|(arbiter, _)| *arbiter == tag) {
-            Some((_, results)) => results.push(committed),
-            None => messages.push((tag, vec![committed])),
+            Some((_, results)) => results.push(commit_result),
+            None => messages.push((tag, vec![commit_result])),
         }
     }
     for (arbiter, results) in messages {
-        match arbiters.get(arbiter) {
+        match notifier.get(arbiter) {
             Some(completion) => {
-                shielded(|| completion.committed(results));
+                catch_panic(|| completion.on_committed(results));
             }
             None => tracing::error!(arbiter, "results for an arbiter that is not registered"),
         }

@@ -1,17 +1,19 @@
 //! Behaviour that all storage engines must share. Each case starts with an empty store.
 
-use crate::databases::Database;
+use crate::databases::StoreTestDatabase;
 use crate::engines::*;
 use crate::log;
 use crate::mongo;
 use crate::owners;
-use crate::postgres::Server;
+use crate::postgres::PostgresTestServer;
 use bytes::Bytes;
-use stentor_engine::{Append, Collection, CommitError, Expect, LogId, LogRow, Query, Rows, Write};
+use stentor_engine::{
+    Collection, CommitError, LogAppend, LogId, LogRow, Precondition, QueryResult, StoreQuery, StoreWrite,
+};
 use stentor_store::limits::{KEY_BYTES_MAX, LOG_ID_MAX};
 
 /// The cases, in a good order for reading.
-const CASES: &[(&str, fn(&mut Bench))] = &[
+const CASES: &[(&str, fn(&mut EngineFixture))] = &[
     ("nothing is there at first", nothing),
     ("records have versions", versions),
     ("records are expected", expectations),
@@ -34,11 +36,14 @@ const CASES: &[(&str, fn(&mut Bench))] = &[
 
 #[test]
 fn suite() {
-    for engine in Bench::all().iter().map(|bench| bench.name) {
+    for engine in EngineFixture::all().iter().map(|engine_fixture| engine_fixture.name) {
         for (case, run) in CASES {
-            let mut bench = Bench::all().into_iter().find(|bench| bench.name == engine).unwrap();
+            let mut engine_fixture = EngineFixture::all()
+                .into_iter()
+                .find(|engine_fixture| engine_fixture.name == engine)
+                .unwrap();
             println!("{engine}: {case}");
-            run(&mut bench);
+            run(&mut engine_fixture);
         }
     }
 }
@@ -46,102 +51,113 @@ fn suite() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn on_postgres() {
-    let server = Server::shared();
-    on(|| Database::postgres(server));
+    let server = PostgresTestServer::shared();
+    on(|| StoreTestDatabase::postgres(server));
 }
 
 #[test]
 #[ignore = "needs PostgreSQL, PgBouncer"]
 fn through_a_connection_pool() {
-    let pool = Server::pool();
-    on(|| Database::postgres(&pool));
+    let pool = PostgresTestServer::pool();
+    on(|| StoreTestDatabase::postgres(&pool));
 }
 
 #[test]
 #[ignore = "needs MongoDB"]
 fn on_mongodb() {
-    let server = mongo::Server::shared();
-    on(|| Database::mongodb(server));
+    let server = mongo::MongoTestServer::shared();
+    on(|| StoreTestDatabase::mongodb(server));
 }
 
-fn on(empty: impl Fn() -> Database) {
+fn on(empty: impl Fn() -> StoreTestDatabase) {
     for (case, run) in CASES {
-        let mut bench = Bench::on(empty());
-        println!("{}: {case}", bench.name);
-        run(&mut bench);
+        let mut engine_fixture = EngineFixture::with_database(empty());
+        println!("{}: {case}", engine_fixture.name);
+        run(&mut engine_fixture);
     }
 }
 
-fn nothing(bench: &mut Bench) {
+fn nothing(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     for _ in 0..2 {
         for (query, expected) in [
-            (record(ROSTER, "x"), Rows::Record(None)),
-            (records(ROSTER, None, 9), Rows::Records(vec![])),
+            (record(ROSTER, "x"), QueryResult::Record(None)),
+            (records(ROSTER, None, 9), QueryResult::Records(vec![])),
             (after(0, 9), is_log(&[])),
             (after(u64::MAX, 9), is_log(&[])),
             (before(None, 9), is_log(&[])),
             (before(Some(0), 9), is_log(&[])),
-            (Query::Tail, is_tail(0)),
+            (StoreQuery::Tail, is_tail(0)),
         ] {
-            bench.check("empty", &romeo, query, expected);
+            engine_fixture.check("empty", &romeo, query, expected);
         }
         // None of these writes finds anything. This is no error.
-        bench.write(&romeo, vec![delete(ROSTER, "x"), remove(1), amend(1, "x"), Write::Erase]);
-        bench.reopen();
+        engine_fixture.write(&romeo, vec![delete(ROSTER, "x"), remove(1), amend(1, "x"), StoreWrite::Erase]);
+        engine_fixture.reopen();
     }
-    assert_eq!(bench.commit(vec![]), []);
+    assert_eq!(engine_fixture.commit(vec![]), []);
 }
 
-fn versions(bench: &mut Bench) {
+fn versions(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     for (value, version) in [("one", 1), ("two", 2), ("", 3)] {
-        bench.write(&romeo, vec![put(ROSTER, "juliet", value, Expect::Any)]);
-        bench.check("counted", &romeo, record(ROSTER, "juliet"), is_record("juliet", version, value));
-        bench.reopen();
-        bench.check("kept", &romeo, record(ROSTER, "juliet"), is_record("juliet", version, value));
+        engine_fixture.write(&romeo, vec![put(ROSTER, "juliet", value, Precondition::Any)]);
+        engine_fixture.check(
+            "counted",
+            &romeo,
+            record(ROSTER, "juliet"),
+            is_record("juliet", version, value),
+        );
+        engine_fixture.reopen();
+        engine_fixture.check("kept", &romeo, record(ROSTER, "juliet"), is_record("juliet", version, value));
     }
-    bench.check("another collection", &romeo, record(Collection("vcard"), "juliet"), Rows::Record(None));
-    bench.write(&romeo, vec![delete(ROSTER, "juliet")]);
-    bench.check("deleted", &romeo, record(ROSTER, "juliet"), Rows::Record(None));
-    bench.write(&romeo, vec![put(ROSTER, "juliet", "again", Expect::Any)]);
-    bench.check("from 1 again", &romeo, record(ROSTER, "juliet"), is_record("juliet", 1, "again"));
+    engine_fixture.check(
+        "another collection",
+        &romeo,
+        record(Collection("vcard"), "juliet"),
+        QueryResult::Record(None),
+    );
+    engine_fixture.write(&romeo, vec![delete(ROSTER, "juliet")]);
+    engine_fixture.check("deleted", &romeo, record(ROSTER, "juliet"), QueryResult::Record(None));
+    engine_fixture.write(&romeo, vec![put(ROSTER, "juliet", "again", Precondition::Any)]);
+    engine_fixture.check("from 1 again", &romeo, record(ROSTER, "juliet"), is_record("juliet", 1, "again"));
 }
 
-fn expectations(bench: &mut Bench) {
+fn expectations(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     // Columns: the expected version, and whether the write is accepted. The versions of the record are 0, then 1, 2,
     // and absent.
-    for (expect, is_taken) in [
-        (Expect::Version(0), false),
-        (Expect::Version(1), false),
-        (Expect::Absent, true),
-        (Expect::Absent, false),
-        (Expect::Version(2), false),
-        (Expect::Version(0), false),
-        (Expect::Version(1), true),
-        (Expect::Version(1), false),
-        (Expect::Version(2), true),
-        (Expect::Any, true),
+    for (precondition, is_taken) in [
+        (Precondition::Version(0), false),
+        (Precondition::Version(1), false),
+        (Precondition::Absent, true),
+        (Precondition::Absent, false),
+        (Precondition::Version(2), false),
+        (Precondition::Version(0), false),
+        (Precondition::Version(1), true),
+        (Precondition::Version(1), false),
+        (Precondition::Version(2), true),
+        (Precondition::Any, true),
     ] {
-        let refused = bench.commit(vec![set(&romeo, vec![put(ROSTER, "a", "v", expect)])]);
+        let refused = engine_fixture.commit(vec![set(&romeo, vec![put(ROSTER, "a", "v", precondition)])]);
         let expected = if is_taken { vec![] } else { vec![(romeo.clone(), CommitError::Conflict)] };
-        assert_eq!(refused, expected, "{}: {expect:?}", bench.name);
-        bench.reopen();
+        assert_eq!(refused, expected, "{}: {precondition:?}", engine_fixture.name);
+        engine_fixture.reopen();
     }
-    bench.check("four were taken", &romeo, record(ROSTER, "a"), is_record("a", 4, "v"));
+    engine_fixture.check("four were taken", &romeo, record(ROSTER, "a"), is_record("a", 4, "v"));
 }
 
-fn listing(bench: &mut Bench) {
+fn listing(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let names = ["", "a", "a\0b", "aa", "b", "é", "日本"];
-    let writes = names.iter().rev().map(|name| put(ROSTER, name, name, Expect::Any)).collect();
-    bench.write(&romeo, writes);
+    let writes = names.iter().rev().map(|name| put(ROSTER, name, name, Precondition::Any)).collect();
+    engine_fixture.write(&romeo, writes);
     // Collections with similar names, sorted before and after this one.
     for (collection, key) in [("roste", "r"), ("rosterx", "a"), ("", "roster")] {
-        bench.write(&romeo, vec![put(Collection(collection), key, "no", Expect::Any)]);
+        engine_fixture.write(&romeo, vec![put(Collection(collection), key, "no", Precondition::Any)]);
     }
-    let rows = |names: &[&str]| Rows::Records(names.iter().map(|name| row(name, 1, name)).collect());
+    let query_result =
+        |names: &[&str]| QueryResult::Records(names.iter().map(|name| row(name, 1, name)).collect());
     for (after, limit, expected) in [
         (None, 99, &names[..]),
         (None, 7, &names[..]),
@@ -154,18 +170,18 @@ fn listing(bench: &mut Bench) {
         (Some("日本"), 99, &[]),
         (Some("\u{10ffff}"), 99, &[]),
     ] {
-        bench.check("page", &romeo, records(ROSTER, after, limit), rows(expected));
+        engine_fixture.check("page", &romeo, records(ROSTER, after, limit), query_result(expected));
     }
 }
 
-fn paging(bench: &mut Bench) {
+fn paging(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     // These ids are in the right order only if their bytes are big-endian.
     let ids = [1, 2, 255, 256, 65_536, LOG_ID_MAX];
     for id in ids {
-        bench.write(&romeo, vec![append(id, &format!("entry {id}"))]);
+        engine_fixture.write(&romeo, vec![append(id, &format!("entry {id}"))]);
     }
-    bench.reopen();
+    engine_fixture.reopen();
     let texts: Vec<_> = ids.iter().map(|id| (*id, format!("entry {id}"))).collect();
     let up: Vec<_> = texts.iter().map(|(id, text)| (*id, &**text)).collect();
     let down: Vec<_> = up.iter().rev().copied().collect();
@@ -188,182 +204,215 @@ fn paging(bench: &mut Bench) {
         (before(Some(0), 99), &[]),
         (before(None, 0), &[]),
     ] {
-        bench.check("page", &romeo, query, is_log(expected));
+        engine_fixture.check("page", &romeo, query, is_log(expected));
     }
-    bench.check("the last", &romeo, Query::Tail, is_tail(LOG_ID_MAX));
+    engine_fixture.check("the last", &romeo, StoreQuery::Tail, is_tail(LOG_ID_MAX));
 }
 
-fn log_ids(bench: &mut Bench) {
+fn log_ids(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     for (id, is_taken) in [(0, false), (5, true), (5, false), (4, false), (6, true), (100, true), (99, false)]
     {
-        let refused = bench.commit(vec![set(&romeo, vec![append(id, "x")])]);
-        assert_eq!(refused.is_empty(), is_taken, "{}: id {id}", bench.name);
-        bench.reopen();
+        let refused = engine_fixture.commit(vec![set(&romeo, vec![append(id, "x")])]);
+        assert_eq!(refused.is_empty(), is_taken, "{}: id {id}", engine_fixture.name);
+        engine_fixture.reopen();
     }
-    bench.write(&romeo, vec![remove(100), remove(6)]);
-    bench.reopen();
-    bench.check("removed ids count", &romeo, Query::Tail, is_tail(100));
-    let refused = bench.commit(vec![set(&romeo, vec![append(100, "x")])]);
+    engine_fixture.write(&romeo, vec![remove(100), remove(6)]);
+    engine_fixture.reopen();
+    engine_fixture.check("removed ids count", &romeo, StoreQuery::Tail, is_tail(100));
+    let refused = engine_fixture.commit(vec![set(&romeo, vec![append(100, "x")])]);
     assert_eq!(refused, [(romeo, CommitError::Conflict)]);
 }
 
-fn amending(bench: &mut Bench) {
+fn amending(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    bench.write(&romeo, vec![append(1, "one"), append(2, "two"), append(4, "four")]);
-    bench.write(&romeo, vec![amend(1, "ONE"), amend(3, "never was"), amend(4, "")]);
-    bench.reopen();
-    bench.check("amended", &romeo, after(0, 9), is_log(&[(1, "ONE"), (2, "two"), (4, "")]));
-    bench.write(&romeo, vec![remove(2), remove(4), amend(2, "not back"), amend(4, "not back")]);
-    bench.reopen();
-    bench.check("removed for good", &romeo, after(0, 9), is_log(&[(1, "ONE")]));
-    bench.check("backward", &romeo, before(None, 9), is_log(&[(1, "ONE")]));
-    bench.check("so does the tail", &romeo, Query::Tail, is_tail(4));
+    engine_fixture.write(&romeo, vec![append(1, "one"), append(2, "two"), append(4, "four")]);
+    engine_fixture.write(&romeo, vec![amend(1, "ONE"), amend(3, "never was"), amend(4, "")]);
+    engine_fixture.reopen();
+    engine_fixture.check("amended", &romeo, after(0, 9), is_log(&[(1, "ONE"), (2, "two"), (4, "")]));
+    engine_fixture.write(&romeo, vec![remove(2), remove(4), amend(2, "not back"), amend(4, "not back")]);
+    engine_fixture.reopen();
+    engine_fixture.check("removed for good", &romeo, after(0, 9), is_log(&[(1, "ONE")]));
+    engine_fixture.check("backward", &romeo, before(None, 9), is_log(&[(1, "ONE")]));
+    engine_fixture.check("so does the tail", &romeo, StoreQuery::Tail, is_tail(4));
 }
 
-fn erasing(bench: &mut Bench) {
+fn erasing(engine_fixture: &mut EngineFixture) {
     let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
-    let everything = || vec![put(ROSTER, "a", "1", Expect::Any), append(7, "x"), append(8, "y"), remove(7)];
-    bench.write(&romeo, everything());
-    bench.write(&juliet, everything());
-    bench.reopen();
-    let mut writes = vec![put(ROSTER, "b", "gone with it", Expect::Any), Write::Erase];
-    writes.extend([append(1, "after"), put(ROSTER, "a", "after", Expect::Absent)]);
-    bench.write(&romeo, writes);
+    let everything =
+        || vec![put(ROSTER, "a", "1", Precondition::Any), append(7, "x"), append(8, "y"), remove(7)];
+    engine_fixture.write(&romeo, everything());
+    engine_fixture.write(&juliet, everything());
+    engine_fixture.reopen();
+    let mut writes = vec![put(ROSTER, "b", "gone with it", Precondition::Any), StoreWrite::Erase];
+    writes.extend([append(1, "after"), put(ROSTER, "a", "after", Precondition::Absent)]);
+    engine_fixture.write(&romeo, writes);
     for _ in 0..2 {
-        bench.check("records", &romeo, records(ROSTER, None, 9), Rows::Records(vec![row("a", 1, "after")]));
-        bench.check("log", &romeo, after(0, 9), is_log(&[(1, "after")]));
-        bench.check("tail", &romeo, Query::Tail, is_tail(1));
-        bench.check("another's", &juliet, record(ROSTER, "a"), is_record("a", 1, "1"));
-        bench.check("another's", &juliet, after(0, 9), is_log(&[(8, "y")]));
-        bench.reopen();
+        engine_fixture.check(
+            "records",
+            &romeo,
+            records(ROSTER, None, 9),
+            QueryResult::Records(vec![row("a", 1, "after")]),
+        );
+        engine_fixture.check("log", &romeo, after(0, 9), is_log(&[(1, "after")]));
+        engine_fixture.check("tail", &romeo, StoreQuery::Tail, is_tail(1));
+        engine_fixture.check("another's", &juliet, record(ROSTER, "a"), is_record("a", 1, "1"));
+        engine_fixture.check("another's", &juliet, after(0, 9), is_log(&[(8, "y")]));
+        engine_fixture.reopen();
     }
-    bench.write(&romeo, vec![Write::Erase]);
-    bench.check("all", &romeo, Query::Tail, is_tail(0));
-    bench.check("all", &romeo, records(ROSTER, None, 9), Rows::Records(vec![]));
+    engine_fixture.write(&romeo, vec![StoreWrite::Erase]);
+    engine_fixture.check("all", &romeo, StoreQuery::Tail, is_tail(0));
+    engine_fixture.check("all", &romeo, records(ROSTER, None, 9), QueryResult::Records(vec![]));
 }
 
-fn splitting(bench: &mut Bench) {
+fn splitting(engine_fixture: &mut EngineFixture) {
     let (romeo, juliet, nurse) =
         (user("romeo@example.org"), user("juliet@example.org"), user("nurse@example.org"));
-    bench.write(&juliet, vec![append(5, "before")]);
-    let refused = bench.commit(vec![
-        set(&juliet, vec![put(ROSTER, "a", "lost", Expect::Any), append(6, "lost")]),
+    engine_fixture.write(&juliet, vec![append(5, "before")]);
+    let refused = engine_fixture.commit(vec![
+        set(&juliet, vec![put(ROSTER, "a", "lost", Precondition::Any), append(6, "lost")]),
         set(&romeo, vec![append(1, "kept")]),
-        set(&juliet, vec![put(ROSTER, "b", "lost", Expect::Any), append(5, "conflict")]),
-        set(&nurse, vec![put(ROSTER, "a", "conflict", Expect::Version(3))]),
+        set(&juliet, vec![put(ROSTER, "b", "lost", Precondition::Any), append(5, "conflict")]),
+        set(&nurse, vec![put(ROSTER, "a", "conflict", Precondition::Version(3))]),
         set(&romeo, vec![append(2, "kept")]),
         set(&juliet, vec![append(9, "lost")]),
     ]);
     assert_eq!(refused, [(juliet.clone(), CommitError::Conflict), (nurse.clone(), CommitError::Conflict)]);
     for _ in 0..2 {
-        bench.check("others", &romeo, after(0, 9), is_log(&[(1, "kept"), (2, "kept")]));
-        bench.check("none of its sets", &juliet, after(0, 9), is_log(&[(5, "before")]));
-        bench.check("none of its sets", &juliet, records(ROSTER, None, 9), Rows::Records(vec![]));
-        bench.check("none of its sets", &nurse, records(ROSTER, None, 9), Rows::Records(vec![]));
-        bench.reopen();
+        engine_fixture.check("others", &romeo, after(0, 9), is_log(&[(1, "kept"), (2, "kept")]));
+        engine_fixture.check("none of its sets", &juliet, after(0, 9), is_log(&[(5, "before")]));
+        engine_fixture.check(
+            "none of its sets",
+            &juliet,
+            records(ROSTER, None, 9),
+            QueryResult::Records(vec![]),
+        );
+        engine_fixture.check(
+            "none of its sets",
+            &nurse,
+            records(ROSTER, None, 9),
+            QueryResult::Records(vec![]),
+        );
+        engine_fixture.reopen();
     }
-    bench.write(&juliet, vec![append(6, "afresh")]);
+    engine_fixture.write(&juliet, vec![append(6, "afresh")]);
 }
 
-fn ordering(bench: &mut Bench) {
+fn ordering(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let sets = (1..=50)
         .map(|n| {
-            let writes = vec![append(n, &n.to_string()), put(ROSTER, "a", &n.to_string(), Expect::Any)];
+            let writes = vec![append(n, &n.to_string()), put(ROSTER, "a", &n.to_string(), Precondition::Any)];
             set(&romeo, writes)
         })
         .collect();
-    assert_eq!(bench.commit(sets), []);
-    bench.reopen();
-    bench.check("the last one stands", &romeo, record(ROSTER, "a"), is_record("a", 50, "50"));
-    bench.check("and the last entry", &romeo, before(None, 1), is_log(&[(50, "50")]));
+    assert_eq!(engine_fixture.commit(sets), []);
+    engine_fixture.reopen();
+    engine_fixture.check("the last one stands", &romeo, record(ROSTER, "a"), is_record("a", 50, "50"));
+    engine_fixture.check("and the last entry", &romeo, before(None, 1), is_log(&[(50, "50")]));
 }
 
-fn seeing(bench: &mut Bench) {
+fn seeing(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    let refused = bench.commit(vec![
-        set(&romeo, vec![put(ROSTER, "a", "1", Expect::Absent), append(1, "1")]),
-        set(&romeo, vec![put(ROSTER, "a", "2", Expect::Version(1)), amend(1, "2")]),
-        set(&romeo, vec![delete(ROSTER, "a"), put(ROSTER, "a", "3", Expect::Absent), remove(1)]),
-        set(&romeo, vec![put(ROSTER, "a", "4", Expect::Version(1)), append(2, "2"), remove(1)]),
+    let refused = engine_fixture.commit(vec![
+        set(&romeo, vec![put(ROSTER, "a", "1", Precondition::Absent), append(1, "1")]),
+        set(&romeo, vec![put(ROSTER, "a", "2", Precondition::Version(1)), amend(1, "2")]),
+        set(&romeo, vec![delete(ROSTER, "a"), put(ROSTER, "a", "3", Precondition::Absent), remove(1)]),
+        set(&romeo, vec![put(ROSTER, "a", "4", Precondition::Version(1)), append(2, "2"), remove(1)]),
     ]);
     assert_eq!(refused, []);
-    bench.check("put twice since", &romeo, record(ROSTER, "a"), is_record("a", 2, "4"));
-    bench.check("gone", &romeo, after(0, 9), is_log(&[(2, "2")]));
+    engine_fixture.check("put twice since", &romeo, record(ROSTER, "a"), is_record("a", 2, "4"));
+    engine_fixture.check("gone", &romeo, after(0, 9), is_log(&[(2, "2")]));
 }
 
-fn alike(bench: &mut Bench) {
+fn alike(engine_fixture: &mut EngineFixture) {
     let addresses = ["a.org", "a@a.org", "a@a.orga", "aa@a.org", "a@aa.org"];
     for (n, address) in addresses.iter().enumerate() {
         let n = n as u64 + 1;
-        let writes = vec![put(ROSTER, "k", address, Expect::Absent), append(n, address)];
-        bench.write(&user(address), writes);
+        let writes = vec![put(ROSTER, "k", address, Precondition::Absent), append(n, address)];
+        engine_fixture.write(&user(address), writes);
     }
     for (n, address) in addresses.iter().enumerate() {
         let (owner, n) = (user(address), n as u64 + 1);
-        bench.check("records", &owner, records(ROSTER, None, 9), Rows::Records(vec![row("k", 1, address)]));
-        bench.check("forward", &owner, after(0, 9), is_log(&[(n, address)]));
-        bench.check("backward", &owner, before(None, 9), is_log(&[(n, address)]));
-        bench.check("tail", &owner, Query::Tail, is_tail(n));
+        engine_fixture.check(
+            "records",
+            &owner,
+            records(ROSTER, None, 9),
+            QueryResult::Records(vec![row("k", 1, address)]),
+        );
+        engine_fixture.check("forward", &owner, after(0, 9), is_log(&[(n, address)]));
+        engine_fixture.check("backward", &owner, before(None, 9), is_log(&[(n, address)]));
+        engine_fixture.check("tail", &owner, StoreQuery::Tail, is_tail(n));
     }
-    bench.write(&user("a@a.org"), vec![Write::Erase]);
+    engine_fixture.write(&user("a@a.org"), vec![StoreWrite::Erase]);
     for address in ["a.org", "a@a.orga", "aa@a.org", "a@aa.org"] {
-        bench.check("not erased", &user(address), record(ROSTER, "k"), is_record("k", 1, address));
+        engine_fixture.check("not erased", &user(address), record(ROSTER, "k"), is_record("k", 1, address));
     }
 }
 
-fn any_bytes(bench: &mut Bench) {
+fn any_bytes(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let all: Bytes = (0..=255).cycle().take(300_000).collect::<Vec<u8>>().into();
-    let append = Append { id: LogId(1), contact: None, value: all.clone() };
-    let put = Write::Put { collection: ROSTER, key: "k".into(), value: all.clone(), expect: Expect::Any };
-    bench.write(&romeo, vec![Write::Append(append), put]);
-    bench.reopen();
-    let log = Rows::Log(vec![LogRow { id: LogId(1), value: all.clone() }]);
-    bench.check("log", &romeo, after(0, 1), log);
-    match bench.ask(&romeo, record(ROSTER, "k")) {
-        Rows::Record(Some(record)) => assert_eq!(record.value, all),
-        rows => panic!("{}: {rows:?}", bench.name),
+    let append = LogAppend { id: LogId(1), contact: None, value: all.clone() };
+    let put = StoreWrite::Put {
+        collection: ROSTER,
+        key: "k".into(),
+        value: all.clone(),
+        expect: Precondition::Any,
+    };
+    engine_fixture.write(&romeo, vec![StoreWrite::Append(append), put]);
+    engine_fixture.reopen();
+    let log = QueryResult::Log(vec![LogRow { id: LogId(1), value: all.clone() }]);
+    engine_fixture.check("log", &romeo, after(0, 1), log);
+    match engine_fixture.query(&romeo, record(ROSTER, "k")) {
+        QueryResult::Record(Some(record)) => assert_eq!(record.value, all),
+        query_result => panic!("{}: {query_result:?}", engine_fixture.name),
     }
 }
 
-fn long_names(bench: &mut Bench) {
+fn long_names(engine_fixture: &mut EngineFixture) {
     let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
     let long = "x".repeat(KEY_BYTES_MAX);
     for write in [
-        put(ROSTER, &long, "", Expect::Any),
+        put(ROSTER, &long, "", Precondition::Any),
         delete(ROSTER, &long),
-        put(Collection("a\0b"), "", "", Expect::Any),
+        put(Collection("a\0b"), "", "", Precondition::Any),
         append(LOG_ID_MAX + 1, ""),
     ] {
-        let refused = bench.commit(vec![set(&romeo, vec![write]), set(&juliet, vec![delete(ROSTER, "a")])]);
+        let refused =
+            engine_fixture.commit(vec![set(&romeo, vec![write]), set(&juliet, vec![delete(ROSTER, "a")])]);
         assert!(
             matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == romeo),
             "{}: {refused:?}",
-            bench.name
+            engine_fixture.name
         );
     }
-    assert_eq!(bench.backend().failure(), None);
+    assert_eq!(engine_fixture.backend().failure(), None);
     let fits = "x".repeat(KEY_BYTES_MAX / 2);
-    bench.write(&romeo, vec![put(ROSTER, &fits, "v", Expect::Any)]);
-    bench.check("a long name", &romeo, record(ROSTER, &fits), is_record(&fits, 1, "v"));
+    engine_fixture.write(&romeo, vec![put(ROSTER, &fits, "v", Precondition::Any)]);
+    engine_fixture.check("a long name", &romeo, record(ROSTER, &fits), is_record(&fits, 1, "v"));
     // An engine with a shorter limit on keys must still distinguish these names.
     let alike = ["a", "b"].map(|end| format!("{}{end}", "y".repeat(KEY_BYTES_MAX / 4)));
-    bench.write(&romeo, alike.iter().map(|name| put(ROSTER, name, "v", Expect::Absent)).collect());
+    engine_fixture
+        .write(&romeo, alike.iter().map(|name| put(ROSTER, name, "v", Precondition::Absent)).collect());
     for name in &alike {
-        bench.check("names that begin alike", &romeo, record(ROSTER, name), is_record(name, 1, "v"));
+        engine_fixture.check("names that begin alike", &romeo, record(ROSTER, name), is_record(name, 1, "v"));
     }
-    bench.check("one that is not there", &romeo, record(ROSTER, &alike[0][1..]), Rows::Record(None));
-    bench.check("an impossible question", &romeo, record(ROSTER, &long), Rows::Record(None));
+    engine_fixture.check(
+        "one that is not there",
+        &romeo,
+        record(ROSTER, &alike[0][1..]),
+        QueryResult::Record(None),
+    );
+    engine_fixture.check("an impossible question", &romeo, record(ROSTER, &long), QueryResult::Record(None));
 }
 
-fn living_readers(bench: &mut Bench) {
+fn living_readers(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    let reader = bench.backend().reader();
+    let reader = engine_fixture.backend().reader();
     for id in 1..=3 {
-        bench.write(&romeo, vec![append(id, "x")]);
-        let rows = reader.query(&romeo, &[Query::Tail, before(None, 1)]);
-        assert_eq!(rows, [is_tail(id), is_log(&[(id, "x")])], "{}", bench.name);
+        engine_fixture.write(&romeo, vec![append(id, "x")]);
+        let rows = reader.query(&romeo, &[StoreQuery::Tail, before(None, 1)]);
+        assert_eq!(rows, [is_tail(id), is_log(&[(id, "x")])], "{}", engine_fixture.name);
     }
 }

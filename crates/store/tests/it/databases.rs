@@ -1,14 +1,14 @@
 //! The engines that are databases, behind one interface. Two macros run a test function on each engine.
 
-use crate::engines::Bench;
+use crate::engines::EngineFixture;
 use crate::{members, mongo, postgres};
 use std::time::Duration;
-use stentor_mongodb::{Mongo, MongoConfig};
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Backend, Shared};
+use stentor_mongodb::{MongoConfig, MongoStore};
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
+use stentor_store::{SharedStore, StoreBackend};
 
 /// Less than the minute for which MongoDB keeps the locks of a client that hangs.
-const PATIENCE: Duration = Duration::from_secs(40);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Defines a test for each database. It calls `fn $test(kind: DatabaseKind)`.
 macro_rules! test_each_database {
@@ -68,10 +68,10 @@ pub(crate) enum DatabaseKind {
 
 impl DatabaseKind {
     /// Creates an empty store on the server that the tests of this process share.
-    pub(crate) fn create(self) -> Database {
+    pub(crate) fn create(self) -> StoreTestDatabase {
         match self {
-            Self::Postgres => Database::postgres(postgres::Server::shared()),
-            Self::MongoDb => Database::mongodb(mongo::Server::shared()),
+            Self::Postgres => StoreTestDatabase::postgres(postgres::PostgresTestServer::shared()),
+            Self::MongoDb => StoreTestDatabase::mongodb(mongo::MongoTestServer::shared()),
         }
     }
 }
@@ -86,33 +86,33 @@ pub(crate) enum Engines {
 
 impl Engines {
     /// Opens an empty store on each of the engines.
-    pub(crate) fn open(self) -> Vec<Bench> {
+    pub(crate) fn open(self) -> Vec<EngineFixture> {
         match self {
-            Self::Embedded => Bench::all(),
-            Self::Database(kind) => vec![Bench::on(kind.create())],
+            Self::Embedded => EngineFixture::all(),
+            Self::Database(kind) => vec![EngineFixture::with_database(kind.create())],
         }
     }
 }
 
 /// An empty store in a database.
-pub(crate) enum Database {
+pub(crate) enum StoreTestDatabase {
     /// With the address of its server.
     Postgres(PostgresConfig, String),
-    Mongo(mongo::Database),
+    Mongo(mongo::MongoTestDatabase),
 }
 
 /// The store, as one server has opened it.
-pub(crate) enum Handle {
-    Postgres(Box<Postgres>),
-    Mongo(Mongo),
+pub(crate) enum DatabaseHandle {
+    Postgres(Box<PostgresStore>),
+    Mongo(MongoStore),
 }
 
-impl Database {
-    pub(crate) fn postgres(server: &postgres::Server) -> Self {
+impl StoreTestDatabase {
+    pub(crate) fn postgres(server: &postgres::PostgresTestServer) -> Self {
         Self::Postgres(server.config(), server.url.split(['@', '/']).nth(3).unwrap_or_default().to_owned())
     }
 
-    pub(crate) fn mongodb(server: &'static mongo::Server) -> Self {
+    pub(crate) fn mongodb(server: &'static mongo::MongoTestServer) -> Self {
         Self::Mongo(server.database())
     }
 
@@ -130,44 +130,50 @@ impl Database {
         }
     }
 
-    pub(crate) fn open(&self) -> Handle {
+    pub(crate) fn open(&self) -> DatabaseHandle {
         self.open_at(self.address())
     }
 
     /// Opens it by another address, which is that of a proxy.
-    pub(crate) fn open_at(&self, address: &str) -> Handle {
+    pub(crate) fn open_at(&self, address: &str) -> DatabaseHandle {
         match self {
             Self::Postgres(config, own) => {
                 let url = config.url.replace(own, address);
-                let config = PostgresConfig { url, patience: PATIENCE, ..config.clone() };
-                Handle::Postgres(Box::new(Postgres::open(&config).unwrap()))
+                let config = PostgresConfig { url, retry_timeout: RETRY_TIMEOUT, ..config.clone() };
+                DatabaseHandle::Postgres(Box::new(PostgresStore::open(&config).unwrap()))
             }
             Self::Mongo(database) => {
                 let config = database.config();
                 let url = config.url.replace(database.address(), address);
-                Handle::Mongo(Mongo::open(&MongoConfig { url, patience: PATIENCE, ..config }).unwrap())
+                DatabaseHandle::Mongo(
+                    MongoStore::open(&MongoConfig { url, retry_timeout: RETRY_TIMEOUT, ..config }).unwrap(),
+                )
             }
         }
     }
 
     /// The store as two members have opened it.
-    pub(crate) fn members(&self) -> members::Bench {
-        members::Bench { name: self.name(), shared: self.open().shared(), other: self.open().shared() }
+    pub(crate) fn members(&self) -> members::SharedStoreFixture {
+        members::SharedStoreFixture {
+            name: self.name(),
+            shared: self.open().shared(),
+            other: self.open().shared(),
+        }
     }
 }
 
-impl Handle {
-    pub(crate) fn shared(&self) -> Box<dyn Shared> {
+impl DatabaseHandle {
+    pub(crate) fn shared(&self) -> Box<dyn SharedStore> {
         match self {
             Self::Postgres(postgres) => postgres.clone(),
             Self::Mongo(mongo) => Box::new(mongo.clone()),
         }
     }
 
-    pub(crate) fn alone(&self) -> Result<Box<dyn Backend>, String> {
+    pub(crate) fn standalone(&self) -> Result<Box<dyn StoreBackend>, String> {
         match self {
-            Self::Postgres(postgres) => postgres.alone().map_err(|error| error.to_string()),
-            Self::Mongo(mongo) => mongo.alone().map_err(|error| error.to_string()),
+            Self::Postgres(postgres) => postgres.open_standalone().map_err(|error| error.to_string()),
+            Self::Mongo(mongo) => mongo.open_standalone().map_err(|error| error.to_string()),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use stentor_store::{Config, Engine, open_backend};
+use stentor_store::{StorageEngine, StoreConfig, open_backend};
 
-const ENGINES: [Engine; 2] = [Engine::Fjall, Engine::Sled];
+const ENGINES: [StorageEngine; 2] = [StorageEngine::Fjall, StorageEngine::Sled];
 
-fn failure(config: &Config) -> String {
+fn failure(config: &StoreConfig) -> String {
     match open_backend(config) {
         Ok(_) => panic!("it was opened"),
         Err(error) => error.to_string(),
@@ -17,7 +17,7 @@ fn failure(config: &Config) -> String {
 fn directory_is_private() {
     for engine in ENGINES {
         let parent = tempfile::tempdir().unwrap();
-        let config = Config::new(engine, parent.path().join("deep/store"));
+        let config = StoreConfig::new(engine, parent.path().join("deep/store"));
         drop(open_backend(&config).unwrap());
         fs::set_permissions(&config.directory, fs::Permissions::from_mode(0o755)).unwrap();
         drop(open_backend(&config).unwrap());
@@ -30,7 +30,7 @@ fn directory_is_private() {
 fn directory_is_used_by_one_process() {
     for engine in ENGINES {
         let parent = tempfile::tempdir().unwrap();
-        let config = Config::new(engine, parent.path());
+        let config = StoreConfig::new(engine, parent.path());
         let first = open_backend(&config).unwrap();
         let reader = first.reader();
         assert!(failure(&config).ends_with("is in use by another process"));
@@ -44,9 +44,9 @@ fn directory_is_used_by_one_process() {
 #[test]
 fn directory_belongs_to_one_engine_and_format() {
     let parent = tempfile::tempdir().unwrap();
-    let config = Config::new(Engine::Fjall, parent.path());
+    let config = StoreConfig::new(StorageEngine::Fjall, parent.path());
     drop(open_backend(&config).unwrap());
-    let other = Config::new(Engine::Sled, parent.path());
+    let other = StoreConfig::new(StorageEngine::Sled, parent.path());
     assert!(failure(&other).ends_with("was made by the engine fjall, not sled"));
     for (marker, reason) in [
         (
@@ -64,7 +64,7 @@ fn directory_belongs_to_one_engine_and_format() {
 #[test]
 fn file_instead_of_a_directory_is_refused() {
     let parent = tempfile::tempdir().unwrap();
-    let config = Config::new(Engine::Fjall, parent.path().join("file"));
+    let config = StoreConfig::new(StorageEngine::Fjall, parent.path().join("file"));
     fs::write(&config.directory, "").unwrap();
     assert!(failure(&config).contains("file"));
 }

@@ -4,30 +4,32 @@ use crate::databases::{Engines, test_each_engine};
 use crate::engines::*;
 use crate::members::{self, entry, romeo};
 use crate::owners::everywhere;
-use crate::postgres::{Server, Sql, until};
+use crate::postgres::{PostgresTestServer, SqlClient, until};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use stentor_engine::{Batch, Expect, Query, Rows, Slot, TableChange, Write};
-use stentor_store::limits::{ERASED_AT_ONCE, LOG_ID_MAX, SWEPT_ENTRIES_MAX};
-use stentor_store::postgres::Postgres;
-use stentor_store::{Backend, Engine, Having, Memory, OwnedRow, Store};
+use stentor_engine::{
+    Precondition, QueryResult, RoutingTableChange, Slot, StoreQuery, StoreWrite, WriteBatch,
+};
+use stentor_store::limits::{INLINE_ERASE_MAX, LOG_ID_MAX, SWEPT_ENTRIES_MAX};
+use stentor_store::postgres::PostgresStore;
+use stentor_store::{MemoryStore, OwnedRow, PreloadReason, StorageEngine, Store, StoreBackend};
 
 const NURSE: Option<&str> = Some("nurse@example.org");
 
 /// The engines that have a sweeper.
-fn benches(engines: Engines) -> Vec<Bench> {
+fn benches(engines: Engines) -> Vec<EngineFixture> {
     match engines {
-        Engines::Embedded => [Engine::Fjall, Engine::Sled].map(Bench::new).into(),
+        Engines::Embedded => [StorageEngine::Fjall, StorageEngine::Sled].map(EngineFixture::new).into(),
         Engines::Database(_) => engines.open(),
     }
 }
 
-fn entries(ids: impl Iterator<Item = u64>) -> Vec<Write> {
+fn entries(ids: impl Iterator<Item = u64>) -> Vec<StoreWrite> {
     ids.map(|id| append_of(id, NURSE, "old")).collect()
 }
 
-fn exported(backend: &dyn Backend) -> Vec<OwnedRow> {
+fn exported(backend: &dyn StoreBackend) -> Vec<OwnedRow> {
     let mut rows = Vec::new();
     let read = backend.reader().rows(&mut |row| {
         rows.push(row);
@@ -38,31 +40,46 @@ fn exported(backend: &dyn Backend) -> Vec<OwnedRow> {
 }
 
 /// Every kind of query and the export agree with the model.
-fn check(bench: &mut Bench, model: &Memory) {
-    let mut queries = vec![Query::Tail, Query::LogOpen { limit: 9 }, records(ROSTER, None, 9)];
+fn check(engine_fixture: &mut EngineFixture, model: &MemoryStore) {
+    let mut queries = vec![StoreQuery::Tail, StoreQuery::LogOpen { limit: 9 }, records(ROSTER, None, 9)];
     queries.extend([after(0, 9), before(None, 999), before(Some(50), 9)]);
     for contact in [None, NURSE] {
         queries.extend([false, true].map(|is_backward| between(contact, (0, LOG_ID_MAX), is_backward, 999)));
     }
-    let expected: Vec<Rows> = queries.iter().map(|query| model.query(&romeo(), query)).collect();
-    assert_eq!(bench.backend().reader().query(&romeo(), &queries), expected, "{}", bench.name);
-    let sending = everywhere(Having::Sending);
+    let expected: Vec<QueryResult> = queries.iter().map(|query| model.query(&romeo(), query)).collect();
     assert_eq!(
-        bench.backend().reader().marks(&sending, None, 9),
-        Ok(model.marks(&sending, None, 9)),
+        engine_fixture.backend().reader().query(&romeo(), &queries),
+        expected,
         "{}",
-        bench.name
+        engine_fixture.name
     );
-    assert_eq!(exported(bench.backend()), model.rows().collect::<Vec<_>>(), "{}", bench.name);
+    let sending = everywhere(PreloadReason::Sending);
+    assert_eq!(
+        engine_fixture.backend().reader().index_entries(&sending, None, 9),
+        Ok(model.index_entries(&sending, None, 9)),
+        "{}",
+        engine_fixture.name
+    );
+    assert_eq!(
+        exported(engine_fixture.backend()),
+        model.rows().collect::<Vec<_>>(),
+        "{}",
+        engine_fixture.name
+    );
 }
 
-fn write(bench: &mut Bench, model: &mut Memory, writes: Vec<Write>) {
+fn write(engine_fixture: &mut EngineFixture, model: &mut MemoryStore, writes: Vec<StoreWrite>) {
     let sets = vec![set(&romeo(), writes)];
-    assert_eq!(bench.commit(sets.clone()), model.commit(&Batch { number: 0, sets }), "{}", bench.name);
+    assert_eq!(
+        engine_fixture.commit(sets.clone()),
+        model.commit(&WriteBatch { number: 0, sets }),
+        "{}",
+        engine_fixture.name
+    );
 }
 
 /// The sizes of the portions, until nothing is left.
-fn sweep(backend: &dyn Backend) -> Vec<usize> {
+fn sweep(backend: &dyn StoreBackend) -> Vec<usize> {
     let mut sweeper = backend.sweeper().unwrap();
     std::iter::from_fn(|| sweeper.sweep().unwrap()).collect()
 }
@@ -70,18 +87,23 @@ fn sweep(backend: &dyn Backend) -> Vec<usize> {
 /// The commit deletes the same few entries at each size. The rest survives a restart, unseen.
 fn erased_log_is_hidden_and_deleted_in_portions(engines: Engines) {
     for mut bench in benches(engines) {
-        for portions in [1, 6] {
+        for batches in [1, 6] {
             let (mut model, size) =
-                (Memory::new(), (ERASED_AT_ONCE + portions * SWEPT_ENTRIES_MAX + 7) as u64);
-            write(&mut bench, &mut model, vec![Write::Erase, put(ROSTER, "old", "old", Expect::Any)]);
+                (MemoryStore::new(), (INLINE_ERASE_MAX + batches * SWEPT_ENTRIES_MAX + 7) as u64);
+            write(
+                &mut bench,
+                &mut model,
+                vec![StoreWrite::Erase, put(ROSTER, "old", "old", Precondition::Any)],
+            );
             write(&mut bench, &mut model, entries(1..=size));
-            write(&mut bench, &mut model, vec![Write::Erase]);
+            write(&mut bench, &mut model, vec![StoreWrite::Erase]);
             check(&mut bench, &model);
-            let again = vec![put(ROSTER, "new", "new", Expect::Absent), append_of(size + 1, NURSE, "new")];
+            let again =
+                vec![put(ROSTER, "new", "new", Precondition::Absent), append_of(size + 1, NURSE, "new")];
             write(&mut bench, &mut model, again);
             bench.reopen();
             check(&mut bench, &model);
-            let mut expected = vec![SWEPT_ENTRIES_MAX; portions];
+            let mut expected = vec![SWEPT_ENTRIES_MAX; batches];
             expected.push(7);
             assert_eq!(sweep(bench.backend()), expected, "{}", bench.name);
             check(&mut bench, &model);
@@ -92,8 +114,8 @@ test_each_engine!(erased_log_is_hidden_and_deleted_in_portions);
 
 fn short_log_needs_no_sweeper(engines: Engines) {
     for mut bench in benches(engines) {
-        bench.write(&romeo(), entries(1..=ERASED_AT_ONCE as u64));
-        bench.write(&romeo(), vec![Write::Erase]);
+        bench.write(&romeo(), entries(1..=INLINE_ERASE_MAX as u64));
+        bench.write(&romeo(), vec![StoreWrite::Erase]);
         assert_eq!(sweep(bench.backend()), [0; 0], "{}", bench.name);
     }
 }
@@ -103,21 +125,21 @@ test_each_engine!(short_log_needs_no_sweeper);
 fn new_entries_may_reuse_erased_ids(engines: Engines) {
     let id = || 1..400_u64;
     let change = prop_oneof![
-        1 => Just(Write::Erase),
+        1 => Just(StoreWrite::Erase),
         3 => id().prop_map(|id| append_of(id, NURSE, "new")),
         1 => id().prop_map(|id| append(id, "new")),
         1 => id().prop_map(|id| amend(id, "amended")),
         1 => id().prop_map(remove),
-        1 => id().prop_map(|id| Write::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
+        1 => id().prop_map(|id| StoreWrite::Trim { first: stentor_engine::LogId(id), last: stentor_engine::LogId(id + 50) }),
     ];
     let steps = vec(proptest::option::weighted(0.8, vec(change, 1..4)), 1..5);
     for bench in benches(engines) {
         let bench = std::cell::RefCell::new(bench);
         let config = ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() };
         let run = TestRunner::new(config).run(&steps, |steps| {
-            let (bench, mut model) = (&mut *bench.borrow_mut(), Memory::new());
-            write(bench, &mut model, [vec![Write::Erase], entries(1..400)].concat());
-            write(bench, &mut model, vec![Write::Erase]);
+            let (bench, mut model) = (&mut *bench.borrow_mut(), MemoryStore::new());
+            write(bench, &mut model, [vec![StoreWrite::Erase], entries(1..400)].concat());
+            write(bench, &mut model, vec![StoreWrite::Erase]);
             for step in steps {
                 match step {
                     Some(writes) => write(bench, &mut model, writes),
@@ -136,9 +158,9 @@ test_each_engine!(new_entries_may_reuse_erased_ids);
 
 fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
     for mut bench in benches(engines) {
-        let mut model = Memory::new();
+        let mut model = MemoryStore::new();
         write(&mut bench, &mut model, entries(1..200));
-        write(&mut bench, &mut model, vec![Write::Erase]);
+        write(&mut bench, &mut model, vec![StoreWrite::Erase]);
         for writes in [
             vec![
                 amend(90, "amended"),
@@ -147,7 +169,7 @@ fn changing_an_erased_entry_does_not_revive_it(engines: Engines) {
                 append(70, "new"),
                 append(80, "new"),
             ],
-            vec![Write::Erase],
+            vec![StoreWrite::Erase],
             vec![append(3, "new"), remove(3)],
             vec![append(4, "new")],
         ] {
@@ -161,9 +183,9 @@ test_each_engine!(changing_an_erased_entry_does_not_revive_it);
 /// The entry is too old to be deleted by the erasure itself, so the sweeper must find its row by contact.
 fn entry_that_is_changed_beside_an_erasure_leaves_nothing(engines: Engines) {
     for mut bench in benches(engines) {
-        let mut model = Memory::new();
+        let mut model = MemoryStore::new();
         write(&mut bench, &mut model, entries(1..200));
-        write(&mut bench, &mut model, vec![amend(9, "amended"), remove(8), Write::Erase]);
+        write(&mut bench, &mut model, vec![amend(9, "amended"), remove(8), StoreWrite::Erase]);
         sweep(bench.backend());
         check(&mut bench, &model);
     }
@@ -173,25 +195,25 @@ test_each_engine!(entry_that_is_changed_beside_an_erasure_leaves_nothing);
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn another_member_finishes_the_sweep() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let config = server.config();
-    let postgres = Postgres::open(&config).unwrap();
+    let postgres = PostgresStore::open(&config).unwrap();
     let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
-    let mut bench = members::Bench { name: "postgres", shared, other };
+    let mut bench = members::SharedStoreFixture { name: "postgres", shared, other };
     let (one, mut lane) = bench.only_member();
     assert_eq!(lane.commit(vec![set(&romeo(), entries(1..=1_000))]), []);
-    assert_eq!(lane.commit(vec![set(&romeo(), vec![Write::Erase])]), []);
+    assert_eq!(lane.commit(vec![set(&romeo(), vec![StoreWrite::Erase])]), []);
     assert_eq!(lane.backend.sweeper().unwrap().sweep(), Ok(Some(SWEPT_ENTRIES_MAX)));
     let two = bench.join("two");
     let moves = Slot::all().map(|slot| (slot, two)).collect();
-    bench.change(TableChange { moves, removed: vec![one], ..TableChange::default() });
+    bench.change(RoutingTableChange { moves, removed: vec![one], ..RoutingTableChange::default() });
     assert_eq!(bench.lane(two).commit(vec![entry(&romeo(), 2, 2_000)]), []);
 
-    let sql = Sql::new(&server.url);
+    let sql = SqlClient::new(&server.url);
     let rows = |table: &str| sql.number(&format!("SELECT count(*) FROM \"{}\".{table}", config.schema));
-    assert_eq!(rows("log"), (1_001 - ERASED_AT_ONCE - SWEPT_ENTRIES_MAX) as i64);
+    assert_eq!(rows("log"), (1_001 - INLINE_ERASE_MAX - SWEPT_ENTRIES_MAX) as i64);
     assert_eq!(rows("shown_log"), 1);
-    let store = Store::over(bench.lane(two).backend).unwrap();
+    let store = Store::from_backend(bench.lane(two).backend).unwrap();
     until("the floor is gone", || rows("erasures") == 0);
     assert_eq!(rows("log"), 1);
     store.close();

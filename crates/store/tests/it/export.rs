@@ -3,18 +3,18 @@
 use crate::databases::DatabaseKind;
 use crate::engines::*;
 use bytes::Bytes;
-use stentor_engine::{Append, Expect, LogId, Write};
+use stentor_engine::{LogAppend, LogId, Precondition, StoreWrite};
 use stentor_store::{
-    Backend, Config, Engine, ImportError, Imported, MemoryBackend, Secret, export, import, open_backend,
-    restore,
+    MemoryBackend, RestoreError, RestoreSummary, StorageEngine, StoreBackend, StoreConfig, StoreSecret,
+    export, import, open_backend, restore,
 };
 
-const SECRET: Secret = Secret([7; 32]);
+const SECRET: StoreSecret = StoreSecret([7; 32]);
 
 /// Rows of every kind, with a removed entry, a tail beyond the last entry, and bytes that are not UTF-8.
-fn full(backend: &mut dyn Backend) {
+fn full(backend: &mut dyn StoreBackend) {
     let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
-    let binary = Append {
+    let binary = LogAppend {
         id: LogId(4),
         contact: Some("é@b.org".into()),
         value: Bytes::from_static(&[0, 159, 146, 150]),
@@ -23,18 +23,18 @@ fn full(backend: &mut dyn Backend) {
         set(
             &romeo,
             vec![
-                put(ROSTER, "a", "<item a='ü'/>", Expect::Any),
-                put(ROSTER, "a", "{\"v\":1}\n", Expect::Any),
+                put(ROSTER, "a", "<item a='ü'/>", Precondition::Any),
+                put(ROSTER, "a", "{\"v\":1}\n", Precondition::Any),
             ],
         ),
         set(&romeo, vec![append(1, "one"), append(2, "two"), append(3, "three")]),
-        set(&romeo, vec![remove(3), Write::Append(binary), append(9, "nine"), remove(9)]),
-        set(&juliet, vec![append(1, ""), put(ROSTER, "", "", Expect::Any)]),
+        set(&romeo, vec![remove(3), StoreWrite::Append(binary), append(9, "nine"), remove(9)]),
+        set(&juliet, vec![append(1, ""), put(ROSTER, "", "", Precondition::Any)]),
     ];
-    assert_eq!(backend.commit(&stentor_engine::Batch { number: 1, sets }), []);
+    assert_eq!(backend.commit(&stentor_engine::WriteBatch { number: 1, sets }), []);
 }
 
-fn text_of(backend: &dyn Backend) -> String {
+fn text_of(backend: &dyn StoreBackend) -> String {
     let mut text = Vec::new();
     export(&*backend.reader(), Some(SECRET), &mut text).unwrap();
     String::from_utf8(text).unwrap()
@@ -87,7 +87,11 @@ fn export_moves_to_and_from_mongodb() {
 
 /// Moves an export between each pair of the embedded engines and these databases.
 fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
-    let empty = || Bench::all().into_iter().chain(databases.iter().map(|kind| Bench::on(kind.create())));
+    let empty = || {
+        EngineFixture::all()
+            .into_iter()
+            .chain(databases.iter().map(|kind| EngineFixture::with_database(kind.create())))
+    };
     for mut from in empty() {
         full(from.backend());
         let text = text_of(from.backend());
@@ -95,39 +99,42 @@ fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
             let what = format!("{} to {}", from.name, to.name);
             assert_eq!(
                 restore(to.backend(), text.as_bytes()).unwrap(),
-                Imported { rows: 8, secret: Some(SECRET) }
+                RestoreSummary { rows: 8, secret: Some(SECRET) }
             );
             to.reopen();
             assert_eq!(sorted(&text_of(to.backend())), sorted(&text), "{what}");
-            crate::owners::assert_marks_follow_rows(&what, &*to.backend().reader());
-            assert!(matches!(restore(to.backend(), text.as_bytes()), Err(ImportError::HasRows)), "{what}");
+            crate::owners::assert_index_matches_rows(&what, &*to.backend().reader());
+            assert!(matches!(restore(to.backend(), text.as_bytes()), Err(RestoreError::HasRows)), "{what}");
             let romeo = user("romeo@example.org");
             assert_eq!(to.commit(vec![set(&romeo, vec![append(9, "used")])]).len(), 1, "{what}");
-            to.write(&romeo, vec![append(10, "next"), put(ROSTER, "a", "next", Expect::Version(2))]);
+            to.write(&romeo, vec![append(10, "next"), put(ROSTER, "a", "next", Precondition::Version(2))]);
         }
     }
 }
 
 #[test]
 fn import_creates_a_folder_of_any_engine() {
-    for from in [Engine::Memory, Engine::Fjall, Engine::Sled] {
-        let mut bench = Bench::new(from);
-        full(bench.backend());
-        let text = text_of(bench.backend());
-        for to in [Engine::Fjall, Engine::Sled] {
+    for from in [StorageEngine::Memory, StorageEngine::Fjall, StorageEngine::Sled] {
+        let mut engine_fixture = EngineFixture::new(from);
+        full(engine_fixture.backend());
+        let text = text_of(engine_fixture.backend());
+        for to in [StorageEngine::Fjall, StorageEngine::Sled] {
             let parent = tempfile::tempdir().unwrap();
-            let config = Config::new(to, parent.path().join("store"));
-            assert_eq!(import(&config, text.as_bytes()).unwrap(), Imported { rows: 8, secret: Some(SECRET) });
+            let config = StoreConfig::new(to, parent.path().join("store"));
+            assert_eq!(
+                import(&config, text.as_bytes()).unwrap(),
+                RestoreSummary { rows: 8, secret: Some(SECRET) }
+            );
             let backend = open_backend(&config).unwrap();
             assert_eq!(sorted(&text_of(&*backend)), sorted(&text), "{} to {}", from.name(), to.name());
             let again = import(&config, text.as_bytes()).unwrap_err();
-            assert!(matches!(again, ImportError::NotEmpty(_)), "{again}");
+            assert!(matches!(again, RestoreError::NotEmpty(_)), "{again}");
             assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 1, "nothing else is left");
         }
         let mut memory = MemoryBackend::new();
         restore(&mut memory, text.as_bytes()).unwrap();
         assert_eq!(sorted(&text_of(&memory)), sorted(&text), "{} to memory", from.name());
-        assert!(matches!(restore(&mut memory, text.as_bytes()), Err(ImportError::HasRows)));
+        assert!(matches!(restore(&mut memory, text.as_bytes()), Err(RestoreError::HasRows)));
     }
 }
 
@@ -138,8 +145,8 @@ fn a_place_that_cannot_be_replaced_is_refused_first() {
     let (target, link) = (parent.path().join("target"), parent.path().join("link"));
     std::fs::create_dir(&target).unwrap();
     std::os::unix::fs::symlink(&target, &link).unwrap();
-    let error = import(&Config::new(Engine::Fjall, link), &b"no export"[..]).unwrap_err();
-    assert!(matches!(error, ImportError::Place { .. }), "{error}");
+    let error = import(&StoreConfig::new(StorageEngine::Fjall, link), &b"no export"[..]).unwrap_err();
+    assert!(matches!(error, RestoreError::Rename { .. }), "{error}");
     assert!(target.exists());
 }
 
@@ -164,14 +171,14 @@ fn damaged_export_is_refused() {
 
 #[test]
 fn a_refused_import_leaves_nothing() {
-    for engine in [Engine::Fjall, Engine::Sled] {
+    for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
         let parent = tempfile::tempdir().unwrap();
-        let config = Config::new(engine, parent.path().join("store"));
+        let config = StoreConfig::new(engine, parent.path().join("store"));
         let error = import(&config, &b"{\"stentor_export\":1}\n"[..]).unwrap_err();
-        assert!(matches!(error, ImportError::Truncated(1)), "{error}");
+        assert!(matches!(error, RestoreError::Truncated(1)), "{error}");
         assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         // An earlier import was killed. Its files do not prevent a new one.
-        drop(open_backend(&Config::new(engine, parent.path().join("store.importing"))).unwrap());
+        drop(open_backend(&StoreConfig::new(engine, parent.path().join("store.importing"))).unwrap());
         let mut memory = MemoryBackend::new();
         full(&mut memory);
         import(&config, text_of(&memory).as_bytes()).unwrap();

@@ -4,68 +4,71 @@
 
 use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::{ROSTER, append, is_record, put, record, set, user};
-use crate::members::{Bench, Lane, entry, romeo, slot};
-use crate::postgres::{Server, Sql, until};
-use crate::proxy::{Fault, Proxy};
+use crate::members::{SharedStoreFixture, TestLane, entry, romeo, slot};
+use crate::postgres::{PostgresTestServer, SqlClient, until};
+use crate::proxy::{DatabaseFault, DatabaseProxy};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use stentor_engine::{
-    CommitError, Epoch, Expect, Key, LogId, Query, RegisterReply, RegisterRequest, Rows, Slot, TableChange,
+    CommitError, EntityKey, Epoch, LogId, Precondition, QueryResult, RegistryRequest, RegistryResponse,
+    RoutingTableChange, Slot, StoreQuery,
 };
-use stentor_store::postgres::{Postgres, PostgresConfig, PostgresError};
-use stentor_store::{LaneId, OwnedRow, Owner, Row};
+use stentor_store::postgres::{PostgresConfig, PostgresOpenError, PostgresStore};
+use stentor_store::{LaneId, OwnedRow, RowOwner, StoredRow};
 
 /// A configuration with new tables, behind a proxy.
-fn behind(proxy: &Proxy, server: &Server) -> PostgresConfig {
+fn behind(proxy: &DatabaseProxy, server: &PostgresTestServer) -> PostgresConfig {
     let config = server.config();
     PostgresConfig { url: config.url.replace(server.address(), &proxy.address), ..config }
 }
 
-fn bench(config: &PostgresConfig) -> Bench {
-    let postgres = Postgres::open(config).unwrap();
-    Bench { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) }
+fn bench(config: &PostgresConfig) -> SharedStoreFixture {
+    let postgres = PostgresStore::open(config).unwrap();
+    SharedStoreFixture { name: "postgres", shared: Box::new(postgres.clone()), other: Box::new(postgres) }
 }
 
 /// Each request of a batch is cut in turn, and then each answer.
 fn batch_with_lost_answer_is_applied_once(kind: DatabaseKind) {
     for is_member in [true, false] {
         let database = kind.create();
-        let proxy = Proxy::before(database.address());
+        let proxy = DatabaseProxy::in_front_of(database.address());
         let handle = database.open_at(&proxy.address);
         let backend = match is_member {
             true => handle
                 .shared()
                 .backend(LaneId { member: database.members().only_member().0, lane: 0 })
                 .unwrap(),
-            false => handle.alone().unwrap(),
+            false => handle.standalone().unwrap(),
         };
-        let (mut lane, mut id) = (Lane { backend, number: 0 }, 0);
+        let (mut lane, mut id) = (TestLane { backend, number: 0 }, 0);
         // The two are on one shard, so the requests come in the same order each time.
-        let is_near = |owner: &Key| owner.slot().number() / 2_048 == romeo().slot().number() / 2_048;
+        let is_near = |owner: &EntityKey| owner.slot().number() / 2_048 == romeo().slot().number() / 2_048;
         let refused_one = (0..).map(|n| user(&format!("u{n}@example.org"))).find(is_near).unwrap();
         let mut commit = |what: &str| {
             id += 1;
             let refused = lane.commit(vec![
-                set(&romeo(), vec![append(id, "x"), put(ROSTER, "n", "v", Expect::Any)]),
-                set(&refused_one, vec![put(ROSTER, "n", "v", Expect::Version(9))]),
+                set(&romeo(), vec![append(id, "x"), put(ROSTER, "n", "v", Precondition::Any)]),
+                set(&refused_one, vec![put(ROSTER, "n", "v", Precondition::Version(9))]),
             ]);
             proxy.disarm();
             assert_eq!(refused, [(refused_one.clone(), CommitError::Conflict)], "{what}");
-            let rows = lane.backend.reader().query(&romeo(), &[record(ROSTER, "n"), Query::Tail]);
-            assert_eq!(rows, [is_record("n", id, "v"), Rows::Tail(LogId(id))], "{what}");
+            let query_result =
+                lane.backend.reader().query(&romeo(), &[record(ROSTER, "n"), StoreQuery::Tail]);
+            assert_eq!(query_result, [is_record("n", id, "v"), QueryResult::Tail(LogId(id))], "{what}");
             assert_eq!(lane.backend.failure(), None, "{what}");
         };
         commit("the first");
-        let faults = [Fault::LoseAnswers(2), Fault::LoseAnswers(1), Fault::CutRequest];
-        for fault in faults.into_iter().take(if is_member { 3 } else { 1 }) {
+        let faults =
+            [DatabaseFault::LoseResponses(2), DatabaseFault::LoseResponses(1), DatabaseFault::CutRequest];
+        for error in faults.into_iter().take(if is_member { 3 } else { 1 }) {
             for passing in 0.. {
-                proxy.arm(fault, passing);
-                commit(&format!("{}: {fault:?} after {passing} requests", database.name()));
-                if !proxy.has_struck() {
-                    assert!(passing > 0, "{}: {fault:?}", database.name());
+                proxy.arm(error, passing);
+                commit(&format!("{}: {error:?} after {passing} requests", database.name()));
+                if !proxy.has_triggered() {
+                    assert!(passing > 0, "{}: {error:?}", database.name());
                     break;
                 }
             }
@@ -77,7 +80,7 @@ test_each_database!(batch_with_lost_answer_is_applied_once);
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn database_restart_loses_and_repeats_nothing() {
-    let server = Server::start();
+    let server = PostgresTestServer::start();
     let mut bench = bench(&server.config());
     let (member, mut lane) = bench.only_member();
     let acknowledged = AtomicUsize::new(0);
@@ -93,8 +96,8 @@ fn database_restart_loses_and_repeats_nothing() {
             until("more batches are acknowledged", || acknowledged.load(Ordering::Relaxed) >= n);
             server.restart();
             // The restart does not remove any member, and requests are answered.
-            let renewed = bench.ask(RegisterRequest::Renew(member));
-            assert!(matches!(renewed, RegisterReply::Renewed { .. }), "{renewed:?}");
+            let renewed = bench.request(RegistryRequest::Renew(member));
+            assert!(matches!(renewed, RegistryResponse::Renewed { .. }), "{renewed:?}");
         }
     });
     // A request that nobody was waiting for gets a definite result too, although it may not be sent twice.
@@ -110,15 +113,19 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
     let database = kind.create();
     let mut bench = database.members();
     let members = [bench.join("one"), bench.join("two")];
-    bench.give(members[0], Slot::all());
+    bench.assign_slots(members[0], Slot::all());
     let mut lanes = members.map(|member| bench.lane(member));
     let (mut tail, mut epoch) = (0, 1);
     for round in 0..20 {
         let next = members[(round + 1) % 2];
         let lane = &mut lanes[round % 2];
-        let base = bench.table().version();
+        let base_version = bench.table().version();
         let moves = vec![(romeo().slot(), next), (slot(1), next)];
-        let change = RegisterRequest::Change(TableChange { base, moves, ..TableChange::default() });
+        let change = RegistryRequest::Change(RoutingTableChange {
+            base_version,
+            moves,
+            ..RoutingTableChange::default()
+        });
         let begun = AtomicUsize::new(0);
         let (told, seen) = std::thread::scope(|scope| {
             let writing = scope.spawn(|| {
@@ -133,7 +140,10 @@ fn batch_is_committed_before_a_move_or_refused(kind: DatabaseKind) {
                 unreachable!()
             });
             until("batches are under way", || begun.load(Ordering::Relaxed) >= round);
-            assert_eq!(bench.shared.ask(&change), RegisterReply::Changed { version: base + 1 });
+            assert_eq!(
+                bench.shared.request(&change),
+                RegistryResponse::Changed { version: base_version + 1 }
+            );
             let seen = bench.lane(next).tail(&romeo());
             (writing.join().unwrap(), seen)
         });
@@ -150,7 +160,7 @@ test_each_database!(batch_is_committed_before_a_move_or_refused);
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn batch_overtaken_by_a_move_is_refused() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let config = server.config();
     let mut bench = bench(&config);
     let (_, mut lane) = bench.only_member();
@@ -181,16 +191,16 @@ fn batch_overtaken_by_a_move_is_refused() {
 
 fn single_server_excludes_others_and_members(kind: DatabaseKind) {
     let database = kind.create();
-    let alone = || database.open().alone().map(|backend| Lane { backend, number: 0 });
-    let mut first = alone().unwrap();
+    let standalone = || database.open().standalone().map(|backend| TestLane { backend, number: 0 });
+    let mut first = standalone().unwrap();
     assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
-    let mut second = alone().unwrap();
+    let mut second = standalone().unwrap();
     assert_eq!(first.commit(vec![entry(&romeo(), 1, 2)]), [(romeo(), CommitError::Fenced)]);
     assert!(first.backend.failure().is_some());
     assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
     database.members().join("one");
     assert_eq!(second.commit(vec![entry(&romeo(), 1, 3)]), [(romeo(), CommitError::Fenced)]);
-    assert!(alone().is_err_and(|refused| refused.contains("has the member one:")));
+    assert!(standalone().is_err_and(|refused| refused.contains("has the member one:")));
 }
 test_each_database!(single_server_excludes_others_and_members);
 
@@ -198,25 +208,29 @@ test_each_database!(single_server_excludes_others_and_members);
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_refused_change_keeps_no_locks() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let name = "refused_change";
     let config = server.config();
     let config = PostgresConfig { url: format!("{}?application_name={name}", config.url), ..config };
     let mut bench = bench(&config);
     let one = bench.join("one");
-    let stale = TableChange { base: 99, moves: vec![(slot(1), one)], ..TableChange::default() };
-    let in_use = RegisterRequest::Join(crate::members::info("one"));
-    let sql = Sql::new(&server.url);
+    let stale =
+        RoutingTableChange { base_version: 99, moves: vec![(slot(1), one)], ..RoutingTableChange::default() };
+    let in_use = RegistryRequest::Join(crate::members::info("one"));
+    let sql = SqlClient::new(&server.url);
     let open = format!(
         "SELECT count(*) FROM pg_stat_activity WHERE application_name = '{name}' AND state LIKE 'idle in transaction%'"
     );
-    for request in [RegisterRequest::Change(stale), in_use] {
-        let reply = bench.ask(request);
-        assert!(matches!(reply, RegisterReply::Stale { .. } | RegisterReply::NameInUse { .. }), "{reply:?}");
+    for request in [RegistryRequest::Change(stale), in_use] {
+        let reply = bench.request(request);
+        assert!(
+            matches!(reply, RegistryResponse::Stale { .. } | RegistryResponse::NameInUse { .. }),
+            "{reply:?}"
+        );
         assert_eq!(sql.number(&open), 0, "after {reply:?}");
     }
-    let postgres = Postgres::open(&config).unwrap();
-    assert!(matches!(postgres.alone(), Err(PostgresError::HasMembers(_))));
+    let postgres = PostgresStore::open(&config).unwrap();
+    assert!(matches!(postgres.open_standalone(), Err(PostgresOpenError::HasMembers(_))));
     assert_eq!(sql.number(&open), 0, "after a server that is no member");
 }
 
@@ -224,14 +238,14 @@ fn a_refused_change_keeps_no_locks() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn silent_host_is_skipped() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let both = format!("{},{}", silent.local_addr().unwrap(), server.address());
     let config = server.config();
     let url = config.url.replace(server.address(), &both);
-    let config = PostgresConfig { url, patience: Duration::from_millis(100), ..config };
-    let postgres = Postgres::open(&config).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let config = PostgresConfig { url, retry_timeout: Duration::from_millis(100), ..config };
+    let postgres = PostgresStore::open(&config).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
 }
 
@@ -252,9 +266,9 @@ fn overloaded_database_is_tried_again() {
                 let _ = client.write_all(if is_overloaded { OVERLOADED } else { refusal });
             }
         });
-        let patience = Duration::from_secs(60);
-        let config = PostgresConfig { is_tls: Some(is_tls), patience, ..PostgresConfig::new(url) };
-        let refused = Postgres::open(&config).map(|_| ()).unwrap_err();
+        let retry_timeout = Duration::from_secs(60);
+        let config = PostgresConfig { is_tls: Some(is_tls), retry_timeout, ..PostgresConfig::new(url) };
+        let refused = PostgresStore::open(&config).map(|_| ()).unwrap_err();
         // Each attempt opens a new connection and asks again whether TLS is available.
         assert!(connections.load(Ordering::Relaxed) > 4, "TLS: {is_tls}: {refused}");
     }
@@ -263,17 +277,17 @@ fn overloaded_database_is_tried_again() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn database_password_can_change_at_runtime() {
-    let server = Server::shared();
-    let sql = Sql::new(&server.url);
+    let server = PostgresTestServer::shared();
+    let sql = SqlClient::new(&server.url);
     sql.run("CREATE ROLE changing LOGIN SUPERUSER PASSWORD 'one'");
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("password");
     std::fs::write(&file, "one\n").unwrap();
-    let proxy = Proxy::before(server.address());
+    let proxy = DatabaseProxy::in_front_of(server.address());
     let url = format!("postgresql://changing@{}/postgres", proxy.address);
     let config = PostgresConfig { url, password_file: Some(file.clone()), ..server.config() };
-    let postgres = Postgres::open(&config).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let postgres = PostgresStore::open(&config).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     sql.run("ALTER ROLE changing PASSWORD 'two'");
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'changing'");
@@ -285,7 +299,7 @@ fn database_password_can_change_at_runtime() {
         assert_eq!(batch.join().unwrap(), []);
     });
     let wrong = PostgresConfig { password: Some("three".to_owned()), password_file: None, ..config };
-    let refused = Postgres::open(&wrong).map(|_| ()).unwrap_err().to_string();
+    let refused = PostgresStore::open(&wrong).map(|_| ()).unwrap_err().to_string();
     assert!(refused.contains("28P01"), "{refused}");
 }
 
@@ -293,25 +307,28 @@ fn database_password_can_change_at_runtime() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn restore_and_export_need_few_requests() {
-    let server = Server::shared();
-    let proxy = Proxy::before(server.address());
-    let postgres = Postgres::open(&behind(&proxy, server)).unwrap();
-    let mut backend = postgres.alone().unwrap();
+    let server = PostgresTestServer::shared();
+    let proxy = DatabaseProxy::in_front_of(server.address());
+    let postgres = PostgresStore::open(&behind(&proxy, server)).unwrap();
+    let mut backend = postgres.open_standalone().unwrap();
     let row = |n: u64| OwnedRow {
-        owner: Owner::from(&user(&format!("u{}@example.org", n % 100))),
-        row: Row::Entry { id: LogId(n + 1), contact: None, value: "value".into() },
+        owner: RowOwner::from(&user(&format!("u{}@example.org", n % 100))),
+        row: StoredRow::Entry { id: LogId(n + 1), contact: None, value: "value".into() },
     };
     let before = proxy.requests();
     backend.restore((0..1_000).map(row).collect()).unwrap();
-    let asked = proxy.requests() - before;
-    assert!(asked < 50, "{asked}");
-    assert_eq!(backend.reader().query(&user("u99@example.org"), &[Query::Tail]), [Rows::Tail(LogId(1_000))]);
+    let requests = proxy.requests() - before;
+    assert!(requests < 50, "{requests}");
+    assert_eq!(
+        backend.reader().query(&user("u99@example.org"), &[StoreQuery::Tail]),
+        [QueryResult::Tail(LogId(1_000))]
+    );
 
     // The portion is written again, as after a lost answer.
     backend.restore((0..10_000).map(row).collect()).unwrap();
     // An export also connects once, to read the format level.
     let before = proxy.requests();
     let exported = stentor_store::export(&*backend.reader(), None, &mut std::io::sink()).unwrap();
-    let asked = proxy.requests() - before;
-    assert!(exported.rows == 10_100 && asked < 50, "{} rows in {asked} requests", exported.rows);
+    let requests = proxy.requests() - before;
+    assert!(exported.rows == 10_100 && requests < 50, "{} rows in {requests} requests", exported.rows);
 }

@@ -1,16 +1,18 @@
 //! The program can open the data of released versions. `golden/README.md` describes it.
 
-use crate::databases::{Database, DatabaseKind, test_each_database};
-use crate::engines::{Bench, ROSTER, record, user};
+use crate::databases::{DatabaseKind, StoreTestDatabase, test_each_database};
+use crate::engines::{EngineFixture, ROSTER, record, user};
 use crate::mongo;
-use crate::owners::{assert_marks_follow_rows, everywhere, listed};
-use crate::postgres::Server;
+use crate::owners::{assert_index_matches_rows, everywhere, listed};
+use crate::postgres::PostgresTestServer;
 use mongodb::bson::{Document, doc};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use stentor_engine::{FormatLevel, Query, Rows};
-use stentor_store::postgres::Postgres;
-use stentor_store::{Config, Engine, Having, List, Reader, export, import, open_backend};
+use stentor_engine::{FormatLevel, QueryResult, StoreQuery};
+use stentor_store::postgres::PostgresStore;
+use stentor_store::{
+    OwnerList, PreloadReason, StorageEngine, StoreConfig, StoreReader, export, import, open_backend,
+};
 use tokio_postgres::NoTls;
 
 const RELEASES: [&str; 3] = ["f09b3d7", "2da2d77", "f7c30a5"];
@@ -38,18 +40,18 @@ fn rows(backup: &str) -> Vec<&str> {
     rows
 }
 
-fn check(release: &str, engine: &str, reader: &dyn Reader) {
+fn check(release: &str, engine: &str, reader: &dyn StoreReader) {
     let level = if release == "f7c30a5" { FormatLevel::V2 } else { FormatLevel::V1 };
     assert_eq!(reader.format().level(), Ok(level), "{release}, {engine}: only `finish` raises the level");
-    assert_marks_follow_rows(engine, reader);
+    assert_index_matches_rows(engine, reader);
     if release == "f09b3d7" {
         // Each engine had a run of its own, so the times and ids in the rows differ.
         return check_first(engine, reader);
     }
-    let occupied = listed(reader, &everywhere(Having::Occupants));
+    let occupied = listed(reader, &everywhere(PreloadReason::Occupants));
     assert!(occupied.iter().any(|room| room.starts_with("hall@")), "{engine}: {occupied:?}");
     assert_eq!(
-        listed(reader, &List::Lookalikes("a1ice@example.org".into())),
+        listed(reader, &OwnerList::Lookalikes("a1ice@example.org".into())),
         ["alice@example.org"],
         "{engine}"
     );
@@ -61,13 +63,13 @@ fn check(release: &str, engine: &str, reader: &dyn Reader) {
     assert!(found.len() == expected.len() && found.len() > 100, "{engine}: {} rows", found.len());
 }
 
-fn check_first(engine: &str, reader: &dyn Reader) {
+fn check_first(engine: &str, reader: &dyn StoreReader) {
     let accounts = ["alice@a.example", "bob@a.example", "carol@a.example"];
-    assert_eq!(listed(reader, &List::Accounts), accounts, "{engine}");
-    let mut sending = listed(reader, &everywhere(Having::Sending));
+    assert_eq!(listed(reader, &OwnerList::Accounts), accounts, "{engine}");
+    let mut sending = listed(reader, &everywhere(PreloadReason::Sending));
     sending.sort();
     assert_eq!(sending, ["alice@a.example", "carol@a.example"], "{engine}: all with entries are woken");
-    let Rows::Record(Some(bob)) =
+    let QueryResult::Record(Some(bob)) =
         reader.query(&user("alice@a.example"), &[record(ROSTER, "bob@a.example")]).remove(0)
     else {
         panic!("{engine}: Bob is not on the roster")
@@ -81,8 +83,10 @@ fn check_first(engine: &str, reader: &dyn Reader) {
         ("carol@a.example", &waiting),
     ] {
         // The old data does not list the unsettled entries, so all of them count as unsettled.
-        let rows = reader.query(&user(owner), &[Query::LogOpen { limit: 9 }, Query::Tail]);
-        let [Rows::Log(log), Rows::Tail(tail)] = &rows[..] else { panic!("{engine}: {rows:?}") };
+        let query_result = reader.query(&user(owner), &[StoreQuery::LogOpen { limit: 9 }, StoreQuery::Tail]);
+        let [QueryResult::Log(log), QueryResult::Tail(tail)] = &query_result[..] else {
+            panic!("{engine}: {query_result:?}")
+        };
         let bodies = log.iter().map(|row| {
             let text = String::from_utf8(row.value.to_vec()).unwrap();
             let (_, body) = text.split_once("<body>").unwrap();
@@ -96,12 +100,12 @@ fn check_first(engine: &str, reader: &dyn Reader) {
 #[test]
 fn old_engine_folders_are_migrated() {
     for release in RELEASES {
-        for engine in [Engine::Fjall, Engine::Sled] {
+        for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
             let folder = tempfile::tempdir().unwrap();
             let archive = golden(release, &format!("{}.tar.gz", engine.name()));
             let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
             assert!(unpacked.unwrap().success());
-            let config = Config::new(engine, folder.path().join("store"));
+            let config = StoreConfig::new(engine, folder.path().join("store"));
             for format in if release == "f7c30a5" { [5, 5] } else { [2, 4] } {
                 let marker = std::fs::read_to_string(config.directory.join("store.json")).unwrap();
                 assert!(marker.contains(&format!("\"format\":{format},")), "{release}: {marker}");
@@ -115,9 +119,9 @@ fn old_engine_folders_are_migrated() {
 fn old_backup_can_be_restored() {
     for release in RELEASES {
         let backup = text(release, "backup.jsonl");
-        for engine in [Engine::Fjall, Engine::Sled] {
+        for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
             let folder = tempfile::tempdir().unwrap();
-            let config = Config::new(engine, folder.path().join("store"));
+            let config = StoreConfig::new(engine, folder.path().join("store"));
             assert_eq!(import(&config, backup.as_bytes()).unwrap().secret.is_some(), release == "f7c30a5");
             check(release, "a backup", &*open_backend(&config).unwrap().reader());
         }
@@ -127,9 +131,9 @@ fn old_backup_can_be_restored() {
 fn old_backup_can_be_restored_into_a_database(kind: DatabaseKind) {
     for release in RELEASES {
         let backup = text(release, "backup.jsonl");
-        let mut bench = Bench::on(kind.create());
-        stentor_store::restore(bench.backend(), backup.as_bytes()).unwrap();
-        check(release, &format!("a backup in {}", bench.name), &*bench.backend().reader());
+        let mut engine_fixture = EngineFixture::with_database(kind.create());
+        stentor_store::restore(engine_fixture.backend(), backup.as_bytes()).unwrap();
+        check(release, &format!("a backup in {}", engine_fixture.name), &*engine_fixture.backend().reader());
     }
 }
 test_each_database!(old_backup_can_be_restored_into_a_database);
@@ -137,7 +141,7 @@ test_each_database!(old_backup_can_be_restored_into_a_database);
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn old_database_is_migrated() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for release in RELEASES {
         let config = server.config();
@@ -149,8 +153,8 @@ fn old_database_is_migrated() {
         let (client, connection) = runtime.block_on(tokio_postgres::connect(&server.url, NoTls)).unwrap();
         runtime.spawn(connection);
         runtime.block_on(client.batch_execute(&dump)).unwrap();
-        let postgres = Postgres::open(&config).unwrap();
-        check(release, "PostgreSQL", &*postgres.alone().unwrap().reader());
+        let postgres = PostgresStore::open(&config).unwrap();
+        check(release, "PostgreSQL", &*postgres.open_standalone().unwrap().reader());
         let version =
             runtime.block_on(client.query_one(&format!("SELECT version FROM {schema}.schema_version"), &[]));
         assert!(version.unwrap().get::<_, i32>(0) > 3, "{release} would still open it");
@@ -160,7 +164,7 @@ fn old_database_is_migrated() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
-    let server = mongo::Server::shared();
+    let server = mongo::MongoTestServer::shared();
     let (database, router) = (server.own_database(), server.router());
     let commands = unpacked("f7c30a5", "mongodb.bson");
     let mut rest = &commands[..];
@@ -168,5 +172,9 @@ fn old_collections_of_mongodb_are_read() {
         router.run(&database.name, Document::from_reader(&mut rest).unwrap());
     }
     router.run("admin", doc! { "shardCollection": format!("{}.rows", database.name), "key": { "_id": 1 } });
-    check("f7c30a5", "MongoDB", &*Bench::on(Database::Mongo(database)).backend().reader());
+    check(
+        "f7c30a5",
+        "MongoDB",
+        &*EngineFixture::with_database(StoreTestDatabase::Mongo(database)).backend().reader(),
+    );
 }

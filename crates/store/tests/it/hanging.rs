@@ -2,50 +2,53 @@
 
 use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::{ROSTER, after, append, is_log, is_record, put, record, set};
-use crate::members::{Lane, entry, romeo};
+use crate::members::{TestLane, entry, romeo};
 use crate::postgres::until;
-use crate::proxy::{Fault, Proxy};
-use stentor_engine::{CommitError, Epoch, Expect, RegisterReply, RegisterRequest, TableChange, WriteSet};
+use crate::proxy::{DatabaseFault, DatabaseProxy};
+use stentor_engine::{
+    CommitError, Epoch, Precondition, RegistryRequest, RegistryResponse, RoutingTableChange, WriteSet,
+};
 use stentor_store::LaneId;
 
 /// Both members write the same rows.
 fn message(epoch: u64, id: u64, value: &str) -> Vec<WriteSet> {
-    let writes = vec![append(id, value), put(ROSTER, "last", value, Expect::Any)];
+    let writes = vec![append(id, value), put(ROSTER, "last", value, Precondition::Any)];
     vec![WriteSet { epoch: Epoch(epoch), ..set(&romeo(), writes) }]
 }
 
 /// The member hangs before each request of a batch in turn. It is removed, or only loses the slot.
 fn member_hanging_in_a_batch_holds_up_nobody(kind: DatabaseKind) {
     let database = kind.create();
-    let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
+    let (mut bench, proxy) = (database.members(), DatabaseProxy::in_front_of(database.address()));
     let (hanging, heir) = (database.open_at(&proxy.address).shared(), bench.join("heir"));
     let (mut heirs_lane, mut id) = (bench.lane(heir), 0);
     for is_removed in [true, false] {
         for passing in 0.. {
             let what = format!("{}, removed: {is_removed}, after {passing} requests", bench.name);
             let member = bench.join(&what);
-            bench.give(member, [romeo().slot()]);
+            bench.assign_slots(member, [romeo().slot()]);
             let epoch = bench.table().owner(romeo().slot()).epoch.0;
-            let mut lane = Lane { backend: hanging.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
+            let mut lane =
+                TestLane { backend: hanging.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
             id += 2;
             assert_eq!(lane.commit(message(epoch, id - 1, "first")), [], "{what}");
-            proxy.arm(Fault::Hold, passing);
+            proxy.arm(DatabaseFault::Hold, passing);
             let refused = std::thread::scope(|scope| {
                 let batch = scope.spawn(|| lane.commit(message(epoch, id, "late")));
-                until("it hangs or is done", || proxy.has_struck() || batch.is_finished());
-                if proxy.has_struck() {
+                until("it hangs or is done", || proxy.has_triggered() || batch.is_finished());
+                if proxy.has_triggered() {
                     let removed = Vec::from_iter(is_removed.then_some(member));
-                    bench.change(TableChange {
+                    bench.change(RoutingTableChange {
                         removed,
                         moves: vec![(romeo().slot(), heir)],
-                        ..TableChange::default()
+                        ..RoutingTableChange::default()
                     });
                     assert_eq!(heirs_lane.commit(message(epoch + 1, id, "heir")), [], "{what}");
                 }
                 proxy.disarm();
                 batch.join().unwrap()
             });
-            if !proxy.has_struck() {
+            if !proxy.has_triggered() {
                 assert!(passing > 0 && refused.is_empty(), "{what}");
                 break;
             }
@@ -62,31 +65,34 @@ test_each_database!(member_hanging_in_a_batch_holds_up_nobody);
 /// The change takes a slot from a third member. Whoever gets a table that has the change can rely on it.
 fn member_hanging_in_a_change_holds_up_nobody(kind: DatabaseKind) {
     let database = kind.create();
-    let (mut bench, proxy) = (database.members(), Proxy::before(database.address()));
+    let (mut bench, proxy) = (database.members(), DatabaseProxy::in_front_of(database.address()));
     let (owner, mut lane) = bench.only_member();
     let taker = bench.join("taker");
     for (id, passing) in (1..).step_by(2).zip([1, 2, 4]) {
         let what = format!("{}, after {passing} requests", bench.name);
-        bench.give(owner, [romeo().slot()]);
+        bench.assign_slots(owner, [romeo().slot()]);
         let table = bench.table();
         let epoch = table.owner(romeo().slot()).epoch.0;
         assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id)]), [], "{what}");
-        let change = TableChange {
-            base: table.version(),
+        let change = RoutingTableChange {
+            base_version: table.version(),
             moves: vec![(romeo().slot(), taker)],
-            ..TableChange::default()
+            ..RoutingTableChange::default()
         };
         let mut hanging = database.open_at(&proxy.address).shared();
-        proxy.arm(Fault::Hold, passing);
+        proxy.arm(DatabaseFault::Hold, passing);
         let settled = std::thread::scope(|scope| {
-            scope.spawn(|| hanging.ask(&RegisterRequest::Change(change)));
-            until("it hangs", || proxy.has_struck());
+            scope.spawn(|| hanging.request(&RegistryRequest::Change(change)));
+            until("it hangs", || proxy.has_triggered());
             let is_moved = bench.table().owner(romeo().slot()).member == Some(taker);
             let expected = Vec::from_iter(is_moved.then_some((romeo(), CommitError::Fenced)));
             assert_eq!(lane.commit(vec![entry(&romeo(), epoch, id + 1)]), expected, "{what}");
             until("another change is made", || {
-                let change = TableChange { base: bench.table().version(), ..TableChange::default() };
-                matches!(bench.ask(RegisterRequest::Change(change)), RegisterReply::Changed { .. })
+                let change = RoutingTableChange {
+                    base_version: bench.table().version(),
+                    ..RoutingTableChange::default()
+                };
+                matches!(bench.request(RegistryRequest::Change(change)), RegistryResponse::Changed { .. })
             });
             let settled = bench.table();
             proxy.disarm();

@@ -5,32 +5,34 @@
 //! `fdatasync` at the end of every commit.
 
 use crate::engines::*;
-use crate::postgres::Server;
+use crate::postgres::PostgresTestServer;
 use std::collections::BTreeMap;
 use std::env;
 use std::io::{BufRead, BufReader, Write as _};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use stentor_engine::{CommitError, Expect, Key, LogId, Query, Rows, WriteSet};
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Backend, Committed, Completion, Config, Engine, Reader, Store, open_backend};
+use stentor_engine::{CommitError, EntityKey, LogId, Precondition, QueryResult, StoreQuery, WriteSet};
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
+use stentor_store::{
+    CommitListener, CommitResult, StorageEngine, Store, StoreBackend, StoreConfig, StoreReader, open_backend,
+};
 
 /// The directory or the URL of the store.
-const PLACE: &str = "STENTOR_STORE_KILL_PLACE";
+const LOCATION: &str = "STENTOR_STORE_KILL_PLACE";
 const ENGINE: &str = "STENTOR_STORE_KILL_ENGINE";
 const OWNERS: u64 = 7;
 const ROUNDS: u64 = 8;
 
-fn open(engine: &str, place: &str) -> Box<dyn Backend> {
+fn open(engine: &str, location: &str) -> Box<dyn StoreBackend> {
     let engine = match engine {
-        "fjall" => Engine::Fjall,
-        "sled" => Engine::Sled,
-        _ => return Postgres::open(&PostgresConfig::new(place)).unwrap().alone().unwrap(),
+        "fjall" => StorageEngine::Fjall,
+        "sled" => StorageEngine::Sled,
+        _ => return PostgresStore::open(&PostgresConfig::new(location)).unwrap().open_standalone().unwrap(),
     };
-    open_backend(&Config::new(engine, place)).unwrap()
+    open_backend(&StoreConfig::new(engine, location)).unwrap()
 }
 
-fn owner(n: u64) -> Key {
+fn owner(n: u64) -> EntityKey {
     user(&format!("u{}@example.org", n % OWNERS))
 }
 
@@ -38,7 +40,7 @@ fn owner(n: u64) -> Key {
 fn nth(n: u64, ticket: u64) -> WriteSet {
     let id = n / OWNERS + 1;
     let value = format!("{id}:{}", "x".repeat((n % 900) as usize));
-    let mut writes = vec![append(id, &value), put(ROSTER, "n", &id.to_string(), Expect::Any)];
+    let mut writes = vec![append(id, &value), put(ROSTER, "n", &id.to_string(), Precondition::Any)];
     if id.is_multiple_of(3) {
         writes.push(remove(id - 1));
     }
@@ -46,26 +48,26 @@ fn nth(n: u64, ticket: u64) -> WriteSet {
 }
 
 /// Prints each acknowledgement that it receives.
-struct Printer;
+struct AckPrinter;
 
-impl Completion for Printer {
-    fn committed(&self, results: Vec<Committed>) {
+impl CommitListener for AckPrinter {
+    fn on_committed(&self, results: Vec<CommitResult>) {
         let mut out = std::io::stdout().lock();
-        for Committed { owner, ticket, result, .. } in results {
+        for CommitResult { owner, ticket, result, .. } in results {
             assert_eq!(result, Ok::<(), CommitError>(()));
             writeln!(out, "ack {} {ticket}", owner.jid()).unwrap();
         }
         out.flush().unwrap();
     }
-    fn room(&self) {}
+    fn on_capacity(&self) {}
 }
 
 /// The process that is killed. As a test it does nothing, unless [`survives`] has started it.
 #[test]
 fn child() {
-    let (Ok(place), Ok(engine)) = (env::var(PLACE), env::var(ENGINE)) else { return };
-    let store = Store::over(open(&engine, &place)).unwrap();
-    store.register(0, Arc::new(Printer));
+    let (Ok(location), Ok(engine)) = (env::var(LOCATION), env::var(ENGINE)) else { return };
+    let store = Store::from_backend(open(&engine, &location)).unwrap();
+    store.register(0, Arc::new(AckPrinter));
     // The test harness has printed the name of the test on this line.
     println!();
     // Each owner continues after its own last entry. Tickets are equal to log ids here.
@@ -84,15 +86,15 @@ fn child() {
     }
 }
 
-fn tail(store: &Store, owner: &Key) -> u64 {
+fn tail(store: &Store, owner: &EntityKey) -> u64 {
     let (answer, answered) = std::sync::mpsc::channel();
-    let reply = Box::new(move |rows: Vec<Rows>| answer.send(rows).unwrap());
-    let queries = vec![Query::Tail];
-    let question = stentor_store::Question { arbiter: 0, owner: owner.clone(), queries, reply };
-    assert!(store.query(question).is_ok());
+    let reply = Box::new(move |query_result: Vec<QueryResult>| answer.send(query_result).unwrap());
+    let queries = vec![StoreQuery::Tail];
+    let request = stentor_store::QueryRequest { arbiter: 0, owner: owner.clone(), queries, reply };
+    assert!(store.query(request).is_ok());
     match answered.recv().unwrap()[..] {
-        [Rows::Tail(LogId(id))] => id,
-        ref rows => panic!("{rows:?}"),
+        [QueryResult::Tail(LogId(id))] => id,
+        ref query_result => panic!("{query_result:?}"),
     }
 }
 
@@ -109,30 +111,30 @@ fn sled_survives() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn postgres_survives() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     survives("postgres", &server.url);
 }
 
-fn survives(engine: &str, place: &str) {
+fn survives(engine: &str, location: &str) {
     let mut acknowledged = BTreeMap::new();
     for round in 0..ROUNDS {
         // The number of acknowledgements after which the process is killed. It differs in each round.
         let lines = if round == 0 { 0 } else { 37 * round * round + 11 };
-        run_and_kill(engine, place, lines, &mut acknowledged);
-        let backend = open(engine, place);
+        run_and_kill(engine, location, lines, &mut acknowledged);
+        let backend = open(engine, location);
         let reader = backend.reader();
         for n in 0..OWNERS {
             let least = acknowledged.get(&owner(n).jid().to_string()).copied().unwrap_or(0);
-            check_whole(engine, &*reader, n, least);
+            check_complete(engine, &*reader, n, least);
         }
     }
     assert_eq!(acknowledged.len() as u64, OWNERS, "every owner was acknowledged");
 }
 
-fn run_and_kill(engine: &str, place: &str, lines: u64, acknowledged: &mut BTreeMap<String, u64>) {
+fn run_and_kill(engine: &str, location: &str, lines: u64, acknowledged: &mut BTreeMap<String, u64>) {
     let mut child = Command::new(env::current_exe().unwrap())
         .args(["--exact", "kill::child", "--nocapture", "--test-threads=1"])
-        .env(PLACE, place)
+        .env(LOCATION, location)
         .env(ENGINE, engine)
         .stdout(Stdio::piped())
         .spawn()
@@ -162,12 +164,14 @@ fn run_and_kill(engine: &str, place: &str, lines: u64, acknowledged: &mut BTreeM
 
 /// Checks that an owner's rows come from its first write sets, with none missing. At least the acknowledged ones must
 /// be there.
-fn check_whole(name: &str, reader: &dyn Reader, n: u64, least: u64) {
+fn check_complete(name: &str, reader: &dyn StoreReader, n: u64, least: u64) {
     let owner = owner(n);
-    let queries = [Query::Tail, after(0, u32::MAX), record(ROSTER, "n")];
-    let rows = reader.query(&owner, &queries);
-    let [Rows::Tail(LogId(tail)), Rows::Log(log), Rows::Record(record)] = &rows[..] else {
-        panic!("{name}: {rows:?}")
+    let queries = [StoreQuery::Tail, after(0, u32::MAX), record(ROSTER, "n")];
+    let query_result = reader.query(&owner, &queries);
+    let [QueryResult::Tail(LogId(tail)), QueryResult::Log(log), QueryResult::Record(record)] =
+        &query_result[..]
+    else {
+        panic!("{name}: {query_result:?}")
     };
     assert!(*tail >= least, "{name}: {owner:?}: {least} was acknowledged, {tail} is there");
     if *tail == 0 {

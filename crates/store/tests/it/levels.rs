@@ -1,14 +1,16 @@
 //! The format level: a store keeps it, a backup carries it, and it rises only if all members can read it.
 
 use crate::databases::{Engines, test_each_engine};
-use crate::engines::{Bench, append, user};
+use crate::engines::{EngineFixture, append, user};
 use crate::members::{self, info};
 use crate::migrations::{execute, of_version_1, on_tables};
-use crate::postgres::Server;
+use crate::postgres::PostgresTestServer;
 use std::sync::Arc;
-use stentor_engine::{FormatLevel, FormatLevels, MemberInfo, RegisterReply, RegisterRequest, TableChange};
-use stentor_store::postgres::Postgres;
-use stentor_store::{Engine, Format, LevelError, MemoryBackend, export, restore};
+use stentor_engine::{
+    FormatLevel, FormatLevelRange, MemberInfo, RegistryRequest, RegistryResponse, RoutingTableChange,
+};
+use stentor_store::postgres::PostgresStore;
+use stentor_store::{FormatLevelError, MemoryBackend, StorageEngine, StoreFormat, export, restore};
 
 const LEVELS: [(FormatLevel, &str); 3] = [
     (FormatLevel::V1, "{\"stentor_export\":2}"),
@@ -16,43 +18,52 @@ const LEVELS: [(FormatLevel, &str); 3] = [
     (FormatLevel::V3, "{\"stentor_export\":4}"),
 ];
 
-fn format(bench: &mut Bench) -> Arc<dyn Format> {
-    bench.backend().reader().format()
+fn format(engine_fixture: &mut EngineFixture) -> Arc<dyn StoreFormat> {
+    engine_fixture.backend().reader().format()
 }
 
-fn backup(bench: &mut Bench) -> String {
+fn backup(engine_fixture: &mut EngineFixture) -> String {
     let mut text = Vec::new();
-    export(&*bench.backend().reader(), None, &mut text).unwrap();
+    export(&*engine_fixture.backend().reader(), None, &mut text).unwrap();
     String::from_utf8(text).unwrap()
 }
 
 fn level_moves_with_a_backup_and_stays(engines: Engines) {
-    let mut old = Bench::new(Engine::Memory);
+    let mut old = EngineFixture::new(StorageEngine::Memory);
     format(&mut old).set_level(FormatLevel::V1).unwrap();
     old.write(&user("romeo@example.org"), vec![append(1, "one")]);
     let text = backup(&mut old);
-    for mut bench in engines.open() {
-        assert_eq!(format(&mut bench).level(), Ok(FormatLevel::NEWEST), "{}: a new store", bench.name);
-        restore(bench.backend(), text.as_bytes()).unwrap();
+    for mut engine_fixture in engines.open() {
+        assert_eq!(
+            format(&mut engine_fixture).level(),
+            Ok(FormatLevel::NEWEST),
+            "{}: a new store",
+            engine_fixture.name
+        );
+        restore(engine_fixture.backend(), text.as_bytes()).unwrap();
         for (level, first_line) in LEVELS {
             if level > FormatLevel::V1 {
-                format(&mut bench).set_level(level).unwrap();
+                format(&mut engine_fixture).set_level(level).unwrap();
             }
-            bench.reopen();
-            assert_eq!(format(&mut bench).level(), Ok(level), "{}", bench.name);
-            let text = backup(&mut bench);
-            assert!(text.starts_with(first_line) && text.contains("\"one\""), "{}: {text}", bench.name);
+            engine_fixture.reopen();
+            assert_eq!(format(&mut engine_fixture).level(), Ok(level), "{}", engine_fixture.name);
+            let text = backup(&mut engine_fixture);
+            assert!(
+                text.starts_with(first_line) && text.contains("\"one\""),
+                "{}: {text}",
+                engine_fixture.name
+            );
         }
     }
 }
 test_each_engine!(level_moves_with_a_backup_and_stays);
 
 fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
-    let text = backup(&mut Bench::new(Engine::Memory));
-    for mut bench in engines.open() {
-        format(&mut bench).set_level(FormatLevel::V1).unwrap();
-        restore(bench.backend(), text.as_bytes()).unwrap();
-        assert_eq!(format(&mut bench).level(), Ok(FormatLevel::NEWEST), "{}", bench.name);
+    let text = backup(&mut EngineFixture::new(StorageEngine::Memory));
+    for mut engine_fixture in engines.open() {
+        format(&mut engine_fixture).set_level(FormatLevel::V1).unwrap();
+        restore(engine_fixture.backend(), text.as_bytes()).unwrap();
+        assert_eq!(format(&mut engine_fixture).level(), Ok(FormatLevel::NEWEST), "{}", engine_fixture.name);
     }
 }
 test_each_engine!(restore_raises_the_level_of_an_empty_store);
@@ -66,20 +77,22 @@ test_each_engine!(old_member_keeps_the_level_down);
 
 /// The store has the level `before`, which is the highest that the member `old` reads.
 fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLevel) {
-    let check = |mut bench: members::Bench, format: Arc<dyn Format>| {
+    let check = |mut bench: members::SharedStoreFixture, format: Arc<dyn StoreFormat>| {
         format.set_level(before).unwrap();
-        let [_, old] = [("new", FormatLevel::READ), ("old", FormatLevels(FormatLevel::V1, before))].map(
-            |(name, levels)| match bench.ask(RegisterRequest::Join(MemberInfo { levels, ..info(name) })) {
-                RegisterReply::Joined { member, .. } => member,
-                reply => panic!("{}: {reply:?}", bench.name),
-            },
-        );
-        let unread = LevelError::Unread { level: after, members: vec!["old".into()] };
+        let [_, old] = [("new", FormatLevel::READABLE), ("old", FormatLevelRange(FormatLevel::V1, before))]
+            .map(|(name, levels)| {
+                match bench.request(RegistryRequest::Join(MemberInfo { levels, ..info(name) })) {
+                    RegistryResponse::Joined { member, .. } => member,
+                    reply => panic!("{}: {reply:?}", bench.name),
+                }
+            });
+        let unread = FormatLevelError::Unsupported { level: after, members: vec!["old".into()] };
         assert_eq!(format.set_level(after), Err(unread), "{}", bench.name);
         assert_eq!(format.level(), Ok(before), "{}", bench.name);
 
-        let left = TableChange { base: 2, removed: vec![old], ..TableChange::default() };
-        bench.check(RegisterRequest::Change(left), RegisterReply::Changed { version: 3 });
+        let left =
+            RoutingTableChange { base_version: 2, removed: vec![old], ..RoutingTableChange::default() };
+        bench.check(RegistryRequest::Change(left), RegistryResponse::Changed { version: 3 });
         assert_eq!(format.set_level(after), Ok(()), "{}", bench.name);
         assert_eq!((format.level(), bench.table().version()), (Ok(after), 4), "{}", bench.name);
     };
@@ -88,11 +101,14 @@ fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLeve
             let memory = MemoryBackend::new();
             let shared = Box::new(memory.clone());
             let other = Box::new(memory.clone());
-            check(members::Bench { name: "memory", shared, other }, stentor_store::Reader::format(&memory));
+            check(
+                members::SharedStoreFixture { name: "memory", shared, other },
+                stentor_store::StoreReader::format(&memory),
+            );
         }
         Engines::Database(kind) => {
             let database = kind.create();
-            check(database.members(), database.open().alone().unwrap().reader().format());
+            check(database.members(), database.open().standalone().unwrap().reader().format());
         }
     }
 }
@@ -101,15 +117,15 @@ fn keeps_the_level_down(engines: Engines, before: FormatLevel, after: FormatLeve
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn member_without_levels_cannot_join_later_levels() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let join = r#"INSERT INTO members (id, name, info, is_draining, lease) VALUES (1, 'old',
         '{"name":"old","link":"127.0.0.1:7000","gossip":"[::1]:7001","weight":100,"wire":[2,2],"settings":7}', false, 1)"#;
     let config = of_version_1(server, "");
-    let format = Postgres::open(&config).unwrap().alone().unwrap().reader().format();
+    let format = PostgresStore::open(&config).unwrap().open_standalone().unwrap().reader().format();
     assert_eq!(format.level(), Ok(FormatLevel::V1), "older tables are migrated only this far");
     for level in [FormatLevel::V3, FormatLevel::V2, FormatLevel::V3] {
         execute(server, &config, join);
-        assert!(matches!(format.set_level(level), Err(LevelError::Unread { .. })));
+        assert!(matches!(format.set_level(level), Err(FormatLevelError::Unsupported { .. })));
         execute(server, &config, "DELETE FROM members");
         format.set_level(level).unwrap();
         let refused =

@@ -1,17 +1,17 @@
 //! Logs, searched by contact or for unsettled entries: cases of the conformance suite.
 
 use crate::engines::*;
-use stentor_engine::{LogId, Query, Write};
+use stentor_engine::{LogId, StoreQuery, StoreWrite};
 use stentor_store::limits::LOG_ID_MAX;
 
-pub(crate) fn contacts(bench: &mut Bench) {
+pub(crate) fn contacts(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
     let (juliet, nurse) = (Some("juliet@example.org"), Some("juliet@example.orgs"));
     let entries = [(1, juliet), (2, nurse), (300, juliet), (301, None), (70_000, juliet), (70_001, juliet)];
     for (id, contact) in entries {
-        bench.write(&romeo, vec![append_of(id, contact, "v")]);
+        engine_fixture.write(&romeo, vec![append_of(id, contact, "v")]);
     }
-    bench.write(&user("nurse@example.org"), vec![append_of(5, juliet, "another's")]);
+    engine_fixture.write(&user("nurse@example.org"), vec![append_of(5, juliet, "another's")]);
     for _ in 0..2 {
         for (query, expected) in [
             (between(juliet, (0, LOG_ID_MAX), false, 9), &[1, 300, 70_000, 70_001][..]),
@@ -31,26 +31,31 @@ pub(crate) fn contacts(bench: &mut Bench) {
             (between(None, (300, 2), false, 9), &[]),
         ] {
             let expected: Vec<_> = expected.iter().map(|id| (*id, "v")).collect();
-            bench.check("by contact", &romeo, query, is_log(&expected));
+            engine_fixture.check("by contact", &romeo, query, is_log(&expected));
         }
-        bench.reopen();
+        engine_fixture.reopen();
     }
-    bench.write(&romeo, vec![amend(300, "w"), remove(70_000)]);
-    bench.reopen();
+    engine_fixture.write(&romeo, vec![amend(300, "w"), remove(70_000)]);
+    engine_fixture.reopen();
     let all = || between(juliet, (0, LOG_ID_MAX), false, 9);
-    bench.check("amended and removed", &romeo, all(), is_log(&[(1, "v"), (300, "w"), (70_001, "v")]));
-    bench.write(&romeo, vec![Write::Erase, append_of(1, nurse, "after")]);
-    bench.check("erased", &romeo, all(), is_log(&[]));
-    bench.check("another's", &user("nurse@example.org"), all(), is_log(&[(5, "another's")]));
+    engine_fixture.check(
+        "amended and removed",
+        &romeo,
+        all(),
+        is_log(&[(1, "v"), (300, "w"), (70_001, "v")]),
+    );
+    engine_fixture.write(&romeo, vec![StoreWrite::Erase, append_of(1, nurse, "after")]);
+    engine_fixture.check("erased", &romeo, all(), is_log(&[]));
+    engine_fixture.check("another's", &user("nurse@example.org"), all(), is_log(&[(5, "another's")]));
 }
 
-pub(crate) fn open_entries(bench: &mut Bench) {
+pub(crate) fn open_entries(engine_fixture: &mut EngineFixture) {
     let romeo = user("romeo@example.org");
-    bench.write(&romeo, (1..=9).map(|id| append(id, "v")).collect());
+    engine_fixture.write(&romeo, (1..=9).map(|id| append(id, "v")).collect());
     let mut check = |runs: Option<&[(u64, u64)]>, limit, expected: &[u64]| {
-        bench.write(&romeo, runs.map(open).into_iter().collect());
+        engine_fixture.write(&romeo, runs.map(open).into_iter().collect());
         let expected: Vec<_> = expected.iter().map(|id| (*id, "v")).collect();
-        bench.check("open", &romeo, Query::LogOpen { limit }, is_log(&expected));
+        engine_fixture.check("open", &romeo, StoreQuery::LogOpen { limit }, is_log(&expected));
     };
     let end = LogId::END.0;
     check(None, 99, &[1, 2, 3, 4, 5, 6, 7, 8, 9]);
@@ -59,7 +64,12 @@ pub(crate) fn open_entries(bench: &mut Bench) {
     check(None, 4, &[2, 4, 5, 8]);
     check(Some(&[(10, end)]), 99, &[]);
     check(Some(&[]), 99, &[]);
-    bench.write(&romeo, vec![open(&[(10, end)]), append(10, "v")]);
-    bench.reopen();
-    bench.check("what comes is open", &romeo, Query::LogOpen { limit: 9 }, is_log(&[(10, "v")]));
+    engine_fixture.write(&romeo, vec![open(&[(10, end)]), append(10, "v")]);
+    engine_fixture.reopen();
+    engine_fixture.check(
+        "what comes is open",
+        &romeo,
+        StoreQuery::LogOpen { limit: 9 },
+        is_log(&[(10, "v")]),
+    );
 }

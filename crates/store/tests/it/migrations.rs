@@ -1,18 +1,19 @@
 //! A database of version 1 is upgraded, and keeps all its data. The rows here are as that version wrote them.
 
 use crate::engines::{ROSTER, after, append, is_log, is_record, is_tail, put, record, set, user};
-use crate::members::{Bench, entry, info, romeo, slot};
-use crate::postgres::Server;
+use crate::members::{SharedStoreFixture, entry, info, romeo, slot};
+use crate::postgres::PostgresTestServer;
 use stentor_engine::{
-    Batch, CommitError, Epoch, Expect, Member, MemberId, Owner, Query, RegisterReply, RegisterRequest,
+    ClusterMember, CommitError, Epoch, MemberId, Precondition, RegistryRequest, RegistryResponse, SlotOwner,
+    StoreQuery, WriteBatch,
 };
-use stentor_store::postgres::{Postgres, PostgresConfig, PostgresError};
+use stentor_store::postgres::{PostgresConfig, PostgresOpenError, PostgresStore};
 use tokio_postgres::{NoTls, Row};
 
 const VERSION_1: &str = include_str!("../../src/postgres/sql/0001.sql");
 
 /// The rows of a single server after two batches.
-const ALONE: &str = r"
+const STANDALONE: &str = r"
     UPDATE cluster SET secret = decode(repeat('07', 32), 'hex');
     INSERT INTO lanes VALUES (0, 0, 2, 1, '{}', '{}');
     INSERT INTO owners VALUES
@@ -39,16 +40,16 @@ const MEMBERS: &str = r#"
 "#;
 
 /// Executes statements on the tables, without the program under test.
-pub(crate) fn execute(server: &Server, config: &PostgresConfig, sql: &str) {
+pub(crate) fn execute(server: &PostgresTestServer, config: &PostgresConfig, sql: &str) {
     on_tables(server, config, async |client| client.batch_execute(sql).await.unwrap());
 }
 
-pub(crate) fn one_row(server: &Server, config: &PostgresConfig, sql: &str) -> Row {
+pub(crate) fn one_row(server: &PostgresTestServer, config: &PostgresConfig, sql: &str) -> Row {
     on_tables(server, config, async |client| client.query_one(sql, &[]).await.unwrap())
 }
 
 pub(crate) fn on_tables<T>(
-    server: &Server,
+    server: &PostgresTestServer,
     config: &PostgresConfig,
     run: impl AsyncFnOnce(&tokio_postgres::Client) -> T,
 ) -> T {
@@ -63,7 +64,7 @@ pub(crate) fn on_tables<T>(
 }
 
 /// Creates tables of version 1 with these rows.
-pub(crate) fn of_version_1(server: &Server, rows: &str) -> PostgresConfig {
+pub(crate) fn of_version_1(server: &PostgresTestServer, rows: &str) -> PostgresConfig {
     let config = server.config();
     let schema = format!(
         "CREATE SCHEMA \"{}\";
@@ -77,7 +78,7 @@ pub(crate) fn of_version_1(server: &Server, rows: &str) -> PostgresConfig {
     config
 }
 
-fn version(server: &Server, config: &PostgresConfig) -> i32 {
+fn version(server: &PostgresTestServer, config: &PostgresConfig) -> i32 {
     one_row(server, config, "SELECT version FROM schema_version").get(0)
 }
 
@@ -85,26 +86,26 @@ fn version(server: &Server, config: &PostgresConfig) -> i32 {
 const MIGRATED: i32 = 7;
 
 /// The version of tables that the program has just created.
-fn current(server: &Server) -> i32 {
+fn current(server: &PostgresTestServer) -> i32 {
     let config = server.config();
-    Postgres::open(&config).unwrap();
+    PostgresStore::open(&config).unwrap();
     version(server, &config)
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn records_and_logs_are_kept() {
-    let server = Server::shared();
-    let config = of_version_1(server, ALONE);
-    let postgres = Postgres::open(&config).unwrap();
+    let server = PostgresTestServer::shared();
+    let config = of_version_1(server, STANDALONE);
+    let postgres = PostgresStore::open(&config).unwrap();
     assert_eq!(version(server, &config), MIGRATED);
     assert_eq!(postgres.secret([9; 32]).unwrap(), [7; 32]);
-    let mut lane = postgres.alone().unwrap();
+    let mut lane = postgres.open_standalone().unwrap();
     let (juliet, long) = (user("juliet@example.org"), "k".repeat(3_000));
     for (owner, query, expected) in [
         (&romeo(), record(ROSTER, "juliet@example.org"), is_record("juliet@example.org", 2, "to")),
         (&romeo(), after(0, 9), is_log(&[(1, "first"), (2, "second")])),
-        (&romeo(), Query::Tail, is_tail(3)),
+        (&romeo(), StoreQuery::Tail, is_tail(3)),
         (&juliet, record(ROSTER, &long), is_record(&long, 1, "long")),
         (&juliet, after(0, 9), is_log(&[(7, "é")])),
     ] {
@@ -115,9 +116,10 @@ fn records_and_logs_are_kept() {
         );
     }
     // The store accepts further writes.
-    let writes = vec![put(ROSTER, "juliet@example.org", "both", Expect::Version(2)), append(4, "fourth")];
-    assert_eq!(lane.commit(&Batch { number: 1, sets: vec![set(&romeo(), writes)] }), []);
-    drop(Postgres::open(&config).unwrap());
+    let writes =
+        vec![put(ROSTER, "juliet@example.org", "both", Precondition::Version(2)), append(4, "fourth")];
+    assert_eq!(lane.commit(&WriteBatch { number: 1, sets: vec![set(&romeo(), writes)] }), []);
+    drop(PostgresStore::open(&config).unwrap());
     assert_eq!(
         lane.reader().query(&romeo(), &[after(1, 9), record(ROSTER, "juliet@example.org")]),
         [is_log(&[(2, "second"), (4, "fourth")]), is_record("juliet@example.org", 3, "both")]
@@ -127,52 +129,52 @@ fn records_and_logs_are_kept() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn members_keep_their_slots_leases_and_lanes() {
-    let server = Server::shared();
-    let postgres = Postgres::open(&of_version_1(server, MEMBERS)).unwrap();
-    let taken = postgres.alone().map(|_| ()).unwrap_err();
-    assert!(matches!(&taken, PostgresError::HasMembers(member) if member == "one"), "{taken}");
+    let server = PostgresTestServer::shared();
+    let postgres = PostgresStore::open(&of_version_1(server, MEMBERS)).unwrap();
+    let taken = postgres.open_standalone().map(|_| ()).unwrap_err();
+    assert!(matches!(&taken, PostgresOpenError::HasMembers(member) if member == "one"), "{taken}");
     // Version 1 did not store the name of the cluster. The first member that starts sets it.
     postgres.claim("capulet").unwrap();
     let refused = postgres.claim("montague").unwrap_err();
-    assert!(matches!(&refused, PostgresError::OtherCluster(name) if name == "capulet"), "{refused}");
+    assert!(matches!(&refused, PostgresOpenError::OtherCluster(name) if name == "capulet"), "{refused}");
 
     let (one, two) = (MemberId(1), MemberId(2));
     let (shared, other) = (Box::new(postgres.clone()), Box::new(postgres));
-    let mut bench = Bench { name: "version 1", shared, other };
-    let table = bench.table();
-    let member = |name, is_draining| Member { info: info(name), is_draining };
+    let mut fixture = SharedStoreFixture { name: "version 1", shared, other };
+    let table = fixture.table();
+    let member = |name, is_draining| ClusterMember { info: info(name), is_draining };
     let members = [(&one, &member("one", false)), (&two, &member("two", true))];
     assert_eq!(table.members().iter().collect::<Vec<_>>(), members);
     for (number, member, epoch) in [(1_140, Some(one), 1), (1_478, Some(two), 2), (0, None, 0)] {
-        assert_eq!(table.owner(slot(number)), Owner { member, epoch: Epoch(epoch) }, "{number}");
+        assert_eq!(table.owner(slot(number)), SlotOwner { member, epoch: Epoch(epoch) }, "{number}");
     }
-    bench.check(
-        RegisterRequest::Leases,
-        RegisterReply::Leases { version: 4, counters: vec![(one, 2), (two, 1)] },
+    fixture.check(
+        RegistryRequest::Leases,
+        RegistryResponse::Leases { version: 4, counters: vec![(one, 2), (two, 1)] },
     );
-    bench.check(RegisterRequest::Renew(one), RegisterReply::Renewed { version: 4 });
+    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 4 });
 
     // Its last batch gets the same result again, and the next one is accepted.
     let juliet = user("juliet@example.org");
-    let mut lane = bench.lane(one);
+    let mut lane = fixture.lane(one);
     lane.number = 1;
     let refused = [(juliet.clone(), CommitError::Fenced)];
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2), entry(&juliet, 1, 1)]), refused);
     assert_eq!(lane.tail(&romeo()), 2);
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 3)]), []);
-    assert_eq!(bench.lane(two).commit(vec![entry(&juliet, 2, 1)]), []);
-    let three = bench.join("three");
+    assert_eq!(fixture.lane(two).commit(vec![entry(&juliet, 2, 1)]), []);
+    let three = fixture.join("three");
     assert_eq!(three, MemberId(3));
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn simultaneous_upgrades_succeed() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let config = of_version_1(server, MEMBERS);
     std::thread::scope(|scope| {
         for _ in 0..4 {
-            scope.spawn(|| Postgres::open(&config).unwrap().claim("capulet").unwrap());
+            scope.spawn(|| PostgresStore::open(&config).unwrap().claim("capulet").unwrap());
         }
     });
     assert_eq!(version(server, &config), MIGRATED);
@@ -182,13 +184,13 @@ fn simultaneous_upgrades_succeed() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_newer_database_is_refused() {
-    let server = Server::shared();
-    let config = of_version_1(server, ALONE);
-    Postgres::open(&config).unwrap();
+    let server = PostgresTestServer::shared();
+    let config = of_version_1(server, STANDALONE);
+    PostgresStore::open(&config).unwrap();
     let current = current(server);
     execute(server, &config, &format!("UPDATE schema_version SET version = {current} + 1"));
-    let refused = Postgres::open(&config).map(|_| ()).unwrap_err();
-    let PostgresError::Newer { found, known } = refused else { panic!("{refused}") };
+    let refused = PostgresStore::open(&config).map(|_| ()).unwrap_err();
+    let PostgresOpenError::Newer { found, known } = refused else { panic!("{refused}") };
     assert_eq!((found, known), (current + 1, current));
     let told = refused.to_string();
     assert!(

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{LazyLock, Mutex};
-use stentor_mongodb::{Mongo, MongoConfig};
+use stentor_mongodb::{MongoConfig, MongoStore};
 use tokio::runtime::Runtime;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/mongodb.sh");
 
 /// It ends, and its files are deleted, when this process ends.
-pub(crate) struct Server {
+pub(crate) struct MongoTestServer {
     address: String,
     password: String,
     pub(crate) directory: PathBuf,
@@ -22,24 +22,24 @@ pub(crate) struct Server {
     _child: Child,
 }
 
-static SHARED: LazyLock<Option<Server>> = LazyLock::new(Server::start);
+static SHARED: LazyLock<Option<MongoTestServer>> = LazyLock::new(MongoTestServer::start);
 static DATABASES: AtomicU32 = AtomicU32::new(0);
 
 /// An empty store.
-pub(crate) struct Database {
-    server: &'static Server,
+pub(crate) struct MongoTestDatabase {
+    server: &'static MongoTestServer,
     pub(crate) name: String,
     /// `None` if no other test may have this database afterwards.
     first: Option<Document>,
 }
 
 /// A connection with all privileges, for the test itself.
-pub(crate) struct Administrator {
+pub(crate) struct MongoAdminClient {
     client: Client,
     runtime: Runtime,
 }
 
-impl Server {
+impl MongoTestServer {
     /// One server for all tests of this process. Panics if MongoDB is missing.
     pub(crate) fn shared() -> &'static Self {
         SHARED.as_ref().expect("MongoDB does not start; if it is missing, run ./scripts/install-test-tools")
@@ -75,23 +75,23 @@ impl Server {
         })
     }
 
-    pub(crate) fn database(&'static self) -> Database {
+    pub(crate) fn database(&'static self) -> MongoTestDatabase {
         let administrator = self.router();
         let free = self.free.lock().unwrap().pop();
         let Some((name, first)) = free else {
             let mut database = self.own_database();
-            Mongo::open(&database.config()).unwrap();
+            MongoStore::open(&database.config()).unwrap();
             database.first = administrator.find(&database.name, "register").pop();
             return database;
         };
         administrator.run(&name, doc! { "delete": "rows", "deletes": [{ "q": {}, "limit": 0 }] });
         administrator.run(&name, doc! { "update": "register", "updates": [{ "q": {}, "u": &first }] });
-        Database { server: self, name, first: Some(first) }
+        MongoTestDatabase { server: self, name, first: Some(first) }
     }
 
     /// A database without collections, which the test may change as it likes.
-    pub(crate) fn own_database(&'static self) -> Database {
-        Database {
+    pub(crate) fn own_database(&'static self) -> MongoTestDatabase {
+        MongoTestDatabase {
             server: self,
             name: format!("test{}", DATABASES.fetch_add(1, Ordering::Relaxed)),
             first: None,
@@ -102,15 +102,15 @@ impl Server {
         std::fs::read_to_string(self.directory.join(name)).unwrap()
     }
 
-    pub(crate) fn router(&self) -> Administrator {
-        Administrator::new(&format!("mongodb://admin:{}@{}/admin", self.file("key"), self.address))
+    pub(crate) fn router(&self) -> MongoAdminClient {
+        MongoAdminClient::new(&format!("mongodb://admin:{}@{}/admin", self.file("key"), self.address))
     }
 
     /// The server of each shard.
-    pub(crate) fn shards(&self) -> [Administrator; 2] {
+    pub(crate) fn shards(&self) -> [MongoAdminClient; 2] {
         ["a.port", "b.port"].map(|port| {
             let (key, port) = (self.file("key"), self.file(port));
-            Administrator::new(&format!(
+            MongoAdminClient::new(&format!(
                 "mongodb://__system:{key}@127.0.0.1:{port}/local?directConnection=true"
             ))
         })
@@ -130,7 +130,7 @@ fn write_certificates(directory: &Path) {
     std::fs::write(directory.join("router.pem"), router.pem() + &key.serialize_pem()).unwrap();
 }
 
-impl Database {
+impl MongoTestDatabase {
     pub(crate) fn address(&self) -> &str {
         &self.server.address
     }
@@ -141,7 +141,7 @@ impl Database {
     }
 }
 
-impl Drop for Database {
+impl Drop for MongoTestDatabase {
     fn drop(&mut self) {
         if let Some(first) = self.first.take().filter(|_| !std::thread::panicking()) {
             self.server.free.lock().unwrap().push((self.name.clone(), first));
@@ -149,7 +149,7 @@ impl Drop for Database {
     }
 }
 
-impl Administrator {
+impl MongoAdminClient {
     fn new(url: &str) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         Self { client: runtime.block_on(Client::with_uri_str(url)).unwrap(), runtime }

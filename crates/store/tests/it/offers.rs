@@ -2,19 +2,25 @@
 
 use crate::databases::{Engines, test_each_engine};
 use crate::engines::*;
-use stentor_engine::{CommitError, Forward, ForwardName, Key, LogId, Offer, Query, Tie, Write, WriteSet};
+use stentor_engine::{
+    CommitError, CommitOffer, EntityKey, ForwardId, ForwardedStanza, LogId, OfferRole, StoreQuery,
+    StoreWrite, WriteSet,
+};
 use stentor_xmpp::Stanza;
 
-fn follower(sender: &Key, owner: &Key, writes: Vec<Write>) -> WriteSet {
-    let name = ForwardName { sender: sender.clone(), id: LogId(1) };
-    let forward = Forward { name, previous: None, stanza: Stanza::parse("<message/>").unwrap() };
-    WriteSet { tie: Some(Tie::Follows(Offer::new(owner.clone(), forward))), ..set(owner, writes) }
+fn follower(sender: &EntityKey, owner: &EntityKey, writes: Vec<StoreWrite>) -> WriteSet {
+    let name = ForwardId { sender: sender.clone(), id: LogId(1) };
+    let stanza = ForwardedStanza { name, previous: None, stanza: Stanza::parse("<message/>").unwrap() };
+    WriteSet {
+        offer_role: Some(OfferRole::Follower(CommitOffer::new(owner.clone(), stanza))),
+        ..set(owner, writes)
+    }
 }
 
 fn followers_fall_with_their_sender(engines: Engines) {
     let [a, b, c, other] = ["a@x", "b@x", "c@x", "other@x"].map(user);
     for mut bench in engines.open() {
-        let chain = |first: Vec<Write>, id, of_other| {
+        let chain = |first: Vec<StoreWrite>, id, of_other| {
             let entry = |id| vec![append(id, "x")];
             vec![
                 set(&a, first),
@@ -26,16 +32,16 @@ fn followers_fall_with_their_sender(engines: Engines) {
         assert_eq!(bench.commit(chain(vec![append(1, "x")], 1, 1)), [], "{}", bench.name);
         // The first conflict is with a stored row, and the second within the batch.
         for (of_other, conflict) in [(2, vec![append(1, "x")]), (3, vec![append(5, "x"), append(4, "x")])] {
-            let orphaned = |owner: &Key| (owner.clone(), CommitError::Orphaned);
+            let orphaned = |owner: &EntityKey| (owner.clone(), CommitError::Orphaned);
             let expected = [(a.clone(), CommitError::Conflict), orphaned(&b), orphaned(&c)];
             assert_eq!(bench.commit(chain(conflict, 2, of_other)), expected, "{}", bench.name);
             for (owner, tail) in [(&b, 1), (&c, 1), (&other, of_other)] {
-                bench.check("after a refusal", owner, Query::Tail, is_tail(tail));
+                bench.check("after a refusal", owner, StoreQuery::Tail, is_tail(tail));
             }
         }
         let refused = bench.commit(chain(vec![append(2, "x")], 2, 1));
         assert_eq!(refused, [(other.clone(), CommitError::Conflict)], "{}", bench.name);
-        bench.check("beside another refusal", &c, Query::Tail, is_tail(2));
+        bench.check("beside another refusal", &c, StoreQuery::Tail, is_tail(2));
         assert_eq!(bench.commit(vec![follower(&a, &user("nobody@x"), Vec::new())]), [], "{}", bench.name);
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::engines::{append, set};
 use crate::members::romeo;
-use crate::postgres::Server;
-use stentor_engine::Batch;
-use stentor_store::postgres::{Postgres, PostgresConfig};
+use crate::postgres::PostgresTestServer;
+use stentor_engine::WriteBatch;
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use tokio_postgres::NoTls;
 
 /// Does to the session after each batch what such a pool does.
@@ -15,15 +15,15 @@ const FORGET_SETTINGS: &str = "
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn batch_without_its_sessions_settings_is_refused() {
-    let server = Server::start();
-    let mut lane = Postgres::open(&PostgresConfig::new(&server.url)).unwrap().alone().unwrap();
+    let server = PostgresTestServer::start();
+    let mut lane = PostgresStore::open(&PostgresConfig::new(&server.url)).unwrap().open_standalone().unwrap();
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
         let (client, connection) = tokio_postgres::connect(&server.url, NoTls).await.unwrap();
         tokio::spawn(connection);
         client.batch_execute(FORGET_SETTINGS).await.unwrap();
     });
     let mut commit =
-        |number| lane.commit(&Batch { number, sets: vec![set(&romeo(), vec![append(number, "x")])] });
+        |number| lane.commit(&WriteBatch { number, sets: vec![set(&romeo(), vec![append(number, "x")])] });
     assert_eq!(commit(1), []);
     let refused = commit(2);
     assert!(

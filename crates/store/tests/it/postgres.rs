@@ -16,16 +16,16 @@ const NOT_STARTED: &str = "PostgreSQL does not start; if it is missing, run ./sc
 
 /// A running PostgreSQL. It ends and its files are deleted when the input of `child` is closed. The input is also
 /// closed when this process ends or is killed.
-pub(crate) struct Server {
+pub(crate) struct PostgresTestServer {
     pub(crate) url: String,
     child: Child,
     directory: PathBuf,
 }
 
-static SHARED: LazyLock<Option<Server>> = LazyLock::new(Server::try_start);
+static SHARED: LazyLock<Option<PostgresTestServer>> = LazyLock::new(PostgresTestServer::try_start);
 static SCHEMAS: AtomicU32 = AtomicU32::new(0);
 
-impl Server {
+impl PostgresTestServer {
     /// Starts a server for one test. Panics if PostgreSQL is missing.
     pub(crate) fn start() -> Self {
         Self::try_start().expect(NOT_STARTED)
@@ -41,7 +41,7 @@ impl Server {
     }
 
     /// Starts a stand-by of this server. It replicates, and commits do not wait for it.
-    pub(crate) fn follower(&self) -> Self {
+    pub(crate) fn start_standby(&self) -> Self {
         Self::run("follow", Some(&self.directory)).expect("a server can have a stand-by")
     }
 
@@ -86,20 +86,20 @@ impl Server {
 
     /// Restarts the server as after a crash. Requests under way are cut.
     pub(crate) fn restart(&self) {
-        self.tell("restart", None);
+        self.run_script("restart", None);
     }
 
     /// Waits until this stand-by has everything, and then stops its replication.
-    pub(crate) fn part(&self, of: &Self) {
-        self.tell("part", Some(of));
+    pub(crate) fn stop_replication(&self, of: &Self) {
+        self.run_script("part", Some(of));
     }
 
     /// Promotes this stand-by to a server that accepts writes.
     pub(crate) fn promote(&self) {
-        self.tell("promote", None);
+        self.run_script("promote", None);
     }
 
-    fn tell(&self, what: &str, of: Option<&Self>) {
+    fn run_script(&self, what: &str, of: Option<&Self>) {
         let of = of.map(|of| &of.directory);
         assert!(Command::new(SCRIPT).arg(what).arg(&self.directory).args(of).status().unwrap().success());
     }
@@ -119,12 +119,12 @@ impl Server {
 }
 
 /// A connection that the test itself uses.
-pub(crate) struct Sql {
+pub(crate) struct SqlClient {
     runtime: tokio::runtime::Runtime,
     client: tokio_postgres::Client,
 }
 
-impl Sql {
+impl SqlClient {
     pub(crate) fn new(url: &str) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let client = runtime.block_on(async {
@@ -161,7 +161,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-impl Drop for Server {
+impl Drop for PostgresTestServer {
     fn drop(&mut self) {
         self.end();
     }
@@ -170,7 +170,7 @@ impl Drop for Server {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn stopped_test_database_leaves_no_files() {
-    let mut postgres = Server::start();
+    let mut postgres = PostgresTestServer::start();
     drop(TcpStream::connect(postgres.address()).unwrap());
     postgres.end();
     assert!(TcpStream::connect(postgres.address()).is_err());

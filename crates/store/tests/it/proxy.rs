@@ -6,38 +6,38 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum DatabaseFault {
     /// The connection ends in the middle of the request.
     CutRequest,
     /// The database gets the request, and the connection ends in place of the answer. That happens so many times in a
     /// row, because a driver may repeat a request by itself.
-    LoseAnswers(usize),
-    /// The database gets neither this request nor any later one, until [`Proxy::disarm`]. So the client seems to hang.
+    LoseResponses(usize),
+    /// The database gets neither this request nor any later one, until [`DatabaseProxy::disarm`]. So the client seems to hang.
     Hold,
 }
 
-pub(crate) struct Proxy {
+pub(crate) struct DatabaseProxy {
     pub(crate) address: String,
-    state: Arc<State>,
+    state: Arc<DatabaseProxyState>,
 }
 
 #[derive(Default)]
-struct State {
-    plan: Mutex<Plan>,
+struct DatabaseProxyState {
+    plan: Mutex<ProxyFaultPlan>,
     released: Condvar,
     connections: AtomicUsize,
     requests: AtomicUsize,
 }
 
 #[derive(Default)]
-struct Plan {
+struct ProxyFaultPlan {
     /// The fault, and the number of requests that pass before it.
-    next: Option<(Fault, usize)>,
-    has_struck: bool,
+    next: Option<(DatabaseFault, usize)>,
+    has_triggered: bool,
 }
 
-impl Proxy {
-    pub(crate) fn before(database: &str) -> Self {
+impl DatabaseProxy {
+    pub(crate) fn in_front_of(database: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = Self { address: listener.local_addr().unwrap().to_string(), state: Arc::default() };
         let (database, state) = (database.to_owned(), Arc::clone(&proxy.state));
@@ -59,13 +59,14 @@ impl Proxy {
     }
 
     /// Lets so many requests pass, and then causes the fault.
-    pub(crate) fn arm(&self, fault: Fault, passing: usize) {
-        *self.state.plan.lock().unwrap() = Plan { next: Some((fault, passing)), has_struck: false };
+    pub(crate) fn arm(&self, fault: DatabaseFault, passing: usize) {
+        *self.state.plan.lock().unwrap() =
+            ProxyFaultPlan { next: Some((fault, passing)), has_triggered: false };
     }
 
     /// True if the fault has happened.
-    pub(crate) fn has_struck(&self) -> bool {
-        self.state.plan.lock().unwrap().has_struck
+    pub(crate) fn has_triggered(&self) -> bool {
+        self.state.plan.lock().unwrap().has_triggered
     }
 
     /// Lets everything pass again.
@@ -83,7 +84,7 @@ impl Proxy {
     }
 }
 
-impl State {
+impl DatabaseProxyState {
     /// The number of bytes that pass.
     fn request(&self, request: &[u8], is_doomed: &AtomicBool) -> usize {
         // MongoDB's driver greets and watches the database whenever it likes.
@@ -97,17 +98,17 @@ impl State {
             plan.next = plan.next.map(|(fault, passing)| (fault, passing - 1));
             return request.len();
         };
-        plan.has_struck = true;
+        plan.has_triggered = true;
         match fault {
-            Fault::CutRequest => {
+            DatabaseFault::CutRequest => {
                 plan.next = None;
                 return request.len() / 2;
             }
-            Fault::LoseAnswers(count) => {
-                plan.next = (count > 1).then(|| (Fault::LoseAnswers(count - 1), 0));
+            DatabaseFault::LoseResponses(count) => {
+                plan.next = (count > 1).then(|| (DatabaseFault::LoseResponses(count - 1), 0));
                 is_doomed.store(true, Ordering::SeqCst);
             }
-            Fault::Hold => drop(self.released.wait_while(plan, |plan| plan.next.is_some()).unwrap()),
+            DatabaseFault::Hold => drop(self.released.wait_while(plan, |plan| plan.next.is_some()).unwrap()),
         }
         request.len()
     }

@@ -2,27 +2,28 @@
 
 use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::*;
-use crate::postgres::{Server, Sql, until};
+use crate::postgres::{PostgresTestServer, SqlClient, until};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
-use stentor_engine::{Expect, Key, LOG, OPEN, Query, Rows};
-use stentor_store::limits::LOOKUPS_TOGETHER_MAX;
-use stentor_store::postgres::{Postgres, PostgresConfig};
-use stentor_store::{Engine, Question, Store};
+use stentor_engine::{EntityKey, LOG, OPEN_RECORD, Precondition, QueryResult, StoreQuery};
+use stentor_store::limits::LOOKUP_BATCH_MAX;
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
+use stentor_store::{QueryRequest, StorageEngine, Store};
 
 /// Only against hanging.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Writes rows that differ for each owner. Returns the owners, each with queries of all kinds.
-fn filled(bench: &mut Bench, owners: u64) -> Vec<(Key, Vec<Query>)> {
+fn filled(engine_fixture: &mut EngineFixture, owners: u64) -> Vec<(EntityKey, Vec<StoreQuery>)> {
     let owner = |n: u64| user(&format!("{n}@example.org"));
     let rows = |n: u64| {
-        let contacts = (0..n % 5).map(|at| put(ROSTER, &format!("c{at}"), &format!("{n}"), Expect::Any));
+        let contacts =
+            (0..n % 5).map(|at| put(ROSTER, &format!("c{at}"), &format!("{n}"), Precondition::Any));
         let entries = (1..=n % 7).map(|id| append_of(id, (id % 2 == 1).then_some("odd"), &format!("{n}")));
         let runs = n.is_multiple_of(3).then(|| open(&[(1, 2), (4, 9)]));
         set(&owner(n), contacts.chain(entries).chain(runs).collect())
     };
-    assert_eq!(bench.commit((1..=owners).map(rows).collect()), []);
+    assert_eq!(engine_fixture.commit((1..=owners).map(rows).collect()), []);
     let queries = |n: u64| {
         let mut queries = vec![
             record(ROSTER, "c1"),
@@ -32,8 +33,8 @@ fn filled(bench: &mut Bench, owners: u64) -> Vec<(Key, Vec<Query>)> {
             before(None, 2),
             between(Some("odd"), (0, 9), false, 2),
             between(Some("odd"), (0, 9), true, 2),
-            Query::LogOpen { limit: 4 },
-            Query::Tail,
+            StoreQuery::LogOpen { limit: 4 },
+            StoreQuery::Tail,
         ];
         queries.rotate_left(n as usize % 9);
         queries.truncate(n as usize % 11);
@@ -43,47 +44,65 @@ fn filled(bench: &mut Bench, owners: u64) -> Vec<(Key, Vec<Query>)> {
 }
 
 /// The answers, and the number of statements that they took.
-fn together(bench: &mut Bench, asked: &[(Key, Vec<Query>)]) -> (Vec<Vec<Rows>>, u64) {
-    let reader = bench.backend().reader();
+fn together(
+    engine_fixture: &mut EngineFixture,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+) -> (Vec<Vec<QueryResult>>, u64) {
+    let reader = engine_fixture.backend().reader();
     let count = || reader.statements().load(std::sync::atomic::Ordering::Relaxed);
-    let (before, mut answers) = (count(), vec![None; asked.len()]);
-    reader.query_all(asked, &mut |at, rows| assert!(answers[at].replace(rows).is_none(), "answered twice"));
+    let (before, mut answers) = (count(), vec![None; requests.len()]);
+    reader.query_all(requests, &mut |at, query_result| {
+        assert!(answers[at].replace(query_result).is_none(), "answered twice")
+    });
     (answers.into_iter().map(Option::unwrap).collect(), count() - before)
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn many_owners_are_read_by_one_statement() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     for owners in [1, 10, 100] {
-        let (mut postgres, mut memory) = (Bench::postgres(server), Bench::new(Engine::Memory));
-        let asked = filled(&mut postgres, owners);
+        let (mut postgres, mut memory) =
+            (EngineFixture::postgres(server), EngineFixture::new(StorageEngine::Memory));
+        let requests = filled(&mut postgres, owners);
         filled(&mut memory, owners);
-        assert_eq!(together(&mut postgres, &asked), (together(&mut memory, &asked).0, 1), "{owners} owners");
+        assert_eq!(
+            together(&mut postgres, &requests),
+            (together(&mut memory, &requests).0, 1),
+            "{owners} owners"
+        );
     }
 }
 
 fn owners_read_together_get_their_own_answers(kind: DatabaseKind) {
-    let mut memory = Bench::new(Engine::Memory);
-    let asked = filled(&mut memory, 40);
-    let mut bench = Bench::on(kind.create());
-    filled(&mut bench, 40);
-    assert_eq!(together(&mut bench, &asked).0, together(&mut memory, &asked).0, "{}", bench.name);
+    let mut memory = EngineFixture::new(StorageEngine::Memory);
+    let requests = filled(&mut memory, 40);
+    let mut engine_fixture = EngineFixture::with_database(kind.create());
+    filled(&mut engine_fixture, 40);
+    assert_eq!(
+        together(&mut engine_fixture, &requests).0,
+        together(&mut memory, &requests).0,
+        "{}",
+        engine_fixture.name
+    );
 }
 test_each_database!(owners_read_together_get_their_own_answers);
 
 /// Each commit changes a record, the log and its tail.
 fn queries_of_a_question_see_one_state(kind: DatabaseKind) {
-    let mut bench = Bench::on(kind.create());
-    let (romeo, reader, name) = (user("romeo@example.org"), bench.backend().reader(), bench.name);
-    let mut write = |id| bench.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Expect::Any)]);
+    let mut engine_fixture = EngineFixture::with_database(kind.create());
+    let (romeo, reader, name) =
+        (user("romeo@example.org"), engine_fixture.backend().reader(), engine_fixture.name);
+    let mut write =
+        |id| engine_fixture.write(&romeo, vec![append(id, "x"), put(ROSTER, "n", "x", Precondition::Any)]);
     write(1);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| (2..40).for_each(write));
         while !writer.is_finished() {
-            let rows = reader.query(&romeo, &[Query::Tail, record(ROSTER, "n"), before(None, 1)]);
-            let Rows::Tail(tail) = rows[0] else { panic!("{name}: {rows:?}") };
-            assert_eq!(rows[1..], [is_record("n", tail.0, "x"), is_log(&[(tail.0, "x")])], "{name}");
+            let query_result =
+                reader.query(&romeo, &[StoreQuery::Tail, record(ROSTER, "n"), before(None, 1)]);
+            let QueryResult::Tail(tail) = query_result[0] else { panic!("{name}: {query_result:?}") };
+            assert_eq!(query_result[1..], [is_record("n", tail.0, "x"), is_log(&[(tail.0, "x")])], "{name}");
         }
     });
 }
@@ -91,14 +110,14 @@ test_each_database!(queries_of_a_question_see_one_state);
 
 fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
     let database = kind.create();
-    let mut bench = Bench::on(database);
-    let mut asked = filled(&mut bench, 12);
-    let (expected, _) = together(&mut bench, &asked);
+    let mut engine_fixture = EngineFixture::with_database(database);
+    let mut requests = filled(&mut engine_fixture, 12);
+    let (expected, _) = together(&mut engine_fixture, &requests);
     let damaged = user("damaged@example.org");
-    bench.write(&damaged, vec![put(LOG, OPEN, "no JSON", Expect::Any)]);
-    asked.insert(5, (damaged, vec![Query::LogOpen { limit: 9 }]));
-    let (mut answers, _) = together(&mut bench, &asked);
-    assert!(matches!(answers.remove(5)[..], [Rows::Failed(_)]));
+    engine_fixture.write(&damaged, vec![put(LOG, OPEN_RECORD, "no JSON", Precondition::Any)]);
+    requests.insert(5, (damaged, vec![StoreQuery::LogOpen { limit: 9 }]));
+    let (mut answers, _) = together(&mut engine_fixture, &requests);
+    assert!(matches!(answers.remove(5)[..], [QueryResult::Failed(_)]));
     assert_eq!(answers, expected);
 }
 test_each_database!(damaged_owner_does_not_fail_the_others);
@@ -108,34 +127,35 @@ const WAITING: &str =
     "FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND query LIKE 'SELECT%'";
 
 /// A store with these readers, whose reads of logs wait until the returned connection commits.
-fn with_locked_log(server: &Server, readers: usize) -> (Store, Sql, impl Fn() -> i64) {
+fn with_locked_log(server: &PostgresTestServer, readers: usize) -> (Store, SqlClient, impl Fn() -> i64) {
     let config = PostgresConfig { readers: Some(readers), ..server.config() };
-    let store = Store::over(Postgres::open(&config).unwrap().alone().unwrap()).unwrap();
+    let store =
+        Store::from_backend(PostgresStore::open(&config).unwrap().open_standalone().unwrap()).unwrap();
     let (lock, watch, log) =
-        (Sql::new(&server.url), Sql::new(&server.url), format!("\"{}\".log", config.schema));
+        (SqlClient::new(&server.url), SqlClient::new(&server.url), format!("\"{}\".log", config.schema));
     lock.run(&format!("BEGIN; LOCK TABLE {log}"));
     let waiting = format!("SELECT count(*) {WAITING} AND relation = '{log}'::regclass");
     (store, lock, move || watch.number(&waiting))
 }
 
-fn ask(store: &Store, name: &str, query: Query) -> Receiver<Vec<Rows>> {
+fn ask(store: &Store, name: &str, query: StoreQuery) -> Receiver<Vec<QueryResult>> {
     let (answer, answered) = channel();
     let (owner, reply) =
-        (user(&format!("{name}@example.org")), Box::new(move |rows| drop(answer.send(rows))));
-    assert!(store.query(Question { arbiter: 0, owner, queries: vec![query], reply }).is_ok());
+        (user(&format!("{name}@example.org")), Box::new(move |query_result| drop(answer.send(query_result))));
+    assert!(store.query(QueryRequest { arbiter: 0, owner, queries: vec![query], reply }).is_ok());
     answered
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn waiting_questions_share_their_statements() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     for batches in [1, 8] {
         let (store, lock, blocked) = with_locked_log(server, 1);
         let first = ask(&store, "first", after(0, 1));
         until("the reader waits", || blocked() == 1);
-        let names = 0..batches * LOOKUPS_TOGETHER_MAX;
-        let answers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), Query::Tail)).collect();
+        let names = 0..batches * LOOKUP_BATCH_MAX;
+        let answers: Vec<_> = names.map(|n| ask(&store, &n.to_string(), StoreQuery::Tail)).collect();
         lock.run("COMMIT");
         assert_eq!(first.recv_timeout(DEADLINE), Ok(vec![is_log(&[])]));
         answers.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_tail(0)])));
@@ -147,14 +167,14 @@ fn waiting_questions_share_their_statements() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn slow_searches_and_loads_delay_no_login() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let (store, lock, blocked) = with_locked_log(server, 2);
     let search = |n: u32| ask(&store, &n.to_string(), between(None, (0, 9), true, 51));
     let mut slow: Vec<_> = (0..100).map(search).collect();
     slow.push(ask(&store, "large", after(0, 1)));
     until("a search and a load wait", || blocked() == 2);
     let login = ask(&store, "juliet", record(ROSTER, "credentials"));
-    assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![Rows::Record(None)]));
+    assert_eq!(login.recv_timeout(DEADLINE), Ok(vec![QueryResult::Record(None)]));
     assert!(slow.iter().all(|answer| answer.try_recv().is_err()));
     lock.run("COMMIT");
     slow.iter().for_each(|answer| assert_eq!(answer.recv_timeout(DEADLINE), Ok(vec![is_log(&[])])));
@@ -164,7 +184,7 @@ fn slow_searches_and_loads_delay_no_login() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn spare_readers_close_their_connections() {
-    let server = Server::shared();
+    let server = PostgresTestServer::shared();
     let (store, lock, blocked) = with_locked_log(server, 3);
     let answers = [1, 2, 3].map(|n| {
         let answer = ask(&store, &n.to_string(), after(0, 1));
@@ -179,7 +199,7 @@ fn spare_readers_close_their_connections() {
     assert_eq!(lock.number("SELECT count(*) FROM readers"), 3);
     // A trickle of questions needs only one of them.
     until("two readers have closed", || {
-        assert_eq!(ask(&store, "juliet", Query::Tail).recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
+        assert_eq!(ask(&store, "juliet", StoreQuery::Tail).recv_timeout(DEADLINE), Ok(vec![is_tail(0)]));
         std::thread::park_timeout(Duration::from_millis(200));
         lock.number("SELECT count(*) FROM readers JOIN pg_stat_activity USING (pid)") == 1
     });

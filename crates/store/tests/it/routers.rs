@@ -1,26 +1,26 @@
 //! One of MongoDB's routers is cut off from the shards, but still answers the server.
 
-use crate::members::{Lane, entry, romeo};
-use crate::mongo::Server;
+use crate::members::{TestLane, entry, romeo};
+use crate::mongo::MongoTestServer;
 use crate::postgres::until;
 use mongodb::bson::rawdoc;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
-use stentor_mongodb::{Mongo, MongoConfig};
+use stentor_mongodb::{MongoConfig, MongoStore};
 
 /// A proxy before the real router. While it is cut off, it answers all but heartbeats and logins with an error.
 #[derive(Default)]
-struct Router {
+struct MongosProxy {
     is_cut_off: AtomicBool,
     /// The transactions that were begun through it.
     transactions: AtomicUsize,
 }
 
-impl Router {
+impl MongosProxy {
     /// Returns its address too.
-    fn before(real: &str) -> (Arc<Self>, String) {
+    fn in_front_of(real: &str) -> (Arc<Self>, String) {
         let (router, listener) = (Arc::<Self>::default(), TcpListener::bind("127.0.0.1:0").unwrap());
         let (address, real, shared) = (listener.local_addr().unwrap(), real.to_owned(), Arc::clone(&router));
         std::thread::spawn(move || {
@@ -61,22 +61,22 @@ impl Router {
 #[test]
 #[ignore = "needs MongoDB"]
 fn cut_off_router_is_avoided_until_it_returns() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
-    let [(router, first), (_, second)] = [(); 2].map(|()| Router::before(database.address()));
+    let [(mongos_proxy, first), (_, second)] = [(); 2].map(|()| MongosProxy::in_front_of(database.address()));
     let url = database.config().url.replace(database.address(), &format!("{first},{second}"));
-    let mongo = Mongo::open(&MongoConfig { url, ..database.config() }).unwrap();
-    let mut lane = Lane { backend: mongo.alone().unwrap(), number: 0 };
+    let mongo = MongoStore::open(&MongoConfig { url, ..database.config() }).unwrap();
+    let mut lane = TestLane { backend: mongo.open_standalone().unwrap(), number: 0 };
     let mut is_used_within = |batches| {
-        let before = router.transactions.load(SeqCst);
+        let before = mongos_proxy.transactions.load(SeqCst);
         (0..batches).any(|_| {
             let id = lane.number + 1;
             assert_eq!(lane.commit(vec![entry(&romeo(), 1, id)]), []);
-            router.transactions.load(SeqCst) > before
+            mongos_proxy.transactions.load(SeqCst) > before
         })
     };
-    router.is_cut_off.store(true, SeqCst);
+    mongos_proxy.is_cut_off.store(true, SeqCst);
     until("no batch goes to this router", || !is_used_within(20));
-    router.is_cut_off.store(false, SeqCst);
+    mongos_proxy.is_cut_off.store(false, SeqCst);
     until("it is used again", || is_used_within(1));
 }

@@ -1,8 +1,8 @@
 //! What only MongoDB has: shards, ranges that move, states that it forgets, and its own way to log in.
 
 use crate::engines::*;
-use crate::members::{Lane, entry, romeo};
-use crate::mongo::{Database, Server};
+use crate::members::{TestLane, entry, romeo};
+use crate::mongo::{MongoTestDatabase, MongoTestServer};
 use crate::owners::listed;
 use crate::postgres::until;
 use bytes::Bytes;
@@ -10,24 +10,27 @@ use mongodb::bson::doc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use stentor_engine::{Append, Collection, CommitError, Expect, Key, LogId, LogRow, Query, Rows, Slot, Write};
+use stentor_engine::{
+    Collection, CommitError, EntityKey, LogAppend, LogId, LogRow, Precondition, QueryResult, Slot,
+    StoreQuery, StoreWrite,
+};
 use stentor_mongodb::limits::VALUE_BYTES_MAX;
-use stentor_mongodb::{Mongo, MongoConfig, risks};
+use stentor_mongodb::{MongoConfig, MongoStore, risks};
 use stentor_store::limits::LOG_ID_MAX;
-use stentor_store::{Having, List, MemoryBackend, Reader};
+use stentor_store::{MemoryBackend, OwnerList, PreloadReason, StoreReader};
 
 /// A router has one fail point, so tests take turns.
 static FAIL_POINT: Mutex<()> = Mutex::new(());
 
-fn lane(database: &Database) -> Lane {
-    Lane { backend: Mongo::open(&database.config()).unwrap().alone().unwrap(), number: 0 }
+fn lane(database: &MongoTestDatabase) -> TestLane {
+    TestLane { backend: MongoStore::open(&database.config()).unwrap().open_standalone().unwrap(), number: 0 }
 }
 
-fn users(count: usize) -> Vec<Key> {
+fn users(count: usize) -> Vec<EntityKey> {
     (0..count).map(|number| user(&format!("u{number}@example.org"))).collect()
 }
 
-fn exported(reader: &dyn Reader) -> Result<u64, String> {
+fn exported(reader: &dyn StoreReader) -> Result<u64, String> {
     let summary = stentor_store::export(reader, None, &mut std::io::sink());
     summary.map(|summary| summary.rows).map_err(|error| error.to_string())
 }
@@ -35,7 +38,7 @@ fn exported(reader: &dyn Reader) -> Result<u64, String> {
 #[test]
 #[ignore = "needs MongoDB"]
 fn each_of_two_shards_takes_half_of_the_writes() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     assert_eq!(lane(&database).commit(users(1_000).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
     let count = doc! { "count": "rows", "query": { "v": { "$exists": true } } };
@@ -47,12 +50,12 @@ fn each_of_two_shards_takes_half_of_the_writes() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn ordinary_batch_needs_four_commands_a_shard() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     let mut lane = lane(&database);
     let statements = lane.backend.reader().statements();
     let mut commands = |owners, id| {
-        let writes = vec![append_of(id, Some("a@b.org"), "v"), put(ROSTER, "seen", "v", Expect::Any)];
+        let writes = vec![append_of(id, Some("a@b.org"), "v"), put(ROSTER, "seen", "v", Precondition::Any)];
         let before = statements.load(Ordering::Relaxed);
         assert_eq!(lane.commit(users(owners).iter().map(|owner| set(owner, writes.clone())).collect()), []);
         statements.load(Ordering::Relaxed) - before
@@ -64,27 +67,36 @@ fn ordinary_batch_needs_four_commands_a_shard() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn reads_examine_only_what_they_return() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let (database, shards) = (server.own_database(), server.shards());
     let mut lane = lane(&database);
     let contact = |id: u64| Some(if id.is_multiple_of(50) { "rare" } else { "often" });
-    let mut writes: Vec<Write> = (1..=1_000).map(|id| append_of(id, contact(id), "v")).collect();
-    writes.extend((0..1_000).map(|number| put(ROSTER, &number.to_string(), "v", Expect::Any)));
+    let mut writes: Vec<StoreWrite> = (1..=1_000).map(|id| append_of(id, contact(id), "v")).collect();
+    writes.extend((0..1_000).map(|number| put(ROSTER, &number.to_string(), "v", Precondition::Any)));
     writes.push(open(&[(5, 5), (100, 400), (900, LOG_ID_MAX)]));
-    let online = |owner| set(owner, vec![put(Collection("online"), "x", "v", Expect::Any)]);
+    let online = |owner| set(owner, vec![put(Collection("online"), "x", "v", Precondition::Any)]);
     assert_eq!(lane.commit(users(1_000).iter().map(online).chain([set(&romeo(), writes)]).collect()), []);
 
     shards.iter().for_each(|shard| drop(shard.run(&database.name, doc! { "profile": 2 })));
     let (reader, all) = (lane.backend.reader(), (0, LOG_ID_MAX));
-    let mut queries = vec![Query::Tail, Query::LogOpen { limit: 5 }, after(500, 5), before(None, 5)];
+    let mut queries =
+        vec![StoreQuery::Tail, StoreQuery::LogOpen { limit: 5 }, after(500, 5), before(None, 5)];
     queries.extend([
         records(ROSTER, Some("5"), 5),
         between(Some("rare"), all, true, 5),
         between(Some("no"), all, false, 5),
     ]);
-    assert!(!reader.query(&romeo(), &queries).iter().any(|rows| matches!(rows, Rows::Failed(_))));
+    assert!(
+        !reader
+            .query(&romeo(), &queries)
+            .iter()
+            .any(|query_result| matches!(query_result, QueryResult::Failed(_)))
+    );
     let slots = Slot::all().filter(|slot| slot.number() % 400 < 200).collect();
-    assert_eq!(reader.marks(&List::InSlots(Having::Online, slots), None, 5).unwrap().len(), 5);
+    assert_eq!(
+        reader.index_entries(&OwnerList::InSlots(PreloadReason::Online, slots), None, 5).unwrap().len(),
+        5
+    );
     let reads: Vec<_> =
         shards.iter().flat_map(|shard| shard.find(&database.name, "system.profile")).collect();
     // The profile also has MongoDB's own commands, and reads that a router must repeat. These examine nothing.
@@ -101,7 +113,7 @@ fn reads_examine_only_what_they_return() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn range_moves_to_another_shard_under_writes() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let (database, router) = (server.own_database(), server.router());
     let (mut lane, owners) = (lane(&database), users(32));
     let (acknowledged, is_moved) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -135,13 +147,13 @@ fn range_moves_to_another_shard_under_writes() {
         assert_eq!(reader.query(owner, &[after(0, u32::MAX)]), [is_log(&entries)], "{owner:?}");
     }
     assert_eq!(exported(&*reader), Ok(32 * (last + 1)));
-    assert_eq!(listed(&*reader, &crate::owners::everywhere(Having::Sending)).len(), 32);
+    assert_eq!(listed(&*reader, &crate::owners::everywhere(PreloadReason::Sending)).len(), 32);
 }
 
 #[test]
 #[ignore = "needs MongoDB"]
 fn export_outlives_its_snapshot_only_without_writes() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
     let mut lane = lane(&database);
     assert_eq!(lane.commit(users(20).iter().map(|owner| entry(owner, 1, 1)).collect()), []);
@@ -159,8 +171,8 @@ fn export_outlives_its_snapshot_only_without_writes() {
         });
         match read {
             Ok(()) => assert_eq!((is_written, rows), (false, 40)),
-            Err(fault) => {
-                assert!(is_written && fault.to_string().contains("stop them for the backup"), "{fault}")
+            Err(error) => {
+                assert!(is_written && error.to_string().contains("stop them for the backup"), "{error}")
             }
         }
     }
@@ -169,7 +181,7 @@ fn export_outlives_its_snapshot_only_without_writes() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn transaction_beyond_the_cache_is_halved() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let (database, router, _turn) = (server.own_database(), server.router(), FAIL_POINT.lock());
     let mut lane = lane(&database);
     // The router answers the next writes with `TransactionTooLargeForCache`.
@@ -194,11 +206,12 @@ fn transaction_beyond_the_cache_is_halved() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn value_beyond_a_document_is_refused_alone() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     let (mut lane, juliet) = (lane(&database), user("juliet@example.org"));
     let value = |bytes| Bytes::from(vec![b'x'; bytes]);
-    let long = |id, bytes| Write::Append(Append { id: LogId(id), contact: None, value: value(bytes) });
+    let long =
+        |id, bytes| StoreWrite::Append(LogAppend { id: LogId(id), contact: None, value: value(bytes) });
     let sizes = [VALUE_BYTES_MAX, 2 << 20];
     let refused = lane.commit(vec![
         set(&romeo(), vec![long(1, sizes[0]), long(2, sizes[1])]),
@@ -208,7 +221,7 @@ fn value_beyond_a_document_is_refused_alone() {
     // Together they are more than one answer can carry.
     let expected =
         (1..).zip(sizes).map(|(id, bytes)| LogRow { id: LogId(id), value: value(bytes) }).collect();
-    assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [Rows::Log(expected)]);
+    assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [QueryResult::Log(expected)]);
     let mut text = Vec::new();
     stentor_store::export(&*lane.backend.reader(), None, &mut text).unwrap();
     assert_eq!(stentor_store::restore(&mut MemoryBackend::new(), &text[..]).unwrap().rows, 3);
@@ -217,31 +230,31 @@ fn value_beyond_a_document_is_refused_alone() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn lost_commits_are_noticed() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     let mut lane = lane(&database);
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     let back = doc! { "q": { "session": { "$exists": true } }, "u": { "$inc": { "n": -1 } }, "multi": true };
     server.router().run(&database.name, doc! { "update": "rows", "updates": [back] });
     assert!(matches!(lane.commit(vec![entry(&romeo(), 1, 2)])[..], [(_, CommitError::Store(_))]));
-    assert!(matches!(lane.backend.failure(), Some(stentor_store::Failure::WentBack(_))));
+    assert!(matches!(lane.backend.failure(), Some(stentor_store::StoreFailure::WentBack(_))));
 }
 
 #[test]
 #[ignore = "needs MongoDB"]
 fn later_format_is_refused() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     let later = doc! { "q": {}, "u": { "$inc": { "format": 1 } } };
     server.router().run(&database.name, doc! { "update": "register", "updates": [later] });
-    let refused = Mongo::open(&database.config()).unwrap_err().to_string();
+    let refused = MongoStore::open(&database.config()).unwrap_err().to_string();
     assert!(refused.contains("use a later version of this program"), "{refused}");
 }
 
 #[test]
 #[ignore = "needs MongoDB"]
 fn password_and_certificate_are_checked() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let database = server.database();
     let ca_file = Some(server.directory.join("authority.pem"));
     let good = MongoConfig { is_tls: true, ca_file, ..database.config() };
@@ -249,10 +262,11 @@ fn password_and_certificate_are_checked() {
         passwords: [vec!["wrong".to_owned()], good.passwords.clone()].concat(),
         ..good.clone()
     };
-    let mut lane = Lane { backend: Mongo::open(&second).unwrap().alone().unwrap(), number: 0 };
+    let mut lane =
+        TestLane { backend: MongoStore::open(&second).unwrap().open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
 
-    let impatient = MongoConfig { patience: Duration::ZERO, ..good.clone() };
+    let impatient = MongoConfig { retry_timeout: Duration::ZERO, ..good.clone() };
     for (config, expected) in [
         (MongoConfig { passwords: vec!["wrong".to_owned()], ..good.clone() }, "Authentication failed"),
         (
@@ -265,7 +279,7 @@ fn password_and_certificate_are_checked() {
         (MongoConfig { ca_file: None, ..impatient.clone() }, "UnknownIssuer"),
         (MongoConfig { url: good.url.replace("127.0.0.1", "localhost"), ..impatient }, "not valid for name"),
     ] {
-        let refused = Mongo::open(&config).unwrap_err().to_string();
+        let refused = MongoStore::open(&config).unwrap_err().to_string();
         assert!(refused.contains(expected) && !refused.contains(&good.passwords[0]), "{expected}: {refused}");
     }
 }
@@ -273,7 +287,7 @@ fn password_and_certificate_are_checked() {
 #[test]
 #[ignore = "needs MongoDB"]
 fn shards_of_one_server_are_a_risk() {
-    let server = Server::shared();
+    let server = MongoTestServer::shared();
     let risks = risks(&server.own_database().config()).unwrap();
     assert!(risks.len() == 2 && risks.iter().all(|risk| risk.contains("1 of its 1 servers")), "{risks:?}");
 }

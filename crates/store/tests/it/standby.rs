@@ -1,31 +1,32 @@
 //! A database with a stand-by: when a batch is acknowledged, and how members continue after the stand-by has taken
 //! over.
 
-use crate::members::{Lane, entry, info, romeo};
-use crate::postgres::{Server, Sql, until};
+use crate::members::{TestLane, entry, info, romeo};
+use crate::postgres::{PostgresTestServer, SqlClient, until};
 use stentor_engine::{
-    CommitError, LogId, MemberId, Query, RegisterReply, RegisterRequest, Rows, Slot, TableChange,
+    CommitError, LogId, MemberId, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange, Slot,
+    StoreQuery,
 };
-use stentor_store::postgres::{Durability, Postgres, PostgresConfig};
-use stentor_store::{Failure, LaneId, Reader, Register, Shared};
+use stentor_store::postgres::{DurabilitySettings, PostgresConfig, PostgresStore};
+use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreFailure, StoreReader};
 
 const WAITING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
 /// A server and its stand-by.
-struct Pair {
-    first: Server,
-    second: Server,
+struct ReplicatedPair {
+    first: PostgresTestServer,
+    second: PostgresTestServer,
     /// Connections to both.
-    sql: [Sql; 2],
+    sql: [SqlClient; 2],
     /// The address of the server from which the stand-by replicates.
     stream: String,
 }
 
-impl Pair {
+impl ReplicatedPair {
     fn start() -> Self {
-        let first = Server::start();
-        let second = first.follower();
-        let sql = [&first, &second].map(|server| Sql::new(&server.url));
+        let first = PostgresTestServer::start();
+        let second = first.start_standby();
+        let sql = [&first, &second].map(|server| SqlClient::new(&server.url));
         let (place, password) = (first.address(), first.url.split([':', '@']).nth(2).unwrap());
         let (host, port) = place.split_once(':').unwrap();
         let stream = format!("host={host} port={port} user=stentor password={password}");
@@ -37,8 +38,8 @@ impl Pair {
     }
 
     /// Stops the replication. The stand-by has everything that was committed until then.
-    fn part(&self) {
-        self.second.part(&self.first);
+    fn stop_replication(&self) {
+        self.second.stop_replication(&self.first);
     }
 
     /// The server fails, and the stand-by is promoted.
@@ -52,17 +53,17 @@ impl Pair {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn batch_waits_for_the_standby() {
-    let mut pair = Pair::start();
+    let mut pair = ReplicatedPair::start();
     pair.sql[0].set("synchronous_standby_names", "*");
-    let postgres = Postgres::open(&pair.config()).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let postgres = PostgresStore::open(&pair.config()).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
-    pair.part();
+    pair.stop_replication();
     std::thread::scope(|scope| {
         let batch = scope.spawn(|| lane.commit(vec![entry(&romeo(), 1, 2)]));
         until("it waits for the stand-by", || pair.sql[0].number(WAITING) == 1);
         pair.first.restart();
-        let sql = Sql::new(&pair.first.url);
+        let sql = SqlClient::new(&pair.first.url);
         until("it waits again", || {
             assert!(!batch.is_finished(), "no stand-by has it");
             sql.number(WAITING) == 1
@@ -79,12 +80,12 @@ fn batch_waits_for_the_standby() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn cancelled_wait_does_not_confirm_the_batch() {
-    let pair = Pair::start();
+    let pair = ReplicatedPair::start();
     pair.sql[0].set("synchronous_standby_names", "*");
-    let postgres = Postgres::open(&pair.config()).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let postgres = PostgresStore::open(&pair.config()).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
-    pair.part();
+    pair.stop_replication();
     std::thread::scope(|scope| {
         let batch = scope.spawn(|| lane.commit(vec![entry(&romeo(), 1, 2)]));
         let cancel =
@@ -102,30 +103,31 @@ fn cancelled_wait_does_not_confirm_the_batch() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn complete_standby_continues_the_lane() {
-    let mut pair = Pair::start();
-    let mut postgres = Postgres::open(&pair.config()).unwrap();
+    let mut pair = ReplicatedPair::start();
+    let mut postgres = PostgresStore::open(&pair.config()).unwrap();
     let member = join(&mut postgres, "one");
-    let mut lane = Lane { backend: postgres.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
+    let mut lane = TestLane { backend: postgres.backend(LaneId { member, lane: 0 }).unwrap(), number: 0 };
     for id in 1..=3 {
         assert_eq!(lane.commit(vec![entry(&romeo(), 1, id)]), []);
     }
-    pair.part();
+    pair.stop_replication();
     pair.take_over();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 4)]), []);
     assert_eq!(lane.tail(&romeo()), 4);
-    assert!(matches!(postgres.ask(&RegisterRequest::Renew(member)), RegisterReply::Renewed { .. }));
+    assert!(matches!(postgres.request(&RegistryRequest::Renew(member)), RegistryResponse::Renewed { .. }));
 }
 
 /// Joins a member, and gives it all slots.
-fn join(postgres: &mut Postgres, name: &str) -> MemberId {
-    let RegisterReply::Joined { member, version } = postgres.ask(&RegisterRequest::Join(info(name))) else {
+fn join(postgres: &mut PostgresStore, name: &str) -> MemberId {
+    let RegistryResponse::Joined { member, version } = postgres.request(&RegistryRequest::Join(info(name)))
+    else {
         panic!("{name} does not join")
     };
     let moves = Slot::all().map(|slot| (slot, member)).collect();
-    let change = TableChange { base: version, moves, ..TableChange::default() };
+    let change = RoutingTableChange { base_version: version, moves, ..RoutingTableChange::default() };
     assert_eq!(
-        postgres.ask(&RegisterRequest::Change(change)),
-        RegisterReply::Changed { version: version + 1 }
+        postgres.request(&RegistryRequest::Change(change)),
+        RegistryResponse::Changed { version: version + 1 }
     );
     member
 }
@@ -135,17 +137,18 @@ fn join(postgres: &mut Postgres, name: &str) -> MemberId {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn standby_without_last_commits_stops_the_lane() {
-    let mut pair = Pair::start();
-    let mut postgres = Postgres::open(&pair.config()).unwrap();
-    let alone = PostgresConfig { schema: "alone".to_owned(), ..pair.config() };
-    let alone = Postgres::open(&alone).unwrap();
+    let mut pair = ReplicatedPair::start();
+    let mut postgres = PostgresStore::open(&pair.config()).unwrap();
+    let standalone = PostgresConfig { schema: "alone".to_owned(), ..pair.config() };
+    let standalone = PostgresStore::open(&standalone).unwrap();
     let member = join(&mut postgres, "one");
     let lane_of = |member| postgres.backend(LaneId { member, lane: 0 }).unwrap();
-    let mut lanes = [alone.alone().unwrap(), lane_of(member)].map(|backend| Lane { backend, number: 0 });
+    let mut lanes = [standalone.open_standalone().unwrap(), lane_of(member)]
+        .map(|backend| TestLane { backend, number: 0 });
     for lane in &mut lanes {
         assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     }
-    pair.part();
+    pair.stop_replication();
     for lane in &mut lanes {
         assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), []);
     }
@@ -153,10 +156,14 @@ fn standby_without_last_commits_stops_the_lane() {
     for lane in &mut lanes {
         let refused = lane.commit(vec![entry(&romeo(), 1, 3)]);
         assert!(matches!(refused[..], [(_, CommitError::Store(_))]), "{refused:?}");
-        assert!(matches!(lane.backend.failure(), Some(Failure::WentBack(_))), "{:?}", lane.backend.failure());
+        assert!(
+            matches!(lane.backend.failure(), Some(StoreFailure::WentBack(_))),
+            "{:?}",
+            lane.backend.failure()
+        );
         assert_eq!(lane.tail(&romeo()), 1);
     }
-    let mut lane = Lane { backend: alone.alone().unwrap(), number: 0 };
+    let mut lane = TestLane { backend: standalone.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), []);
 }
 
@@ -164,35 +171,41 @@ fn standby_without_last_commits_stops_the_lane() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn standby_without_the_opening_stops_the_lane() {
-    let mut pair = Pair::start();
-    let postgres = Postgres::open(&pair.config()).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let mut pair = ReplicatedPair::start();
+    let postgres = PostgresStore::open(&pair.config()).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     for id in 1..=9 {
         assert_eq!(lane.commit(vec![entry(&romeo(), 1, id)]), []);
     }
-    pair.part();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    pair.stop_replication();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 10)]), []);
     pair.take_over();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 11)]).len(), 1);
-    assert!(matches!(lane.backend.failure(), Some(Failure::WentBack(_))), "{:?}", lane.backend.failure());
+    assert!(
+        matches!(lane.backend.failure(), Some(StoreFailure::WentBack(_))),
+        "{:?}",
+        lane.backend.failure()
+    );
 }
 
 /// The lane that lost a batch may stay idle. No other lane writes behind the gap.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn loss_in_one_lane_stops_the_others() {
-    let mut pair = Pair::start();
-    let mut postgres = Postgres::open(&pair.config()).unwrap();
-    let alone = Postgres::open(&PostgresConfig { schema: "alone".to_owned(), ..pair.config() }).unwrap();
+    let mut pair = ReplicatedPair::start();
+    let mut postgres = PostgresStore::open(&pair.config()).unwrap();
+    let standalone =
+        PostgresStore::open(&PostgresConfig { schema: "alone".to_owned(), ..pair.config() }).unwrap();
     let member = join(&mut postgres, "one");
-    let firsts = [alone.alone().unwrap(), postgres.backend(LaneId { member, lane: 0 }).unwrap()];
+    let firsts =
+        [standalone.open_standalone().unwrap(), postgres.backend(LaneId { member, lane: 0 }).unwrap()];
     let mut servers = firsts
-        .map(|first| [first.further_lanes().remove(0), first].map(|backend| Lane { backend, number: 0 }));
+        .map(|first| [first.extra_lanes().remove(0), first].map(|backend| TestLane { backend, number: 0 }));
     for [_, first] in &mut servers {
         assert_eq!(first.commit(vec![entry(&romeo(), 1, 1)]), []);
     }
-    pair.part();
+    pair.stop_replication();
     for [second, first] in &mut servers {
         assert_eq!(second.commit(vec![entry(&romeo(), 1, 2)]), []);
         assert_eq!(first.backend.failure(), None);
@@ -201,7 +214,7 @@ fn loss_in_one_lane_stops_the_others() {
     for [_, first] in &mut servers {
         assert_eq!(first.commit(vec![entry(&romeo(), 1, 3)]).len(), 1);
         assert!(
-            matches!(first.backend.failure(), Some(Failure::WentBack(_))),
+            matches!(first.backend.failure(), Some(StoreFailure::WentBack(_))),
             "{:?}",
             first.backend.failure()
         );
@@ -213,32 +226,32 @@ fn loss_in_one_lane_stops_the_others() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn replaced_primary_is_not_read() {
-    let pair = Pair::start();
-    let postgres = Postgres::open(&pair.config()).unwrap();
-    let mut lane = Lane { backend: postgres.alone().unwrap(), number: 0 };
+    let pair = ReplicatedPair::start();
+    let postgres = PostgresStore::open(&pair.config()).unwrap();
+    let mut lane = TestLane { backend: postgres.open_standalone().unwrap(), number: 0 };
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     let idle = lane.backend.reader();
-    let tail = |reader: &dyn Reader| reader.query(&romeo(), &[Query::Tail]);
-    assert_eq!(tail(&*idle), [Rows::Tail(LogId(1))]);
+    let tail = |reader: &dyn StoreReader| reader.query(&romeo(), &[StoreQuery::Tail]);
+    assert_eq!(tail(&*idle), [QueryResult::Tail(LogId(1))]);
 
-    pair.part();
+    pair.stop_replication();
     pair.second.promote();
     let set_read_only = |value: &str| {
         pair.sql[0].set("default_transaction_read_only", value);
         let is_set = format!("SELECT count(*) WHERE current_setting('transaction_read_only') = '{value}'");
-        until("the setting is in force", || Sql::new(&pair.first.url).number(&is_set) == 1);
+        until("the setting is in force", || SqlClient::new(&pair.first.url).number(&is_set) == 1);
     };
     set_read_only("on");
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 2)]), []);
     set_read_only("off");
     for reader in [idle, lane.backend.reader()] {
-        assert_eq!(tail(&*reader), [Rows::Tail(LogId(2))]);
+        assert_eq!(tail(&*reader), [QueryResult::Tail(LogId(2))]);
     }
 
     // The old primary is now the only host that accepts a connection.
     pair.sql[1].run("ALTER ROLE stentor NOLOGIN");
-    let refusal = postgres.clone().ask(&RegisterRequest::Leases);
-    let RegisterReply::Failed(reason) = refusal else { panic!("{refusal:?}") };
+    let refusal = postgres.clone().request(&RegistryRequest::Leases);
+    let RegistryResponse::Failed(reason) = refusal else { panic!("{refusal:?}") };
     assert!(reason.contains("the primary before the last failover"), "{reason}");
 }
 
@@ -246,7 +259,7 @@ fn replaced_primary_is_not_read() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn unsafe_settings_are_found() {
-    let mut pair = Pair::start();
+    let mut pair = ReplicatedPair::start();
     let admin = &pair.sql[0];
     admin.run("CREATE USER ordinary PASSWORD 'secret'");
     let url = |hosts: &str| PostgresConfig::new(format!("postgresql://ordinary:secret@{hosts}/postgres"));
@@ -254,7 +267,7 @@ fn unsafe_settings_are_found() {
     let both = url(&format!("{},{}", pair.first.address(), pair.second.address()));
     let becomes = |config: &PostgresConfig, expected: &[&str]| {
         until(&format!("the risks are {expected:?}"), || {
-            let risks = Durability::of(config).unwrap().risks();
+            let risks = DurabilitySettings::query(config).unwrap().risks();
             risks.iter().map(|risk| risk.split(',').next().unwrap()).eq(expected.iter().copied())
         });
     };

@@ -6,8 +6,8 @@ use std::env;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use stentor_engine::{Batch, Query, Rows};
-use stentor_store::{Config, Engine, open_backend};
+use stentor_engine::{QueryResult, StoreQuery, WriteBatch};
+use stentor_store::{StorageEngine, StoreConfig, open_backend};
 
 const DIRECTORY: &str = "STENTOR_STORE_SYNC_DIRECTORY";
 const ENGINE: &str = "STENTOR_STORE_SYNC_ENGINE";
@@ -17,19 +17,19 @@ const COMMITS: u64 = 12;
 #[test]
 fn child() {
     let (Ok(directory), Ok(engine)) = (env::var(DIRECTORY), env::var(ENGINE)) else { return };
-    let engine = if engine == "sled" { Engine::Sled } else { Engine::Fjall };
-    let mut backend = open_backend(&Config::new(engine, directory)).unwrap();
+    let engine = if engine == "sled" { StorageEngine::Sled } else { StorageEngine::Fjall };
+    let mut backend = open_backend(&StoreConfig::new(engine, directory)).unwrap();
     // The test harness has printed the name of the test on this line.
     println!();
     for id in 1..=COMMITS {
         let sets = vec![set(&user(&format!("u{id}@example.org")), vec![append(1, "x")])];
-        let refused = backend.commit(&Batch { number: id, sets });
+        let refused = backend.commit(&WriteBatch { number: id, sets });
         println!("commit {id} {}", refused.is_empty());
     }
 }
 
 /// The acknowledged commits, and the number of calls of `fdatasync`.
-fn traced(engine: Engine, directory: &Path, inject: &str) -> (Vec<u64>, usize) {
+fn traced(engine: StorageEngine, directory: &Path, inject: &str) -> (Vec<u64>, usize) {
     let works = Command::new("strace").args(["-o", "/dev/null", "true"]).output();
     assert!(
         works.is_ok_and(|output| output.status.success()),
@@ -56,7 +56,7 @@ fn traced(engine: Engine, directory: &Path, inject: &str) -> (Vec<u64>, usize) {
 #[test]
 #[ignore = "needs strace"]
 fn every_commit_is_synced() {
-    for engine in [Engine::Fjall, Engine::Sled] {
+    for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let watch = "inject=fdatasync:delay_enter=0";
         let (kept, syncs) = traced(engine, &parent.path().join("store"), watch);
@@ -68,19 +68,25 @@ fn every_commit_is_synced() {
 #[test]
 #[ignore = "needs strace"]
 fn failed_sync_stops_the_store() {
-    for engine in [Engine::Fjall, Engine::Sled] {
+    for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("store");
         // The first commit is that of the new store itself.
         let (kept, _) = traced(engine, &directory, "inject=fdatasync:error=EIO:when=6");
         assert_eq!(kept, [1, 2, 3, 4], "{}", engine.name());
         // The disk works again. Everything that was acknowledged is there, and the store accepts further writes.
-        let mut backend = open_backend(&Config::new(engine, &directory)).unwrap();
+        let mut backend = open_backend(&StoreConfig::new(engine, &directory)).unwrap();
         for id in 1..=4 {
-            let rows = backend.reader().query(&user(&format!("u{id}@example.org")), &[Query::Tail]);
-            assert_eq!(rows, [Rows::Tail(stentor_engine::LogId(1))], "{}: {id}", engine.name());
+            let query_result =
+                backend.reader().query(&user(&format!("u{id}@example.org")), &[StoreQuery::Tail]);
+            assert_eq!(
+                query_result,
+                [QueryResult::Tail(stentor_engine::LogId(1))],
+                "{}: {id}",
+                engine.name()
+            );
         }
         let sets = vec![set(&user("u99@example.org"), vec![append(1, "x")])];
-        assert_eq!(backend.commit(&Batch { number: 1, sets }), []);
+        assert_eq!(backend.commit(&WriteBatch { number: 1, sets }), []);
     }
 }

@@ -3,96 +3,98 @@
 use crate::engines::*;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
-use stentor_engine::{Batch, CommitError, Expect, Key, Query, Refused, Rows, WriteSet};
+use stentor_engine::{
+    CommitError, EntityKey, GateError, Precondition, QueryResult, StoreQuery, WriteBatch, WriteSet,
+};
 use stentor_store::limits::SETS_WAITING_MAX;
 use stentor_store::{
-    Backend, Committed, Completion, Config, Engine, Failure, Fault, List, MemoryBackend, OwnedRow, Question,
-    Reader, Refusal, Store,
+    CommitListener, CommitResult, MemoryBackend, OwnedRow, OwnerList, QueryRequest, RejectedOwner,
+    StorageEngine, Store, StoreBackend, StoreConfig, StoreError, StoreFailure, StoreReader,
 };
 
 /// A backend that reports each batch, and then waits for an instruction.
-struct Gated {
+struct GatedBackend {
     memory: MemoryBackend,
-    failure: Option<Failure>,
+    failure: Option<StoreFailure>,
     begun: Sender<usize>,
-    go: Receiver<Go>,
+    go: Receiver<GateCommand>,
 }
 
-enum Go {
+enum GateCommand {
     Commit,
     Fail,
     Panic,
 }
 
-impl Backend for Gated {
-    fn commit(&mut self, batch: &Batch) -> Vec<Refusal> {
+impl StoreBackend for GatedBackend {
+    fn commit(&mut self, batch: &WriteBatch) -> Vec<RejectedOwner> {
         self.begun.send(batch.sets.len()).unwrap();
         match self.go.recv().unwrap() {
-            Go::Commit => self.memory.commit(batch),
-            Go::Fail => {
-                self.failure = Some(Failure::Broken("disk".to_owned()));
+            GateCommand::Commit => self.memory.commit(batch),
+            GateCommand::Fail => {
+                self.failure = Some(StoreFailure::Broken("disk".to_owned()));
                 let error = CommitError::Store("disk".to_owned());
                 batch.sets.iter().map(|set| (set.owner.clone(), error.clone())).collect()
             }
-            Go::Panic => panic!("as planned"),
+            GateCommand::Panic => panic!("as planned"),
         }
     }
-    fn reader(&self) -> Box<dyn Reader> {
+    fn reader(&self) -> Box<dyn StoreReader> {
         self.memory.reader()
     }
-    fn failure(&self) -> Option<Failure> {
+    fn failure(&self) -> Option<StoreFailure> {
         self.failure.clone()
     }
-    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), Fault> {
+    fn restore(&mut self, rows: Vec<OwnedRow>) -> Result<(), StoreError> {
         self.memory.restore(rows)
     }
 }
 
 #[derive(Debug, PartialEq)]
-enum Heard {
-    Committed(Vec<(Key, u64, bool)>),
-    Room,
+enum ListenerCall {
+    Committed(Vec<(EntityKey, u64, bool)>),
+    Capacity,
 }
 
-struct Ear(Mutex<Sender<Heard>>);
+struct RecordingListener(Mutex<Sender<ListenerCall>>);
 
-impl Completion for Ear {
-    fn committed(&self, results: Vec<Committed>) {
+impl CommitListener for RecordingListener {
+    fn on_committed(&self, results: Vec<CommitResult>) {
         let results = results.into_iter().map(|set| (set.owner, set.ticket, set.result.is_ok())).collect();
-        self.0.lock().unwrap().send(Heard::Committed(results)).unwrap();
+        self.0.lock().unwrap().send(ListenerCall::Committed(results)).unwrap();
     }
-    fn room(&self) {
-        self.0.lock().unwrap().send(Heard::Room).unwrap();
+    fn on_capacity(&self) {
+        self.0.lock().unwrap().send(ListenerCall::Capacity).unwrap();
     }
 }
 
-fn listen(store: &Store, arbiter: u16) -> Receiver<Heard> {
-    let (heard, ear) = channel();
-    store.register(arbiter, Arc::new(Ear(Mutex::new(heard))));
-    ear
+fn listen(store: &Store, arbiter: u16) -> Receiver<ListenerCall> {
+    let (received, listener) = channel();
+    store.register(arbiter, Arc::new(RecordingListener(Mutex::new(received))));
+    listener
 }
 
-fn gated() -> (Store, Receiver<usize>, Sender<Go>) {
-    let ((begun, begins), (go, goes)) = (channel(), channel());
-    let backend = Gated { memory: MemoryBackend::new(), failure: None, begun, go: goes };
-    (Store::over(Box::new(backend)).unwrap(), begins, go)
+fn gated() -> (Store, Receiver<usize>, Sender<GateCommand>) {
+    let ((begun, begins), (gate_command, goes)) = (channel(), channel());
+    let backend = GatedBackend { memory: MemoryBackend::new(), failure: None, begun, go: goes };
+    (Store::from_backend(Box::new(backend)).unwrap(), begins, gate_command)
 }
 
-fn numbered(owner: &Key, ticket: u64) -> WriteSet {
+fn numbered(owner: &EntityKey, ticket: u64) -> WriteSet {
     WriteSet { ticket, ..set(owner, vec![append(ticket, "x")]) }
 }
 
-fn ask(store: &Store, owner: &Key, queries: Vec<Query>) -> Vec<Rows> {
+fn ask(store: &Store, owner: &EntityKey, queries: Vec<StoreQuery>) -> Vec<QueryResult> {
     let (answer, answered) = channel();
-    let reply = Box::new(move |rows| answer.send(rows).unwrap());
-    let question = Question { arbiter: 0, owner: owner.clone(), queries, reply };
-    assert!(store.query(question).is_ok());
+    let reply = Box::new(move |query_result| answer.send(query_result).unwrap());
+    let request = QueryRequest { arbiter: 0, owner: owner.clone(), queries, reply };
+    assert!(store.query(request).is_ok());
     answered.recv().unwrap()
 }
 
 #[test]
 fn waiting_writes_form_the_next_batch() {
-    let (store, begins, go) = gated();
+    let (store, begins, gate_command) = gated();
     let (first, second) = (listen(&store, 0), listen(&store, 3));
     let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
     store.write(0, numbered(&romeo, 1)).unwrap();
@@ -101,46 +103,49 @@ fn waiting_writes_form_the_next_batch() {
         store.write(0, numbered(&romeo, ticket)).unwrap();
     }
     store.write(3, numbered(&juliet, 1)).unwrap();
-    go.send(Go::Commit).unwrap();
-    assert_eq!(first.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 1, true)])));
+    gate_command.send(GateCommand::Commit).unwrap();
+    assert_eq!(first.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 1, true)])));
     assert_eq!(begins.recv(), Ok(4));
-    assert_eq!(ask(&store, &romeo, vec![Query::Tail]), [is_tail(1)], "not what is under way");
-    go.send(Go::Commit).unwrap();
+    assert_eq!(ask(&store, &romeo, vec![StoreQuery::Tail]), [is_tail(1)], "not what is under way");
+    gate_command.send(GateCommand::Commit).unwrap();
     // Each arbiter gets one message with all its results.
     let results = (2..=4).map(|ticket| (romeo.clone(), ticket, true)).collect();
-    assert_eq!(first.recv(), Ok(Heard::Committed(results)));
-    assert_eq!(second.recv(), Ok(Heard::Committed(vec![(juliet.clone(), 1, true)])));
-    assert_eq!(ask(&store, &romeo, vec![Query::Tail, before(None, 1)]), [is_tail(4), is_log(&[(4, "x")])]);
+    assert_eq!(first.recv(), Ok(ListenerCall::Committed(results)));
+    assert_eq!(second.recv(), Ok(ListenerCall::Committed(vec![(juliet.clone(), 1, true)])));
+    assert_eq!(
+        ask(&store, &romeo, vec![StoreQuery::Tail, before(None, 1)]),
+        [is_tail(4), is_log(&[(4, "x")])]
+    );
     store.close();
     assert!(first.try_recv().is_err());
 }
 
 #[test]
 fn refused_owner_can_write_after_a_reload() {
-    let (store, begins, go) = gated();
-    let heard = listen(&store, 0);
+    let (store, begins, gate_command) = gated();
+    let received = listen(&store, 0);
     let (romeo, juliet) = (user("romeo@example.org"), user("juliet@example.org"));
     store.write(0, WriteSet { ticket: 1, ..set(&romeo, vec![append(0, "conflict")]) }).unwrap();
     begins.recv().unwrap();
     store.write(0, numbered(&romeo, 2)).unwrap();
     store.write(0, numbered(&juliet, 1)).unwrap();
-    go.send(Go::Commit).unwrap();
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 1, false)])));
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 2, false)])));
-    go.send(Go::Commit).unwrap();
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(juliet, 1, true)])));
+    gate_command.send(GateCommand::Commit).unwrap();
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 1, false)])));
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 2, false)])));
+    gate_command.send(GateCommand::Commit).unwrap();
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(juliet, 1, true)])));
     store.write(0, numbered(&romeo, 3)).unwrap();
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 3, false)])));
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 3, false)])));
     store.write(0, numbered(&romeo, 1)).unwrap();
-    go.send(Go::Commit).unwrap();
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo, 1, true)])));
+    gate_command.send(GateCommand::Commit).unwrap();
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo, 1, true)])));
     store.close();
 }
 
 #[test]
 fn full_queue_reports_when_room_is_free() {
-    let (store, begins, go) = gated();
-    let (heard, other) = (listen(&store, 0), listen(&store, 1));
+    let (store, begins, gate_command) = gated();
+    let (received, other) = (listen(&store, 0), listen(&store, 1));
     let romeo = user("romeo@example.org");
     store.write(0, numbered(&romeo, 1)).unwrap();
     begins.recv().unwrap();
@@ -151,23 +156,23 @@ fn full_queue_reports_when_room_is_free() {
             Err(given_back) => break given_back,
         }
     };
-    assert_eq!(given_back, (Refused::Full, numbered(&romeo, taken + 1)));
+    assert_eq!(given_back, (GateError::Full, numbered(&romeo, taken + 1)));
     assert_eq!(taken, SETS_WAITING_MAX as u64 + 1);
     assert_eq!(store.waiting(), (SETS_WAITING_MAX, 0));
-    go.send(Go::Commit).unwrap();
-    assert!(matches!(heard.recv(), Ok(Heard::Committed(_))));
-    assert_eq!(heard.recv(), Ok(Heard::Room));
+    gate_command.send(GateCommand::Commit).unwrap();
+    assert!(matches!(received.recv(), Ok(ListenerCall::Committed(_))));
+    assert_eq!(received.recv(), Ok(ListenerCall::Capacity));
     store.write(0, given_back.1).unwrap();
     assert!(other.try_recv().is_err(), "it was not refused");
     drop(begins);
-    drop(go);
+    drop(gate_command);
     drop(store);
 }
 
 #[test]
 fn closing_commits_accepted_writes() {
-    let (store, begins, go) = gated();
-    let heard = listen(&store, 0);
+    let (store, begins, gate_command) = gated();
+    let received = listen(&store, 0);
     let romeo = user("romeo@example.org");
     store.write(0, numbered(&romeo, 1)).unwrap();
     begins.recv().unwrap();
@@ -184,42 +189,44 @@ fn closing_commits_accepted_writes() {
     }
     // There are at most as many batches as write sets. The thread may end before it needs all of these instructions.
     for _ in 0..batches {
-        let _ = go.send(Go::Commit);
+        let _ = gate_command.send(GateCommand::Commit);
     }
     closing.join().unwrap();
-    assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 1, true)])));
-    match heard.recv() {
-        Ok(Heard::Committed(results)) => assert_eq!(results[0], (romeo.clone(), 2, true)),
+    assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 1, true)])));
+    match received.recv() {
+        Ok(ListenerCall::Committed(results)) => assert_eq!(results[0], (romeo.clone(), 2, true)),
         other => panic!("{other:?}"),
     }
-    assert_eq!(store.write(0, numbered(&romeo, 3)), Err((Refused::Closed, numbered(&romeo, 3))));
+    assert_eq!(store.write(0, numbered(&romeo, 3)), Err((GateError::Closed, numbered(&romeo, 3))));
 }
 
 #[test]
 fn failed_engine_refuses_every_set() {
-    for (how, reason) in [(Go::Fail, "disk"), (Go::Panic, "the engine panicked")] {
-        let (store, _begins, go) = gated();
+    for (how, reason) in [(GateCommand::Fail, "disk"), (GateCommand::Panic, "the engine panicked")] {
+        let (store, _begins, gate_command) = gated();
         assert_eq!(store.failure(), None);
-        let heard = listen(&store, 0);
+        let received = listen(&store, 0);
         let romeo = user("romeo@example.org");
         store.write(0, numbered(&romeo, 1)).unwrap();
-        go.send(how).unwrap();
-        assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo.clone(), 1, false)])));
-        assert_eq!(store.failure(), Some(Failure::Broken(reason.to_owned())));
-        drop(go);
+        gate_command.send(how).unwrap();
+        assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo.clone(), 1, false)])));
+        assert_eq!(store.failure(), Some(StoreFailure::Broken(reason.to_owned())));
+        drop(gate_command);
         store.write(0, numbered(&romeo, 2)).unwrap();
-        assert_eq!(heard.recv(), Ok(Heard::Committed(vec![(romeo, 2, false)])));
+        assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo, 2, false)])));
         store.close();
     }
 }
 
 /// A slow disk: during each write, another thread reads the list of owners.
-struct Asked(Store);
+struct ListingWriter(Store);
 
-impl std::io::Write for Asked {
+impl std::io::Write for ListingWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let (store, (answer, answered)) = (self.0.clone(), channel());
-        std::thread::spawn(move || answer.send(store.marks(&List::Accounts, None, 9).map(|all| all.len())));
+        std::thread::spawn(move || {
+            answer.send(store.index_entries(&OwnerList::Accounts, None, 9).map(|all| all.len()))
+        });
         assert_eq!(answered.recv_timeout(std::time::Duration::from_secs(30)), Ok(Ok(0)));
         Ok(bytes.len())
     }
@@ -230,17 +237,17 @@ impl std::io::Write for Asked {
 
 #[test]
 fn who_is_there_is_told_during_an_export() {
-    let store = Store::over(Box::new(MemoryBackend::new())).unwrap();
-    store.export(&mut Asked(store.clone())).unwrap();
+    let store = Store::from_backend(Box::new(MemoryBackend::new())).unwrap();
+    store.export(&mut ListingWriter(store.clone())).unwrap();
     store.close();
 }
 
 #[test]
 fn export_during_writes_is_consistent() {
-    for engine in [Engine::Memory, Engine::Fjall, Engine::Sled] {
+    for engine in [StorageEngine::Memory, StorageEngine::Fjall, StorageEngine::Sled] {
         let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(&Config::new(engine, directory.path())).unwrap();
-        let heard = listen(&store, 0);
+        let store = Store::open(&StoreConfig::new(engine, directory.path())).unwrap();
+        let received = listen(&store, 0);
         let owners = [user("a@example.org"), user("b@example.org"), user("z@example.org")];
         // Every batch writes to all owners, so an export must show them in the same state.
         let writing = std::thread::spawn({
@@ -248,7 +255,7 @@ fn export_during_writes_is_consistent() {
             move || {
                 for ticket in 1..=200 {
                     let value = ticket.to_string();
-                    let writes = vec![append(ticket, &value), put(ROSTER, "n", &value, Expect::Any)];
+                    let writes = vec![append(ticket, &value), put(ROSTER, "n", &value, Precondition::Any)];
                     for owner in &owners {
                         store.write(0, WriteSet { ticket, ..set(owner, writes.clone()) }).unwrap();
                     }
@@ -261,25 +268,29 @@ fn export_during_writes_is_consistent() {
             let mut copy = MemoryBackend::new();
             stentor_store::restore(&mut copy, &text[..]).unwrap();
             for owner in &owners {
-                let rows = copy.reader().query(owner, &[Query::Tail, record(ROSTER, "n")]);
-                match &rows[..] {
-                    [Rows::Tail(tail), Rows::Record(Some(record))] => {
+                let query_result = copy.reader().query(owner, &[StoreQuery::Tail, record(ROSTER, "n")]);
+                match &query_result[..] {
+                    [QueryResult::Tail(tail), QueryResult::Record(Some(record))] => {
                         assert_eq!(record.value, tail.0.to_string(), "{}", engine.name());
                         assert_eq!(record.version, tail.0, "{}", engine.name());
                     }
-                    rows => assert_eq!(rows, [is_tail(0), Rows::Record(None)], "{}", engine.name()),
+                    query_result => {
+                        assert_eq!(query_result, [is_tail(0), QueryResult::Record(None)], "{}", engine.name())
+                    }
                 }
             }
         }
         writing.join().unwrap();
         let mut left = 600;
         while left > 0 {
-            match heard.recv().unwrap() {
-                Heard::Committed(results) => left -= results.iter().filter(|(_, _, is_ok)| *is_ok).count(),
-                Heard::Room => {}
+            match received.recv().unwrap() {
+                ListenerCall::Committed(results) => {
+                    left -= results.iter().filter(|(_, _, is_ok)| *is_ok).count()
+                }
+                ListenerCall::Capacity => {}
             }
         }
-        assert_eq!(ask(&store, &owners[0], vec![Query::Tail]), [is_tail(200)]);
+        assert_eq!(ask(&store, &owners[0], vec![StoreQuery::Tail]), [is_tail(200)]);
         store.close();
     }
 }

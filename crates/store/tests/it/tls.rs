@@ -2,11 +2,11 @@
 
 use crate::engines::{append, set};
 use crate::members::romeo;
-use crate::postgres::Server;
+use crate::postgres::PostgresTestServer;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedKey, IsCa, KeyPair, generate_simple_self_signed};
 use std::time::Duration;
-use stentor_engine::Batch;
-use stentor_store::postgres::{Postgres, PostgresConfig};
+use stentor_engine::WriteBatch;
+use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use tokio_postgres::NoTls;
 
 /// Installs a certificate through SQL, because the test's user cannot write the server's files.
@@ -34,7 +34,7 @@ async fn connections(url: &str) -> (i64, i64) {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn database_with_untrusted_certificate_is_refused() {
-    let server = Server::start();
+    let server = PostgresTestServer::start();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // As `openssl req -x509` makes it.
     let (mut params, signing_key) =
@@ -53,20 +53,20 @@ fn database_with_untrusted_certificate_is_refused() {
     let config = |ca_file, is_tls| PostgresConfig {
         is_tls: Some(is_tls),
         ca_file: Some(ca_file),
-        patience: Duration::from_millis(100),
+        retry_timeout: Duration::from_millis(100),
         ..PostgresConfig::new(&server.url)
     };
     let open =
-        |config: &PostgresConfig| Postgres::open(config).map(|_| ()).map_err(|error| error.to_string());
+        |config: &PostgresConfig| PostgresStore::open(config).map(|_| ()).map_err(|error| error.to_string());
     let refused = open(&config(authority.clone(), true)).unwrap_err();
     assert!(refused.contains("TLS"), "a server without TLS: {refused}");
 
     runtime.block_on(certify(&server.url, &pair));
     server.restart();
-    let postgres = Postgres::open(&config(authority.clone(), true)).unwrap();
-    let mut lane = postgres.alone().unwrap();
+    let postgres = PostgresStore::open(&config(authority.clone(), true)).unwrap();
+    let mut lane = postgres.open_standalone().unwrap();
     let sets = vec![set(&romeo(), vec![append(1, "x")])];
-    assert_eq!(lane.commit(&Batch { number: 1, sets }), []);
+    assert_eq!(lane.commit(&WriteBatch { number: 1, sets }), []);
     assert_eq!(runtime.block_on(connections(&server.url)), (2, 2), "all of them by TLS");
     drop((lane, postgres));
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use stentor_xml::{RawElement, escape_attribute, escape_text};
-use stentor_xmpp::{Condition, StanzaError, ns, prepare_domainpart};
+use stentor_xmpp::{StanzaCondition, StanzaError, ns, prepare_domainpart};
 
 /// The result of a check of a dialback key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum DialbackVerdict {
 
 /// The name of the element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum DialbackKind {
     /// `<db:result/>`, between the initiating and the receiving server.
     Result,
     /// `<db:verify/>`, between the receiving and the authoritative server.
@@ -27,8 +27,8 @@ pub(super) enum Kind {
 
 /// An element of the dialback namespace.
 #[derive(Debug)]
-pub(super) struct Dialback {
-    pub(super) kind: Kind,
+pub(super) struct DialbackElement {
+    pub(super) kind: DialbackKind,
     /// The sender's domain. Both domains are prepared.
     pub(super) from: Box<str>,
     pub(super) to: Box<str>,
@@ -40,12 +40,12 @@ pub(super) struct Dialback {
     pub(super) verdict: Option<DialbackVerdict>,
 }
 
-impl Dialback {
+impl DialbackElement {
     /// Reads an element. `None` if it is malformed.
-    pub(super) fn read(element: &RawElement<'_>) -> Option<Self> {
+    pub(super) fn parse(element: &RawElement<'_>) -> Option<Self> {
         let kind = match element.name() {
-            "result" => Kind::Result,
-            "verify" => Kind::Verify,
+            "result" => DialbackKind::Result,
+            "verify" => DialbackKind::Verify,
             _ => return None,
         };
         let domain = |name| {
@@ -53,7 +53,7 @@ impl Dialback {
             prepare_domainpart(&value).ok().map(|domain| Box::<str>::from(domain.as_ref()))
         };
         let id: Box<str> = element.attribute("id").unwrap_or_default().as_ref().into();
-        if kind == Kind::Verify && id.is_empty() {
+        if kind == DialbackKind::Verify && id.is_empty() {
             return None;
         }
         let tree = element.to_element();
@@ -63,7 +63,7 @@ impl Dialback {
             Some("invalid") => Some(DialbackVerdict::Invalid),
             Some("error") => {
                 let error = tree.child("error", ns::SERVER).and_then(StanzaError::parse);
-                Some(DialbackVerdict::Error(error.unwrap_or(Condition::UndefinedCondition.into())))
+                Some(DialbackVerdict::Error(error.unwrap_or(StanzaCondition::UndefinedCondition.into())))
             }
             Some(_) => return None,
         };
@@ -73,7 +73,14 @@ impl Dialback {
 }
 
 /// Appends a question.
-pub(super) fn write_key(kind: Kind, from: &str, to: &str, id: Option<&str>, key: &str, out: &mut String) {
+pub(super) fn write_key(
+    kind: DialbackKind,
+    from: &str,
+    to: &str,
+    id: Option<&str>,
+    key: &str,
+    out: &mut String,
+) {
     let name = write_start(kind, from, to, id, out);
     out.push('>');
     escape_text(key, out);
@@ -82,7 +89,7 @@ pub(super) fn write_key(kind: Kind, from: &str, to: &str, id: Option<&str>, key:
 
 /// Appends an answer.
 pub(super) fn write_verdict(
-    kind: Kind,
+    kind: DialbackKind,
     from: &str,
     to: &str,
     id: Option<&str>,
@@ -101,10 +108,10 @@ pub(super) fn write_verdict(
     }
 }
 
-fn write_start(kind: Kind, from: &str, to: &str, id: Option<&str>, out: &mut String) -> &'static str {
+fn write_start(kind: DialbackKind, from: &str, to: &str, id: Option<&str>, out: &mut String) -> &'static str {
     let name = match kind {
-        Kind::Result => "result",
-        Kind::Verify => "verify",
+        DialbackKind::Result => "result",
+        DialbackKind::Verify => "verify",
     };
     let _ = write!(out, "<db:{name}");
     for (name, value) in [("from", Some(from)), ("to", Some(to)), ("id", id)] {

@@ -7,7 +7,7 @@ use stentor_xmpp::{StreamCondition, StreamError, ns, prepare_domainpart};
 
 /// Another server's stream header.
 #[derive(Debug, Default)]
-pub(super) struct Header {
+pub(super) struct S2sStreamHeader {
     /// The server's own domain, prepared. It must still be proved.
     pub(super) from: Option<Box<str>>,
     /// The requested domain, prepared.
@@ -18,9 +18,9 @@ pub(super) struct Header {
     pub(super) has_version: bool,
 }
 
-impl Header {
+impl S2sStreamHeader {
     /// Reads a stream's root.
-    pub(super) fn read(root: &RawElement<'_>) -> Result<Self, StreamError> {
+    pub(super) fn parse(root: &RawElement<'_>) -> Result<Self, StreamError> {
         if root.namespace() != ns::STREAM {
             return Err(StreamCondition::InvalidNamespace.into());
         }

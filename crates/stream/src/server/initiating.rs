@@ -5,22 +5,22 @@ use std::collections::VecDeque;
 use std::mem;
 
 use stentor_auth::DialbackSecret;
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, StreamCondition, StreamError, ns};
 
 use super::dialback::DialbackVerdict;
-use super::negotiating::{Layer, Next, Shared, Stage};
-use super::{Refusal, Sent, Step, header};
+use super::negotiation::{InitiatingContext, InitiatingSecurity, InitiatingStage, InitiatingTransition};
+use super::{PeerOutputState, PeerRejection, PeerStreamProgress, header};
 use crate::stage::append;
 use crate::xep_0198;
 
 /// The purpose of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub enum StreamPurpose {
     /// To send stanzas.
     Stanzas,
     /// To send stanzas, and to receive them on the same stream if the peer supports it (XEP-0288).
-    Both,
+    Bidirectional,
     /// To ask whether the other server has made this dialback key. Somebody sent it on a stream with this id
     /// (XEP-0220 2.1.2).
     Verify {
@@ -40,11 +40,11 @@ pub enum InitiatingAction {
     /// The other server accepts stanzas from here on.
     Ready {
         /// XEP-0198 3: whether the other server counts the stanzas from the next one on, and acknowledges them.
-        is_managed: bool,
+        is_sm_enabled: bool,
         /// XEP-0478: the largest stanza that it accepts, in bytes, if it has named one.
         stanza_bytes_max: Option<u32>,
     },
-    /// The answer to [`Purpose::Verify`].
+    /// The answer to [`StreamPurpose::Verify`].
     Verified(DialbackVerdict),
     /// XEP-0198 4: the other server has handled this number of stanzas.
     Ack(u32),
@@ -52,20 +52,20 @@ pub enum InitiatingAction {
     Stanza(Stanza),
     /// A malformed stanza, which counts as received. If there is an error to send, send it to the peer.
     Answered(Option<Box<Stanza>>),
-    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](InitiatingStream::handled).
+    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](InitiatingStream::send_ack).
     AckRequest,
     /// The other server has closed its stream, and accepts no more stanzas.
     Closed,
     /// The stream could not be used, or ended with an error.
-    Refused(Refusal),
+    Rejected(PeerRejection),
 }
 
 /// The initiating side of a stream.
 #[derive(Debug)]
 pub struct InitiatingStream {
     framer: Framer,
-    stage: Stage,
-    shared: Shared,
+    stage: InitiatingStage,
+    shared: InitiatingContext,
 }
 
 impl InitiatingStream {
@@ -73,39 +73,43 @@ impl InitiatingStream {
     /// TLS already. The header is appended to `out`.
     pub fn new(
         (from, to): (&str, &str),
-        purpose: Purpose,
+        purpose: StreamPurpose,
         secret: DialbackSecret,
         is_tls: bool,
         out: &mut Vec<u8>,
     ) -> Self {
-        let mut shared = Shared {
+        let mut context = InitiatingContext {
             from: from.into(),
             to: to.into(),
             secret,
             purpose,
-            sent: Sent::Nothing,
+            sent: PeerOutputState::Nothing,
             id: Box::default(),
-            is_both: false,
+            is_bidirectional: false,
             actions: VecDeque::new(),
             early: VecDeque::new(),
             uncounted: 0,
         };
-        shared.open(out);
-        let layer = if is_tls { Layer::Tls } else { Layer::Clear };
-        Self { framer: Framer::new(Limits::BEFORE_AUTHENTICATION), stage: Stage::Header(layer), shared }
+        context.open(out);
+        let security = if is_tls { InitiatingSecurity::Tls } else { InitiatingSecurity::Clear };
+        Self {
+            framer: Framer::new(XmlLimits::BEFORE_AUTHENTICATION),
+            stage: InitiatingStage::Header(security),
+            shared: context,
+        }
     }
 
     /// Reads from `input` and advances it. Appends bytes for the other server to `out`.
-    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> Step<InitiatingAction> {
+    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> PeerStreamProgress<InitiatingAction> {
         loop {
             if let Some(action) = self.shared.actions.pop_front() {
-                return Step::Action(action);
+                return PeerStreamProgress::Action(action);
             }
             match &self.stage {
-                Stage::Ended => return Step::Ended,
-                Stage::Handshake => {
+                InitiatingStage::Ended => return PeerStreamProgress::Ended,
+                InitiatingStage::Handshake => {
                     *input = &[];
-                    return Step::More;
+                    return PeerStreamProgress::More;
                 }
                 _ => {}
             }
@@ -113,87 +117,96 @@ impl InitiatingStream {
             let next = match self.framer.next(&mut rest) {
                 Ok(None) => {
                     *input = rest;
-                    return Step::More;
+                    return PeerStreamProgress::More;
                 }
-                Ok(Some(frame)) => Self::frame(&mut self.stage, frame, &mut self.shared, out),
-                Err(error) => Err(Refusal::Unreadable(error.into())),
+                Ok(Some(frame)) => Self::on_frame(&mut self.stage, frame, &mut self.shared, out),
+                Err(error) => Err(PeerRejection::Unreadable(error.into())),
             };
             *input = rest;
             match next {
                 Ok(None) => {}
                 Ok(Some(stage)) => {
-                    if matches!(stage, Stage::Header(_)) {
+                    if matches!(stage, InitiatingStage::Header(_)) {
                         self.framer.restart();
                     }
                     self.stage = stage;
-                    if self.shared.is_both && matches!(self.stage, Stage::Enabling(_) | Stage::Ready) {
-                        self.framer.set_limits(Limits::SERVER);
+                    if self.shared.is_bidirectional
+                        && matches!(self.stage, InitiatingStage::Enabling(_) | InitiatingStage::Ready)
+                    {
+                        self.framer.set_limits(XmlLimits::SERVER);
                     }
-                    if matches!(self.stage, Stage::Handshake) {
+                    if matches!(self.stage, InitiatingStage::Handshake) {
                         // RFC 6120 5.4.3.3: bytes that arrived without TLS are ignored after it.
                         *input = &[];
                     }
                 }
-                Err(refusal) => {
-                    if let (Refusal::Unreadable(error), Sent::Header) = (&refusal, self.shared.sent) {
+                Err(peer_rejection) => {
+                    if let (PeerRejection::Unreadable(error), PeerOutputState::Header) =
+                        (&peer_rejection, self.shared.sent)
+                    {
                         append(out, |out| error.write_to(out));
                     }
                     self.close(out);
-                    self.shared.actions.push_back(InitiatingAction::Refused(refusal));
+                    self.shared.actions.push_back(InitiatingAction::Rejected(peer_rejection));
                 }
             }
         }
     }
 
-    fn frame(stage: &mut Stage, frame: Frame<'_>, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+    fn on_frame(
+        stage: &mut InitiatingStage,
+        frame: XmlFrame<'_>,
+        context: &mut InitiatingContext,
+        out: &mut Vec<u8>,
+    ) -> InitiatingTransition {
         match frame {
-            Frame::Header(root) => {
-                let header = header::Header::read(&root).map_err(Refusal::Unreadable)?;
-                shared.id = header.id.unwrap_or_default();
-                match mem::replace(stage, Stage::Ended) {
-                    Stage::Header(_) if !header.has_version => Err(Refusal::NoTls),
-                    Stage::Header(layer) => Ok(Some(Stage::Features(layer))),
-                    _ => Err(Refusal::Unreadable(StreamCondition::InvalidXml.into())),
+            XmlFrame::Header(root) => {
+                let header = header::S2sStreamHeader::parse(&root).map_err(PeerRejection::Unreadable)?;
+                context.id = header.id.unwrap_or_default();
+                match mem::replace(stage, InitiatingStage::Ended) {
+                    InitiatingStage::Header(_) if !header.has_version => Err(PeerRejection::NoTls),
+                    InitiatingStage::Header(layer) => Ok(Some(InitiatingStage::PeerFeatures(layer))),
+                    _ => Err(PeerRejection::Unreadable(StreamCondition::InvalidXml.into())),
                 }
             }
-            Frame::Element(element) if element.is("error", ns::STREAM) => {
+            XmlFrame::Element(element) if element.is("error", ns::STREAM) => {
                 let error = StreamError::parse(element.to_element().root());
-                Err(Refusal::Error(error.unwrap_or_else(|| StreamCondition::UndefinedCondition.into())))
+                Err(PeerRejection::Error(error.unwrap_or_else(|| StreamCondition::UndefinedCondition.into())))
             }
-            Frame::Element(element) => shared.element(stage, &element, out),
+            XmlFrame::Element(element) => context.on_element(stage, &element, out),
             // The peer's stanzas must be acknowledged before we close our direction.
-            Frame::End if shared.is_both && matches!(stage, Stage::Ready) => {
-                shared.actions.push_back(InitiatingAction::Closed);
+            XmlFrame::End if context.is_bidirectional && matches!(stage, InitiatingStage::Ready) => {
+                context.actions.push_back(InitiatingAction::Closed);
                 Ok(None)
             }
-            Frame::End => {
-                shared.actions.push_back(InitiatingAction::Closed);
-                shared.close(out);
-                Ok(Some(Stage::Ended))
+            XmlFrame::End => {
+                context.actions.push_back(InitiatingAction::Closed);
+                context.close(out);
+                Ok(Some(InitiatingStage::Ended))
             }
         }
     }
 
     /// The TLS handshake has succeeded, and the certificate is accepted. This answers [`InitiatingAction::StartTls`].
     pub fn tls_established(&mut self, out: &mut Vec<u8>) {
-        if matches!(self.stage, Stage::Handshake) {
+        if matches!(self.stage, InitiatingStage::Handshake) {
             self.framer.restart();
             self.shared.open(out);
-            self.stage = Stage::Header(Layer::Tls);
+            self.stage = InitiatingStage::Header(InitiatingSecurity::Tls);
         }
     }
 
     /// Appends `<r/>`, which asks how many stanzas the other server has handled.
     pub fn request_ack(&self, out: &mut Vec<u8>) {
-        if matches!(self.stage, Stage::Ready) {
-            xep_0198::write_request(out);
+        if matches!(self.stage, InitiatingStage::Ready) {
+            xep_0198::write_ack_request(out);
         }
     }
 
     /// Appends `<a/>`: so many of the peer's stanzas were handled.
-    pub fn handled(&self, h: u32, out: &mut Vec<u8>) {
-        if matches!(self.stage, Stage::Ready) && self.shared.sent == Sent::Header {
-            xep_0198::write_answer(h.saturating_sub(self.shared.uncounted), out);
+    pub fn send_ack(&self, h: u32, out: &mut Vec<u8>) {
+        if matches!(self.stage, InitiatingStage::Ready) && self.shared.sent == PeerOutputState::Header {
+            xep_0198::write_ack(h.saturating_sub(self.shared.uncounted), out);
         }
     }
 
@@ -204,9 +217,9 @@ impl InitiatingStream {
 
     /// Closes the stream.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        if !matches!(self.stage, Stage::Handshake) {
+        if !matches!(self.stage, InitiatingStage::Handshake) {
             self.shared.close(out);
         }
-        self.stage = Stage::Ended;
+        self.stage = InitiatingStage::Ended;
     }
 }

@@ -16,27 +16,31 @@
 mod dialback;
 mod header;
 mod initiating;
-mod negotiating;
-mod open;
+mod negotiation;
 mod receiving;
-mod refusal;
+mod rejection;
 mod rules;
+mod secured;
 mod xep_0114_components;
 mod xep_0288_bidi;
 
 pub use dialback::DialbackVerdict;
-pub use initiating::{InitiatingAction, InitiatingStream, Purpose};
-pub use receiving::{Judge, OwnDomains, ReceivingAction, ReceivingSettings, ReceivingStream};
-pub use refusal::Refusal;
+pub use initiating::{InitiatingAction, InitiatingStream, StreamPurpose};
+pub use receiving::{
+    DomainVerifier, LocalDomains, ReceivingAction, ReceivingStream, ReceivingStreamSettings,
+};
+pub use rejection::PeerRejection;
 pub use rules::{PeerRule, PeerRules};
-pub use xep_0114_components::{ComponentAction, ComponentStream, KnownComponent, KnownComponents};
+pub use xep_0114_components::{
+    ComponentAction, ComponentCredentials, ComponentCredentialsMap, ComponentStream,
+};
 
 use stentor_xml::RawElement;
-use stentor_xmpp::{Stanza, StanzaFault, StreamCondition, prepare_domainpart};
+use stentor_xmpp::{InvalidStanzaError, Stanza, StreamCondition, prepare_domainpart};
 
 /// The result of `receive`.
 #[derive(Debug)]
-pub enum Step<A> {
+pub enum PeerStreamProgress<A> {
     /// All input was read: call again with more.
     More,
     /// Do this, then call again with the input that is left, even if there is none.
@@ -47,7 +51,7 @@ pub enum Step<A> {
 
 /// The state of this server's side of the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sent {
+enum PeerOutputState {
     /// No header was written since the last restart.
     Nothing,
     Header,
@@ -60,13 +64,13 @@ fn read_stanza(
     element: &RawElement<'_>,
     content_ns: &str,
     is_proved: impl Fn(&str) -> bool,
-) -> Result<Stanza, StanzaFault> {
+) -> Result<Stanza, InvalidStanzaError> {
     Stanza::from_raw(element, content_ns).map_err(|fault| match fault {
-        StanzaFault::Stream(error)
+        InvalidStanzaError::Stream(error)
             if error.condition == StreamCondition::InvalidFrom
                 && domain_of_sender(element).is_some_and(|domain| is_proved(&domain)) =>
         {
-            StanzaFault::Drop
+            InvalidStanzaError::Drop
         }
         fault => fault,
     })

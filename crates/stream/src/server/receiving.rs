@@ -8,22 +8,22 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use stentor_auth::DialbackSecret;
-use stentor_xml::{Frame, Framer, Limits, RawElement};
+use stentor_xml::{Framer, RawElement, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, StreamCondition, StreamError, ns};
 
-use super::dialback::{self, DialbackVerdict, Kind};
-use super::open::Open;
-use super::{PeerRule, PeerRules, Sent, Step, header};
-use crate::Entropy;
+use super::dialback::{self, DialbackKind, DialbackVerdict};
+use super::secured::SecuredStage;
+use super::{PeerOutputState, PeerRule, PeerRules, PeerStreamProgress, header};
+use crate::EntropySource;
 use crate::limits::STREAM_ID_BYTES;
 use crate::stage::append;
 use crate::xep_0198;
 
 /// Checks whether the certificate of a connection proves a domain. The error is the reason in plain English.
-pub type Judge = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
+pub type DomainVerifier = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
 
 /// The domains of this server that other servers can reach. They can change while a stream is open.
-pub trait OwnDomains: fmt::Debug + Send + Sync {
+pub trait LocalDomains: fmt::Debug + Send + Sync {
     /// True if this prepared domain is one of them.
     fn contains(&self, domain: &str) -> bool;
 
@@ -32,7 +32,7 @@ pub trait OwnDomains: fmt::Debug + Send + Sync {
 }
 
 /// Domains that never change.
-impl OwnDomains for BTreeSet<Box<str>> {
+impl LocalDomains for BTreeSet<Box<str>> {
     fn contains(&self, domain: &str) -> bool {
         self.get(domain).is_some()
     }
@@ -44,17 +44,17 @@ impl OwnDomains for BTreeSet<Box<str>> {
 
 /// The settings for streams from other servers. They are shared. A stream keeps the settings with which it began.
 #[derive(Clone, Debug)]
-pub struct ReceivingSettings {
+pub struct ReceivingStreamSettings {
     /// The domains of this server.
-    pub hosts: Arc<dyn OwnDomains>,
+    pub hosts: Arc<dyn LocalDomains>,
     /// The proofs that each domain must give.
     pub rules: PeerRules,
     /// Makes and checks the dialback keys of this server.
     pub secret: DialbackSecret,
     /// The limits after a domain is proved.
-    pub proved_limits: Limits,
+    pub authenticated_limits: XmlLimits,
     /// The limits before that.
-    pub unproved_limits: Limits,
+    pub unauthenticated_limits: XmlLimits,
     /// True if streams may be used in both directions (XEP-0288).
     pub is_bidirectional: bool,
 }
@@ -69,8 +69,8 @@ pub enum ReceivingAction {
         host: Option<Box<str>>,
     },
     /// Ask the servers of the domain `from` whether they have made this key (XEP-0220 2.1.2), and answer with
-    /// [`checked`](ReceivingStream::checked). The stream continues meanwhile.
-    Check {
+    /// [`checked`](ReceivingStream::on_dialback_verdict). The stream continues meanwhile.
+    VerifyDialbackKey {
         /// The domain that the key must prove.
         from: Box<str>,
         /// The domain of this server to which the other one wants to send.
@@ -81,14 +81,14 @@ pub enum ReceivingAction {
         key: String,
     },
     /// The other server has proved this domain, and may send from it.
-    Proved {
+    Authenticated {
         /// The domain.
         domain: Box<str>,
         /// True if a certificate proved the domain, and not dialback.
         by_certificate: bool,
     },
     /// XEP-0288: stanzas from the first domain, which is ours, to the second, which the peer has proved, may be sent
-    /// on this stream, as long as it [accepts them](ReceivingStream::takes_stanzas).
+    /// on this stream, as long as it [accepts them](ReceivingStream::accepts_stanzas).
     Both(Box<str>, Box<str>),
     /// A stanza from a proved domain to a domain of this server.
     Stanza(Stanza),
@@ -97,7 +97,7 @@ pub enum ReceivingAction {
     Answered(Option<Box<Stanza>>),
     /// XEP-0198 3: count the stanzas from here on.
     Enabled,
-    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](ReceivingStream::handled), because some servers close a
+    /// XEP-0198 4, `<r/>`: answer at once with [`handled`](ReceivingStream::send_ack), because some servers close a
     /// stream if they have to wait.
     AckRequest,
     /// The other server has closed its stream. Call [`close`](ReceivingStream::close) once all its stanzas are
@@ -111,35 +111,35 @@ pub enum ReceivingAction {
 #[derive(Debug)]
 pub struct ReceivingStream {
     framer: Framer,
-    stage: Stage,
-    shared: Shared,
+    stage: ReceivingStage,
+    shared: ReceivingContext,
 }
 
 #[derive(Debug)]
-pub(super) enum Stage {
-    Header(Layer),
+pub(super) enum ReceivingStage {
+    Header(ReceivingSecurity),
     Clear(Option<Box<str>>),
     Handshake,
-    Open(Box<Open>),
+    Open(Box<SecuredStage>),
     PeerClosed,
     Ended,
 }
 
 /// The security of the connection before the next header.
-pub(super) enum Layer {
+pub(super) enum ReceivingSecurity {
     Clear,
-    Tls(Judge),
+    Tls(DomainVerifier),
     /// TLS and SASL: the domain that the peer has proved, and whether it accepts stanzas on this stream.
-    Authenticated(Judge, Box<str>, bool),
+    Authenticated(DomainVerifier, Box<str>, bool),
 }
 
-pub(super) type Next = Result<Option<Stage>, StreamError>;
+pub(super) type ReceivingTransition = Result<Option<ReceivingStage>, StreamError>;
 
 /// The common state of all stages.
-pub(super) struct Shared {
-    pub(super) settings: Arc<ReceivingSettings>,
-    entropy: Entropy,
-    pub(super) sent: Sent,
+pub(super) struct ReceivingContext {
+    pub(super) settings: Arc<ReceivingStreamSettings>,
+    entropy: EntropySource,
+    pub(super) sent: PeerOutputState,
     /// The stream's id since its last header.
     pub(super) id: Box<str>,
     pub(super) actions: VecDeque<ReceivingAction>,
@@ -147,14 +147,18 @@ pub(super) struct Shared {
 
 impl ReceivingStream {
     /// An accepted connection. `tls` is set if it has TLS already (XEP-0368).
-    pub fn new(settings: Arc<ReceivingSettings>, tls: Option<Judge>, entropy: Entropy) -> Self {
+    pub fn new(
+        settings: Arc<ReceivingStreamSettings>,
+        tls: Option<DomainVerifier>,
+        entropy: EntropySource,
+    ) -> Self {
         Self {
-            framer: Framer::new(settings.unproved_limits),
-            stage: Stage::Header(tls.map_or(Layer::Clear, Layer::Tls)),
-            shared: Shared {
+            framer: Framer::new(settings.unauthenticated_limits),
+            stage: ReceivingStage::Header(tls.map_or(ReceivingSecurity::Clear, ReceivingSecurity::Tls)),
+            shared: ReceivingContext {
                 settings,
                 entropy,
-                sent: Sent::Nothing,
+                sent: PeerOutputState::Nothing,
                 id: Box::default(),
                 actions: VecDeque::new(),
             },
@@ -162,16 +166,16 @@ impl ReceivingStream {
     }
 
     /// Reads from `input` and advances it. Appends bytes for the other server to `out`.
-    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> Step<ReceivingAction> {
+    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> PeerStreamProgress<ReceivingAction> {
         loop {
             if let Some(action) = self.shared.actions.pop_front() {
-                return Step::Action(action);
+                return PeerStreamProgress::Action(action);
             }
             match &self.stage {
-                Stage::Ended => return Step::Ended,
-                Stage::Handshake | Stage::PeerClosed => {
+                ReceivingStage::Ended => return PeerStreamProgress::Ended,
+                ReceivingStage::Handshake | ReceivingStage::PeerClosed => {
                     *input = &[];
-                    return Step::More;
+                    return PeerStreamProgress::More;
                 }
                 _ => {}
             }
@@ -179,20 +183,20 @@ impl ReceivingStream {
             let next = match self.framer.next(&mut rest) {
                 Ok(None) => {
                     *input = rest;
-                    return Step::More;
+                    return PeerStreamProgress::More;
                 }
-                Ok(Some(frame)) => Self::frame(&mut self.stage, frame, &mut self.shared, out),
+                Ok(Some(frame)) => Self::on_frame(&mut self.stage, frame, &mut self.shared, out),
                 Err(error) => Err(error.into()),
             };
             *input = rest;
             match next {
                 Ok(None) => {}
                 Ok(Some(stage)) => {
-                    if matches!(stage, Stage::Header(_)) {
+                    if matches!(stage, ReceivingStage::Header(_)) {
                         self.restart();
                     }
                     self.stage = stage;
-                    if matches!(self.stage, Stage::Handshake) {
+                    if matches!(self.stage, ReceivingStage::Handshake) {
                         // RFC 6120 5.4.3.3: bytes that arrived without TLS are ignored after it.
                         *input = &[];
                     }
@@ -203,62 +207,73 @@ impl ReceivingStream {
         }
     }
 
-    fn frame(stage: &mut Stage, frame: Frame<'_>, shared: &mut Shared, out: &mut Vec<u8>) -> Next {
+    fn on_frame(
+        stage: &mut ReceivingStage,
+        frame: XmlFrame<'_>,
+        context: &mut ReceivingContext,
+        out: &mut Vec<u8>,
+    ) -> ReceivingTransition {
         match frame {
-            Frame::Header(root) => match mem::replace(stage, Stage::Ended) {
-                Stage::Header(layer) => shared.header(layer, &root, out).map(Some),
+            XmlFrame::Header(root) => match mem::replace(stage, ReceivingStage::Ended) {
+                ReceivingStage::Header(layer) => context.on_header(layer, &root, out).map(Some),
                 _ => Err(StreamCondition::InvalidXml.into()),
             },
-            Frame::Element(element) if element.is("error", ns::STREAM) => {
+            XmlFrame::Element(element) if element.is("error", ns::STREAM) => {
                 let error = StreamError::parse(element.to_element().root());
                 let error = error.unwrap_or_else(|| StreamCondition::UndefinedCondition.into());
-                shared.actions.push_back(ReceivingAction::Failed(error));
-                Ok(Some(shared.peer_closed()))
+                context.actions.push_back(ReceivingAction::Failed(error));
+                Ok(Some(context.peer_closed()))
             }
-            Frame::Element(element) => match stage {
-                Stage::Clear(host) if element.is("starttls", ns::TLS) => {
+            XmlFrame::Element(element) => match stage {
+                ReceivingStage::Clear(host) if element.is("starttls", ns::TLS) => {
                     append(out, |out| out.push_str("<proceed xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>"));
-                    shared.actions.push_back(ReceivingAction::StartTls { host: host.take() });
-                    Ok(Some(Stage::Handshake))
+                    context.actions.push_back(ReceivingAction::StartTls { host: host.take() });
+                    Ok(Some(ReceivingStage::Handshake))
                 }
                 // S032, XEP-0220 2.5: without TLS, no domain can be proved, and no question is answered.
-                Stage::Clear(_) => Err(StreamError::new(StreamCondition::PolicyViolation)
+                ReceivingStage::Clear(_) => Err(StreamError::new(StreamCondition::PolicyViolation)
                     .with_text("TLS is required before anything else.")),
-                Stage::Open(open) => open.element(&element, shared, out),
+                ReceivingStage::Open(open) => open.on_element(&element, context, out),
                 _ => Ok(None),
             },
-            Frame::End => Ok(Some(shared.peer_closed())),
+            XmlFrame::End => Ok(Some(context.peer_closed())),
         }
     }
 
     fn restart(&mut self) {
         self.framer.restart();
-        self.shared.sent = Sent::Nothing;
+        self.shared.sent = PeerOutputState::Nothing;
     }
 
     fn raise_limits(&mut self) {
-        if matches!(&self.stage, Stage::Open(open) if open.is_proved()) {
-            self.framer.set_limits(self.shared.settings.proved_limits);
+        if matches!(&self.stage, ReceivingStage::Open(open) if open.is_proved()) {
+            self.framer.set_limits(self.shared.settings.authenticated_limits);
         }
     }
 
     /// The TLS handshake has succeeded. This answers [`ReceivingAction::StartTls`].
-    pub fn tls_established(&mut self, judge: Judge) {
-        if matches!(self.stage, Stage::Handshake) {
+    pub fn tls_established(&mut self, verifier: DomainVerifier) {
+        if matches!(self.stage, ReceivingStage::Handshake) {
             self.restart();
-            self.stage = Stage::Header(Layer::Tls(judge));
+            self.stage = ReceivingStage::Header(ReceivingSecurity::Tls(verifier));
         }
     }
 
-    /// The result of a check. This answers [`ReceivingAction::Check`]. An answer without a question is ignored.
-    pub fn checked(&mut self, from: &str, to: &str, verdict: &DialbackVerdict, out: &mut Vec<u8>) {
-        if let Stage::Open(open) = &mut self.stage
+    /// The result of a check. This answers [`ReceivingAction::VerifyDialbackKey`]. An answer without a question is ignored.
+    pub fn on_dialback_verdict(
+        &mut self,
+        from: &str,
+        to: &str,
+        verdict: &DialbackVerdict,
+        out: &mut Vec<u8>,
+    ) {
+        if let ReceivingStage::Open(open) = &mut self.stage
             && open.take_check(from, to)
-            && self.shared.sent == Sent::Header
+            && self.shared.sent == PeerOutputState::Header
         {
-            append(out, |out| dialback::write_verdict(Kind::Result, to, from, None, verdict, out));
+            append(out, |out| dialback::write_verdict(DialbackKind::Result, to, from, None, verdict, out));
             match verdict {
-                DialbackVerdict::Valid => self.shared.prove(open, from, to, false),
+                DialbackVerdict::Valid => self.shared.authenticate_domain(open, from, to, false),
                 // XEP-0220 2.2.1: the stream is closed after an invalid key, unless the other server has proved
                 // another domain on it.
                 DialbackVerdict::Invalid if !open.is_proved() => self.close(out),
@@ -269,44 +284,44 @@ impl ReceivingStream {
     }
 
     /// Appends `<a/>` with the number of the other server's stanzas that were handled.
-    pub fn handled(&self, h: u32, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header {
-            xep_0198::write_answer(h, out);
+    pub fn send_ack(&self, h: u32, out: &mut Vec<u8>) {
+        if self.shared.sent == PeerOutputState::Header {
+            xep_0198::write_ack(h, out);
         }
     }
 
     /// True if the peer accepts stanzas on this stream now, after it has requested this (XEP-0288).
-    pub fn takes_stanzas(&self) -> bool {
-        self.shared.sent == Sent::Header && self.is_proved()
+    pub fn accepts_stanzas(&self) -> bool {
+        self.shared.sent == PeerOutputState::Header && self.is_authenticated()
     }
 
     /// Closes our direction of the stream. The peer's stanzas are still read until it closes its own.
     pub fn finish(&mut self, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header && matches!(self.stage, Stage::Open(_)) {
+        if self.shared.sent == PeerOutputState::Header && matches!(self.stage, ReceivingStage::Open(_)) {
             out.extend_from_slice(b"</stream:stream>");
-            self.shared.sent = Sent::Close;
+            self.shared.sent = PeerOutputState::Close;
         }
     }
 
     /// Closes the stream. Further input is ignored.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header && !matches!(self.stage, Stage::Handshake) {
+        if self.shared.sent == PeerOutputState::Header && !matches!(self.stage, ReceivingStage::Handshake) {
             out.extend_from_slice(b"</stream:stream>");
         }
-        self.shared.sent = Sent::Close;
-        self.stage = Stage::Ended;
+        self.shared.sent = PeerOutputState::Close;
+        self.stage = ReceivingStage::Ended;
     }
 
     /// Ends the stream with an error. [`ReceivingAction::Failed`] follows.
     pub fn fail(&mut self, error: impl Into<StreamError>, out: &mut Vec<u8>) {
-        if !matches!(self.stage, Stage::Ended) {
+        if !matches!(self.stage, ReceivingStage::Ended) {
             self.end(error.into(), out);
         }
     }
 
     fn end(&mut self, error: StreamError, out: &mut Vec<u8>) {
-        if !matches!(self.stage, Stage::Handshake) && self.shared.sent != Sent::Close {
-            if self.shared.sent == Sent::Nothing {
+        if !matches!(self.stage, ReceivingStage::Handshake) && self.shared.sent != PeerOutputState::Close {
+            if self.shared.sent == PeerOutputState::Nothing {
                 self.shared.open(None, None, out);
             }
             append(out, |out| {
@@ -314,34 +329,34 @@ impl ReceivingStream {
                 out.push_str("</stream:stream>");
             });
         }
-        self.shared.sent = Sent::Close;
-        self.stage = Stage::Ended;
+        self.shared.sent = PeerOutputState::Close;
+        self.stage = ReceivingStage::Ended;
         self.shared.actions.push_back(ReceivingAction::Failed(error));
     }
 
     /// True if the other server has proved a domain. Until then it has little time.
-    pub fn is_proved(&self) -> bool {
-        matches!(&self.stage, Stage::Open(open) if open.is_proved())
+    pub fn is_authenticated(&self) -> bool {
+        matches!(&self.stage, ReceivingStage::Open(open) if open.is_proved())
     }
 }
 
-impl Shared {
+impl ReceivingContext {
     /// Writes this server's header, with another id.
     fn open(&mut self, from: Option<&str>, to: Option<&str>, out: &mut Vec<u8>) {
         let mut id = [0; STREAM_ID_BYTES];
         (self.entropy)(&mut id);
         self.id = URL_SAFE_NO_PAD.encode(id).into();
         append(out, |out| header::write(from, to, Some(&self.id), out));
-        self.sent = Sent::Header;
+        self.sent = PeerOutputState::Header;
     }
 
-    fn header(
+    fn on_header(
         &mut self,
-        layer: Layer,
+        security: ReceivingSecurity,
         root: &RawElement<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<Stage, StreamError> {
-        let header = header::Header::read(root)?;
+    ) -> Result<ReceivingStage, StreamError> {
+        let header = header::S2sStreamHeader::parse(root)?;
         // A stream that only asks about a dialback key may have neither address.
         if header.to.as_ref().is_some_and(|to| !self.settings.hosts.contains(to)) {
             return Err(StreamCondition::HostUnknown.into());
@@ -352,58 +367,65 @@ impl Shared {
             let text = "Streams before XMPP 1.0 have no TLS.";
             return Err(StreamError::new(StreamCondition::UnsupportedVersion).with_text(text));
         }
-        if header.from.as_ref().is_some_and(|from| self.settings.rules.of(from) == PeerRule::Blocked) {
+        if header.from.as_ref().is_some_and(|from| self.settings.rules.for_domain(from) == PeerRule::Blocked)
+        {
             let text = "This server does not speak with your domain.";
             return Err(StreamError::new(StreamCondition::PolicyViolation).with_text(text));
         }
-        let (judge, proved) = match layer {
-            Layer::Clear => {
+        let (verifier, proved) = match security {
+            ReceivingSecurity::Clear => {
                 append(out, |out| {
                     out.push_str(
                         "<stream:features><starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'><required/>",
                     );
                     out.push_str("</starttls></stream:features>");
                 });
-                return Ok(Stage::Clear(host));
+                return Ok(ReceivingStage::Clear(host));
             }
-            Layer::Tls(judge) => (judge, None),
-            Layer::Authenticated(judge, domain, is_both) => {
+            ReceivingSecurity::Tls(verifier) => (verifier, None),
+            ReceivingSecurity::Authenticated(verifier, domain, is_bidirectional) => {
                 if header.from.as_ref().is_some_and(|from| *from != domain) {
                     return Err(StreamCondition::InvalidFrom.into());
                 }
-                let proved = ReceivingAction::Proved { domain: domain.clone(), by_certificate: true };
+                let proved = ReceivingAction::Authenticated { domain: domain.clone(), by_certificate: true };
                 self.actions.push_back(proved);
                 // XEP-0288 2.2: this is valid for the two domains in the stream's header.
-                if let Some(from) = header.to.filter(|_| is_both) {
+                if let Some(from) = header.to.filter(|_| is_bidirectional) {
                     self.actions.push_back(ReceivingAction::Both(from, domain.clone()));
                 }
-                (judge, Some(domain))
+                (verifier, Some(domain))
             }
         };
-        let open = Open::new(judge, header.from, proved);
-        append(out, |out| open.write_features(&self.settings, out));
-        Ok(Stage::Open(Box::new(open)))
+        let secured_stage = SecuredStage::new(verifier, header.from, proved);
+        append(out, |out| secured_stage.write_features(&self.settings, out));
+        Ok(ReceivingStage::Open(Box::new(secured_stage)))
     }
 
     /// The peer has proved a domain, so that it can send to one of ours.
-    pub(super) fn prove(&mut self, open: &mut Open, domain: &str, to: &str, by_certificate: bool) {
-        open.proved(domain);
-        self.actions.push_back(ReceivingAction::Proved { domain: domain.into(), by_certificate });
-        if open.is_both {
+    pub(super) fn authenticate_domain(
+        &mut self,
+        secured_stage: &mut SecuredStage,
+        domain: &str,
+        to: &str,
+        by_certificate: bool,
+    ) {
+        secured_stage.proved(domain);
+        self.actions.push_back(ReceivingAction::Authenticated { domain: domain.into(), by_certificate });
+        if secured_stage.is_bidirectional {
             self.actions.push_back(ReceivingAction::Both(to.into(), domain.into()));
         }
     }
 
-    fn peer_closed(&mut self) -> Stage {
-        if self.sent == Sent::Close {
-            return Stage::Ended;
+    fn peer_closed(&mut self) -> ReceivingStage {
+        if self.sent == PeerOutputState::Close {
+            return ReceivingStage::Ended;
         }
         self.actions.push_back(ReceivingAction::Closed);
-        Stage::PeerClosed
+        ReceivingStage::PeerClosed
     }
 }
 
-impl fmt::Debug for Layer {
+impl fmt::Debug for ReceivingSecurity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Clear => "Clear",
@@ -413,7 +435,7 @@ impl fmt::Debug for Layer {
     }
 }
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for ReceivingContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Shared").field("sent", &self.sent).field("id", &self.id).finish_non_exhaustive()
     }

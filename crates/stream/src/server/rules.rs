@@ -25,7 +25,7 @@ pub struct PeerRules {
 
 impl PeerRules {
     /// The rule for a domain. A blocked domain also blocks its subdomains.
-    pub fn of(&self, domain: &str) -> PeerRule {
+    pub fn for_domain(&self, domain: &str) -> PeerRule {
         let mut parent = domain;
         while let Some((_, rest)) = parent.split_once('.') {
             if self.domains.get(rest) == Some(&PeerRule::Blocked) {
@@ -48,7 +48,7 @@ mod tests {
             others: PeerRule::Certificate,
             domains: given.into_iter().map(|(domain, rule)| (domain.into(), rule)).collect(),
         };
-        let check = |domain, expected| assert_eq!(rules.of(domain), expected, "{domain}");
+        let check = |domain, expected| assert_eq!(rules.for_domain(domain), expected, "{domain}");
         check("spam.example", PeerRule::Blocked);
         check("rooms.spam.example", PeerRule::Blocked);
         check("notspam.example", PeerRule::Certificate);

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use stentor_auth::ComponentSecret;
-use stentor_xml::{Frame, Framer, Limits, RawElement, escape_attribute};
-use stentor_xmpp::{Jid, Stanza, StanzaFault, StreamCondition, StreamError, ns, prepare_domainpart};
+use stentor_xml::{Framer, RawElement, XmlFrame, XmlLimits, escape_attribute};
+use stentor_xmpp::{InvalidStanzaError, Jid, Stanza, StreamCondition, StreamError, ns, prepare_domainpart};
 
-use super::{Sent, Step, read_stanza};
-use crate::Entropy;
+use super::{PeerOutputState, PeerStreamProgress, read_stanza};
+use crate::EntropySource;
 use crate::limits::STREAM_ID_BYTES;
 use crate::stage::append;
 
 /// The settings of a component that may connect.
 #[derive(Clone, Debug)]
-pub struct KnownComponent {
+pub struct ComponentCredentials {
     /// The secret that the component shares with this server.
     pub secret: ComponentSecret,
     /// Further domains of the component, prepared.
@@ -26,18 +26,18 @@ pub struct KnownComponent {
 }
 
 /// The components, by the domains with which they connect, prepared.
-pub type KnownComponents = Arc<BTreeMap<Box<str>, KnownComponent>>;
+pub type ComponentCredentialsMap = Arc<BTreeMap<Box<str>, ComponentCredentials>>;
 
 /// A request to the caller.
 #[derive(Debug)]
 pub enum ComponentAction {
     /// The component has proved these domains. The one with which it connected comes first. Call
-    /// [`accepted`](ComponentStream::accepted) when stanzas can be delivered to it.
-    Proved(Vec<Box<str>>),
+    /// [`accepted`](ComponentStream::accept_handshake) when stanzas can be delivered to it.
+    Authenticated(Vec<Box<str>>),
     /// A stanza from an address of the component's domain.
     Stanza(Stanza),
     /// The answer to a malformed stanza.
-    Answer(Box<Stanza>),
+    ErrorResponse(Box<Stanza>),
     /// The component closed its stream.
     Closed,
     /// The stream ended with this error. It is this server's, which is in the output, or the component's.
@@ -48,12 +48,12 @@ pub enum ComponentAction {
 #[derive(Debug)]
 pub struct ComponentStream {
     framer: Framer,
-    stage: Stage,
-    shared: Shared,
+    stage: ComponentStage,
+    shared: ComponentContext,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum ComponentStage {
     Header,
     /// The component must prove this domain.
     Handshake(Box<str>),
@@ -63,49 +63,54 @@ enum Stage {
 }
 
 #[derive(Debug)]
-struct Shared {
-    known: KnownComponents,
+struct ComponentContext {
+    known: ComponentCredentialsMap,
     id: String,
-    sent: Sent,
+    sent: PeerOutputState,
     action: Option<ComponentAction>,
 }
 
 impl ComponentStream {
     /// The stream on an accepted connection.
-    pub fn new(known: KnownComponents, mut entropy: Entropy) -> Self {
+    pub fn new(known: ComponentCredentialsMap, mut entropy: EntropySource) -> Self {
         let mut id = [0; STREAM_ID_BYTES];
         entropy(&mut id);
         Self {
-            framer: Framer::new(Limits::BEFORE_AUTHENTICATION),
-            stage: Stage::Header,
-            shared: Shared { known, id: URL_SAFE_NO_PAD.encode(id), sent: Sent::Nothing, action: None },
+            framer: Framer::new(XmlLimits::BEFORE_AUTHENTICATION),
+            stage: ComponentStage::Header,
+            shared: ComponentContext {
+                known,
+                id: URL_SAFE_NO_PAD.encode(id),
+                sent: PeerOutputState::Nothing,
+                action: None,
+            },
         }
     }
 
     /// Reads from `input` and advances it. Appends bytes for the component to `out`.
-    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> Step<ComponentAction> {
+    pub fn receive(&mut self, input: &mut &[u8], out: &mut Vec<u8>) -> PeerStreamProgress<ComponentAction> {
         loop {
             if let Some(action) = self.shared.action.take() {
-                return Step::Action(action);
+                return PeerStreamProgress::Action(action);
             }
-            if matches!(self.stage, Stage::Ended) {
-                return Step::Ended;
+            if matches!(self.stage, ComponentStage::Ended) {
+                return PeerStreamProgress::Ended;
             }
             let mut rest = *input;
             let next = match self.framer.next(&mut rest) {
                 Ok(None) => {
                     *input = rest;
-                    return Step::More;
+                    return PeerStreamProgress::More;
                 }
-                Ok(Some(frame)) => self.shared.frame(&self.stage, frame, out),
+                Ok(Some(frame)) => self.shared.on_frame(&self.stage, frame, out),
                 Err(error) => Err(error.into()),
             };
             *input = rest;
             match next {
                 Ok(None) => {}
                 Ok(Some(stage)) => {
-                    if matches!(stage, Stage::Open(_)) {
-                        self.framer.set_limits(Limits::SERVER);
+                    if matches!(stage, ComponentStage::Open(_)) {
+                        self.framer.set_limits(XmlLimits::SERVER);
                     }
                     self.stage = stage;
                 }
@@ -115,19 +120,19 @@ impl ComponentStream {
     }
 
     /// XEP-0114 3: the component may send stanzas from here on.
-    pub fn accepted(&self, out: &mut Vec<u8>) {
-        if self.shared.sent == Sent::Header {
+    pub fn accept_handshake(&self, out: &mut Vec<u8>) {
+        if self.shared.sent == PeerOutputState::Header {
             out.extend_from_slice(b"<handshake/>");
         }
     }
 
     /// Ends the stream with an error. [`ComponentAction::Failed`] follows.
     pub fn fail(&mut self, error: impl Into<StreamError>, out: &mut Vec<u8>) {
-        if matches!(self.stage, Stage::Ended) {
+        if matches!(self.stage, ComponentStage::Ended) {
             return;
         }
         let error = error.into();
-        if self.shared.sent == Sent::Nothing {
+        if self.shared.sent == PeerOutputState::Nothing {
             self.shared.open(None, out);
         }
         append(out, |out| error.write_to(out));
@@ -137,16 +142,16 @@ impl ComponentStream {
 
     /// Closes the stream.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        if std::mem::replace(&mut self.shared.sent, Sent::Close) == Sent::Header {
+        if std::mem::replace(&mut self.shared.sent, PeerOutputState::Close) == PeerOutputState::Header {
             out.extend_from_slice(b"</stream:stream>");
         }
-        self.stage = Stage::Ended;
+        self.stage = ComponentStage::Ended;
     }
 }
 
-type Next = Result<Option<Stage>, StreamError>;
+type ComponentTransition = Result<Option<ComponentStage>, StreamError>;
 
-impl Shared {
+impl ComponentContext {
     fn open(&mut self, from: Option<&str>, out: &mut Vec<u8>) {
         append(out, |out| {
             let _ =
@@ -159,33 +164,42 @@ impl Shared {
             }
             out.push('>');
         });
-        self.sent = Sent::Header;
+        self.sent = PeerOutputState::Header;
     }
 
-    fn frame(&mut self, stage: &Stage, frame: Frame<'_>, out: &mut Vec<u8>) -> Next {
+    fn on_frame(
+        &mut self,
+        stage: &ComponentStage,
+        frame: XmlFrame<'_>,
+        out: &mut Vec<u8>,
+    ) -> ComponentTransition {
         match (stage, frame) {
-            (Stage::Header, Frame::Header(root)) => self.header(&root, out).map(Some),
-            (_, Frame::Header(_)) => Err(StreamCondition::InvalidXml.into()),
-            (_, Frame::End) => {
+            (ComponentStage::Header, XmlFrame::Header(root)) => self.on_header(&root, out).map(Some),
+            (_, XmlFrame::Header(_)) => Err(StreamCondition::InvalidXml.into()),
+            (_, XmlFrame::End) => {
                 self.action = Some(ComponentAction::Closed);
-                if std::mem::replace(&mut self.sent, Sent::Close) == Sent::Header {
+                if std::mem::replace(&mut self.sent, PeerOutputState::Close) == PeerOutputState::Header {
                     out.extend_from_slice(b"</stream:stream>");
                 }
-                Ok(Some(Stage::Ended))
+                Ok(Some(ComponentStage::Ended))
             }
-            (_, Frame::Element(element)) if element.is("error", ns::STREAM) => {
+            (_, XmlFrame::Element(element)) if element.is("error", ns::STREAM) => {
                 let error = StreamError::parse(element.to_element().root());
                 let error = error.unwrap_or_else(|| StreamCondition::UndefinedCondition.into());
                 self.action = Some(ComponentAction::Failed(error));
-                Ok(Some(Stage::Ended))
+                Ok(Some(ComponentStage::Ended))
             }
-            (Stage::Handshake(domain), Frame::Element(element)) => self.handshake(domain, &element).map(Some),
-            (Stage::Open(domains), Frame::Element(element)) => self.stanza(domains, &element).map(|()| None),
-            (Stage::Header | Stage::Ended, Frame::Element(_)) => Ok(None),
+            (ComponentStage::Handshake(domain), XmlFrame::Element(element)) => {
+                self.on_handshake(domain, &element).map(Some)
+            }
+            (ComponentStage::Open(domains), XmlFrame::Element(element)) => {
+                self.on_stanza(domains, &element).map(|()| None)
+            }
+            (ComponentStage::Header | ComponentStage::Ended, XmlFrame::Element(_)) => Ok(None),
         }
     }
 
-    fn header(&mut self, root: &RawElement<'_>, out: &mut Vec<u8>) -> Result<Stage, StreamError> {
+    fn on_header(&mut self, root: &RawElement<'_>, out: &mut Vec<u8>) -> Result<ComponentStage, StreamError> {
         if root.default_namespace() != ns::COMPONENT || !root.is("stream", ns::STREAM) {
             return Err(StreamCondition::InvalidNamespace.into());
         }
@@ -197,22 +211,26 @@ impl Shared {
             return Err(StreamError::new(StreamCondition::HostUnknown).with_text(text));
         };
         self.open(Some(&domain), out);
-        Ok(Stage::Handshake(domain.into()))
+        Ok(ComponentStage::Handshake(domain.into()))
     }
 
-    fn handshake(&mut self, domain: &str, element: &RawElement<'_>) -> Result<Stage, StreamError> {
+    fn on_handshake(
+        &mut self,
+        domain: &str,
+        element: &RawElement<'_>,
+    ) -> Result<ComponentStage, StreamError> {
         let known = self.known.get(domain).filter(|_| element.is("handshake", ns::COMPONENT));
         let text = element.to_element().text();
-        let Some(known) = known.filter(|known| known.secret.is_handshake(&text, &self.id)) else {
+        let Some(known) = known.filter(|known| known.secret.verify_handshake(&text, &self.id)) else {
             return Err(StreamCondition::NotAuthorized.into());
         };
         let domains: Vec<Box<str>> = [domain.into()].into_iter().chain(known.names.iter().cloned()).collect();
-        self.action = Some(ComponentAction::Proved(domains.clone()));
-        Ok(Stage::Open(domains))
+        self.action = Some(ComponentAction::Authenticated(domains.clone()));
+        Ok(ComponentStage::Open(domains))
     }
 
     /// Section 3: a stanza needs both addresses. The sender's must be in one of the component's domains.
-    fn stanza(&mut self, domains: &[Box<str>], element: &RawElement<'_>) -> Result<(), StreamError> {
+    fn on_stanza(&mut self, domains: &[Box<str>], element: &RawElement<'_>) -> Result<(), StreamError> {
         let is_own = |name: &str| domains.iter().any(|domain| **domain == *name);
         let check_sender = |from: Option<&Jid>| match from {
             Some(from) if is_own(from.domain()) => Ok(()),
@@ -231,12 +249,12 @@ impl Shared {
                 }
                 self.action = Some(ComponentAction::Stanza(stanza));
             }
-            Err(StanzaFault::Stanza(answer)) => {
-                check_sender(answer.to())?;
-                self.action = Some(ComponentAction::Answer(answer));
+            Err(InvalidStanzaError::Stanza(response)) => {
+                check_sender(response.to())?;
+                self.action = Some(ComponentAction::ErrorResponse(response));
             }
-            Err(StanzaFault::Drop) => {}
-            Err(StanzaFault::Stream(error)) => return Err(error),
+            Err(InvalidStanzaError::Drop) => {}
+            Err(InvalidStanzaError::Stream(error)) => return Err(error),
         }
         Ok(())
     }
@@ -253,16 +271,18 @@ mod tests {
     /// the stream.
     fn check(handshake: &str, sent: &str, expected: &[&str]) {
         let secret = ComponentSecret::new(b"secret");
-        let known = KnownComponent { secret, names: vec!["people.example".into()] };
+        let known = ComponentCredentials { secret, names: vec!["people.example".into()] };
         let known = Arc::new(BTreeMap::from([("irc.example".into(), known)]));
         let mut stream = ComponentStream::new(known, Box::new(|id| id.fill(0)));
         let (bytes, mut out, mut said) = (format!("{HEADER}{handshake}{sent}"), Vec::new(), Vec::new());
         let mut input = bytes.as_bytes();
-        while let Step::Action(action) = stream.receive(&mut input, &mut out) {
+        while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
             said.push(match action {
-                ComponentAction::Proved(domains) => domains.concat(),
+                ComponentAction::Authenticated(domains) => domains.concat(),
                 ComponentAction::Stanza(stanza) => format!("{} sent", stanza.id().unwrap_or("?")),
-                ComponentAction::Answer(answer) => format!("{} answered", answer.id().unwrap_or("?")),
+                ComponentAction::ErrorResponse(response) => {
+                    format!("{} answered", response.id().unwrap_or("?"))
+                }
                 ComponentAction::Closed => "closed".to_owned(),
                 ComponentAction::Failed(error) => error.condition.name().to_owned(),
             });

@@ -3,9 +3,9 @@
 //! receiving server is told to open another connection for them.
 
 use stentor_xml::RawElement;
-use stentor_xmpp::{Condition, Jid, StanzaError, StanzaFault, StreamCondition, StreamError, ns};
+use stentor_xmpp::{InvalidStanzaError, Jid, StanzaCondition, StanzaError, StreamCondition, StreamError, ns};
 
-use super::dialback::{self, Dialback, DialbackVerdict, Kind};
+use super::dialback::{self, DialbackElement, DialbackKind, DialbackVerdict};
 use super::initiating::InitiatingAction;
 use super::read_stanza;
 use crate::stage::append;
@@ -42,23 +42,24 @@ pub(super) fn read(
             check(stanza.to(), ours, StreamCondition::HostUnknown)?;
             Ok(InitiatingAction::Stanza(stanza))
         }
-        Err(StanzaFault::Stanza(answer)) => {
-            check(answer.to(), theirs, StreamCondition::InvalidFrom)?;
-            Ok(InitiatingAction::Answered(Some(answer)))
+        Err(InvalidStanzaError::Stanza(response)) => {
+            check(response.to(), theirs, StreamCondition::InvalidFrom)?;
+            Ok(InitiatingAction::Answered(Some(response)))
         }
-        Err(StanzaFault::Drop) => Ok(InitiatingAction::Answered(None)),
-        Err(StanzaFault::Stream(error)) => Err(error),
+        Err(InvalidStanzaError::Drop) => Ok(InitiatingAction::Answered(None)),
+        Err(InvalidStanzaError::Stream(error)) => Err(error),
     }
 }
 
 /// Refuses a dialback key of the server that accepted the stream, with which it wants to send for a further pair of
 /// domains.
-pub(super) fn refuse_key(element: &RawElement<'_>, out: &mut Vec<u8>) {
-    let asked = Dialback::read(element).filter(|asked| asked.kind == Kind::Result && asked.verdict.is_none());
-    if let Some(Dialback { from, to, .. }) = asked {
+pub(super) fn reject_key(element: &RawElement<'_>, out: &mut Vec<u8>) {
+    let asked = DialbackElement::parse(element)
+        .filter(|asked| asked.kind == DialbackKind::Result && asked.verdict.is_none());
+    if let Some(DialbackElement { from, to, .. }) = asked {
         let text = "Connect for this domain.";
-        let error = StanzaError::from(Condition::NotAllowed).with_text(text);
+        let error = StanzaError::from(StanzaCondition::NotAllowed).with_text(text);
         let verdict = DialbackVerdict::Error(error);
-        append(out, |out| dialback::write_verdict(Kind::Result, &to, &from, None, &verdict, out));
+        append(out, |out| dialback::write_verdict(DialbackKind::Result, &to, &from, None, &verdict, out));
     }
 }

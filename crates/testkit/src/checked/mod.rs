@@ -1,7 +1,7 @@
 //! A single server that is checked when its test ends: it must still serve, and have freed all that it has used.
 
 mod baseline;
-mod healthy;
+mod canary;
 mod logins;
 pub mod peer;
 pub mod web;
@@ -18,31 +18,31 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, Rlimit, Signal, prlimit};
 use tempfile::TempDir;
 
-pub use baseline::Baseline;
-pub use healthy::{HEALTHY, Healthy};
+pub use baseline::ResourceBaseline;
+pub use canary::{CANARY_JID, CanaryClient};
 pub use logins::external;
 
-use crate::certificates::{Authority, write_certificate};
-use crate::client::DEADLINE;
-use crate::process::built;
-use crate::program::{Instance, in_folder};
+use crate::certificates::{TestCa, write_certificate};
+use crate::client::TIMEOUT;
+use crate::process::built_program;
+use crate::program::{ServerProcess, in_folder};
 
 /// The password of every account in these tests.
 pub const PASSWORD: &str = "pencil-8f3a1c";
 
 /// A running server. It ends together with its test, and must then use no more resources than at the start.
-pub struct Server {
-    instance: Instance,
-    baseline: Option<Baseline>,
+pub struct CheckedServer {
+    instance: ServerProcess,
+    baseline: Option<ResourceBaseline>,
     folder: Arc<TempDir>,
-    authority: Arc<Authority>,
+    ca: Arc<TestCa>,
     settings: BTreeMap<&'static str, String>,
     /// All accounts that were created or listed, including removed ones.
     accounts: Mutex<BTreeSet<String>>,
     /// The address for connections that start with STARTTLS.
-    pub clear: SocketAddr,
+    pub starttls_address: SocketAddr,
     /// The address for connections with TLS from the first byte.
-    pub direct: SocketAddr,
+    pub direct_tls_address: SocketAddr,
     /// The HTTP address for operators.
     pub http: Option<SocketAddr>,
     /// The public HTTP port.
@@ -51,7 +51,7 @@ pub struct Server {
     pub peers: Option<SocketAddr>,
 }
 
-impl Server {
+impl CheckedServer {
     /// Starts a new server for `example.org` and `example.net`. The latter allows registration. `settings` are
     /// environment variables that override the configuration.
     pub fn start(settings: &[(&'static str, &str)]) -> Self {
@@ -59,60 +59,60 @@ impl Server {
         for domain in ["example.org", "example.net"] {
             write_certificate(folder.path(), domain);
         }
-        let authority = Authority::generate();
-        authority.write(&folder.path().join("clients.crt"));
-        authority.write_crl(&folder.path().join("clients.crl"), &[], 2090);
+        let ca = TestCa::generate();
+        ca.write(&folder.path().join("clients.crt"));
+        ca.write_crl(&folder.path().join("clients.crl"), &[], 2090);
         fs::write(folder.path().join("stentor.toml"), CONFIGURATION).expect("written");
         let settings = settings.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
-        Self::run(Arc::new(folder), Arc::new(authority), settings)
+        Self::run(Arc::new(folder), Arc::new(ca), settings)
     }
 
-    fn run(
-        folder: Arc<TempDir>,
-        authority: Arc<Authority>,
-        settings: BTreeMap<&'static str, String>,
-    ) -> Self {
+    fn run(folder: Arc<TempDir>, ca: Arc<TestCa>, settings: BTreeMap<&'static str, String>) -> Self {
         // With this, a write beyond the limit on file sizes is an error, and sends no signal.
         let mut command = in_folder("sh".as_ref(), folder.path());
-        command.args(["-c", "trap '' XFSZ; exec \"$0\" serve"]).arg(built("stentor").expect("it compiles"));
+        command
+            .args(["-c", "trap '' XFSZ; exec \"$0\" serve"])
+            .arg(built_program("stentor").expect("it compiles"));
         // The allocator then returns free memory at once, so what stays resident is in use.
         command.env("MIMALLOC_PURGE_DELAY", "0");
-        let mut instance = Instance::of(command.envs(&settings));
+        let mut server_process = ServerProcess::spawn(command.envs(&settings));
         let mut addresses = BTreeMap::new();
-        for event in instance.until("ready").iter().filter(|event| event["message"] == "listening") {
+        for event in
+            server_process.events_until("ready").iter().filter(|event| event["message"] == "listening")
+        {
             let text = |name: &str| event[name].as_str().expect("a text").to_owned();
             addresses.insert(text("setting"), text("address").parse::<SocketAddr>().expect("an address"));
         }
-        let (clear, direct) = (addresses["listen.c2s"], addresses["listen.c2s_tls"]);
+        let (starttls_address, direct_tls_address) = (addresses["listen.c2s"], addresses["listen.c2s_tls"]);
         let http = addresses.get("http.listen").copied();
         let web = addresses.get("web.listen").copied();
         let peers = addresses.get("federation.listen_tls").copied();
         let mut server = Self {
-            instance,
+            instance: server_process,
             baseline: None,
             folder,
-            authority,
+            ca,
             settings,
             accounts: Mutex::default(),
-            clear,
-            direct,
+            starttls_address,
+            direct_tls_address,
             http,
             web,
             peers,
         };
-        server.baseline = Some(Baseline::of(&server));
+        server.baseline = Some(ResourceBaseline::measure(&server));
         server
     }
 
     fn kill(&mut self) {
         self.instance.process.child().kill().expect("it runs");
-        self.ended();
+        self.wait_for_exit();
     }
 
     /// Kills the process by `kill -9`, and starts another one with the same data.
     pub fn kill_and_restart(mut self) -> Self {
         self.kill();
-        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
     /// Kills the process by `kill -9`, and starts another one with nothing but the data of an export, in a store of
@@ -123,7 +123,7 @@ impl Server {
         fs::remove_dir_all(self.folder.path().join("data")).expect("it is ours");
         let restored = self.command(&["restore", export.to_str().expect("UTF-8")]);
         assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
     /// Kills the process by `kill -9`, and starts another one with the store in this archive.
@@ -133,7 +133,7 @@ impl Server {
         fs::remove_dir_all(data.join("store")).expect("it is ours");
         let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data).status();
         assert!(unpacked.expect("it runs").success());
-        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
     /// Kills the process by `kill -9`, restores the export into the store that the new settings name, and starts
@@ -147,7 +147,7 @@ impl Server {
         let again = self.command(&["restore", export]);
         let told = String::from_utf8_lossy(&again.stderr);
         assert!(!again.status.success() && told.contains("already has accounts"), "{told}");
-        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
     /// From now on, every write to a file fails.
@@ -158,8 +158,8 @@ impl Server {
 
     /// Waits for the end of this process, and starts another one with the same data.
     pub fn restart(mut self) -> Self {
-        assert_eq!(self.ended(), Some(0));
-        Self::run(Arc::clone(&self.folder), Arc::clone(&self.authority), self.settings.clone())
+        assert_eq!(self.wait_for_exit(), Some(0));
+        Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 
     /// Sends a signal to the process.
@@ -168,13 +168,13 @@ impl Server {
     }
 
     /// Waits for the end of the process, and returns its exit code.
-    pub fn ended(&mut self) -> Option<i32> {
+    pub fn wait_for_exit(&mut self) -> Option<i32> {
         self.baseline = None;
         self.instance.process.child().wait().expect("it ends").code()
     }
 
     /// The resources that the server used at the start.
-    pub fn baseline(&self) -> Baseline {
+    pub fn baseline(&self) -> ResourceBaseline {
         self.baseline.expect("it runs")
     }
 
@@ -184,8 +184,8 @@ impl Server {
     }
 
     /// The authority that issues certificates to users of `example.org`.
-    pub fn authority(&self) -> &Authority {
-        &self.authority
+    pub fn ca(&self) -> &TestCa {
+        &self.ca
     }
 
     /// Runs a command of the program against this server.
@@ -203,7 +203,7 @@ impl Server {
     }
 
     /// Creates an account, unless it exists.
-    pub fn account(&self, jid: &str) {
+    pub fn ensure_account(&self, jid: &str) {
         let output = self.command(&["user", "add", jid, "--password", PASSWORD]);
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success() || text.contains("already"), "{jid}: {text}");
@@ -211,7 +211,7 @@ impl Server {
     }
 
     /// Counts a room, a node or a remote domain among the entities that may stay loaded.
-    pub fn keeps(&self, name: &str) {
+    pub fn allow_loaded(&self, name: &str) {
         self.accounts.lock().expect("no panic").insert(format!("{name:?}"));
     }
 
@@ -222,12 +222,12 @@ impl Server {
 
     /// Number of sessions that the server reports.
     pub fn sessions(&self) -> u64 {
-        self.told(&["status"])["sessions"].as_u64().expect("a count")
+        self.run_json(&["status"])["sessions"].as_u64().expect("a count")
     }
 
     /// Number of accounts that exist or have existed, as far as this server's tests have seen them.
     pub fn accounts(&self) -> usize {
-        let users = self.told(&["user", "list"]);
+        let users = self.run_json(&["user", "list"]);
         let jids = users.as_array().expect("a list").iter().map(|user| user["jid"].to_string());
         let mut accounts = self.accounts.lock().expect("no panic");
         accounts.extend(jids);
@@ -235,19 +235,19 @@ impl Server {
     }
 
     /// Runs a command, and returns its output as JSON.
-    pub fn told(&self, arguments: &[&str]) -> serde_json::Value {
+    pub fn run_json(&self, arguments: &[&str]) -> serde_json::Value {
         let output = self.command(&[arguments, &["--json"]].concat());
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
 
     /// True if the process has not ended.
-    pub fn runs(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         matches!(self.instance.process.child().try_wait(), Ok(None))
     }
 
     /// Resident memory in bytes, without the pages of the program's file. These grow with the code that has run, by
     /// several megabytes, and the system drops them when it likes.
-    pub fn resident(&self) -> u64 {
+    pub fn resident_bytes(&self) -> u64 {
         self.memory("RssAnon:")
     }
 
@@ -268,7 +268,7 @@ impl Server {
     }
 
     /// Processor time that the process has used, in ticks of 10 ms.
-    pub fn ticks(&self) -> u64 {
+    pub fn cpu_ticks(&self) -> u64 {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.instance.process.id())).expect("it runs");
         // proc(5): the name is in brackets and may contain spaces. utime and stime are the 12th and 13th fields after
         // it.
@@ -287,7 +287,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for CheckedServer {
     /// Runs the checks that apply to every server. They run when the server is dropped, after its clients, so no test
     /// can omit them.
     fn drop(&mut self) {
@@ -295,8 +295,8 @@ impl Drop for Server {
             return;
         }
         if let Some(baseline) = self.baseline {
-            assert!(self.runs(), "the server did not outlive its row: {:#?}", self.log());
-            baseline.has_returned(self);
+            assert!(self.is_running(), "the server did not outlive its row: {:#?}", self.log());
+            baseline.assert_restored(self);
         }
         let log = self.log();
         assert!(!log.iter().any(|line| line.contains("panicked")), "{log:#?}");
@@ -306,22 +306,22 @@ impl Drop for Server {
 }
 
 /// The number of connections or stanzas in a test: `gate` by default, and `full` with `STENTOR_FULL=1`.
-pub fn many(gate: usize, full: usize) -> usize {
+pub fn scaled_count(gate: usize, full: usize) -> usize {
     if std::env::var_os("STENTOR_FULL").is_some() { full } else { gate }
 }
 
 /// Waits until the condition holds.
-pub fn wait_for(what: &str, is_so: impl Fn() -> bool) {
+pub fn wait_for(what: &str, condition: impl Fn() -> bool) {
     let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < DEADLINE, "waited in vain: {what}");
+    while !condition() {
+        assert!(begun.elapsed() < TIMEOUT, "waited in vain: {what}");
         std::thread::yield_now();
         std::thread::park_timeout(Duration::from_millis(5));
     }
 }
 
 fn stentor(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = in_folder(&built("stentor").expect("it compiles"), folder);
+    let mut command = in_folder(&built_program("stentor").expect("it compiles"), folder);
     command.args(arguments);
     command
 }

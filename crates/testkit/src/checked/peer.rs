@@ -1,7 +1,7 @@
 //! Another server, which connects to a checked one and can send anything.
 
-use super::{Server, address};
-use crate::client::{Client, TlsSetup};
+use super::{CheckedServer, address};
+use crate::client::{TestClient, TestTlsConfig};
 
 /// The domain of the other server.
 pub const DOMAIN: &str = "capulet.example";
@@ -17,17 +17,17 @@ pub fn header(domain: &str) -> String {
 }
 
 /// A stream on which the domain was proved. `first` is sent before the proof.
-pub fn proved(server: &Server, setup: &TlsSetup, first: &str) -> Client {
-    let mut peer = Client::peer(server, address("peer"), setup);
+pub fn authenticated_stream(server: &CheckedServer, setup: &TestTlsConfig, first: &str) -> TestClient {
+    let mut peer = TestClient::connect_as_peer(server, address("peer"), setup);
     let header = header(DOMAIN);
     peer.send(&header);
-    assert!(peer.until("</stream:features>").contains("<bidi xmlns='urn:xmpp:features:bidi'/>"));
+    assert!(peer.read_until("</stream:features>").contains("<bidi xmlns='urn:xmpp:features:bidi'/>"));
     peer.send(&format!(
         "{first}<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>=</auth>"
     ));
-    peer.until("<success");
+    peer.read_until("<success");
     peer.send(&header);
-    peer.until("</stream:features>");
+    peer.read_until("</stream:features>");
     peer
 }
 

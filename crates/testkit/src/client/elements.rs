@@ -1,8 +1,8 @@
 //! The client as a reader of elements. It does not use stream management, so the server counts a stanza as delivered
 //! once it is written.
 
-use super::{Client, DEADLINE, SASL, TlsSetup, header};
-use crate::element::{self, Element};
+use super::{SASL, TIMEOUT, TestClient, TestTlsConfig, header};
+use crate::element::{self, TestElement};
 use crate::server::DOMAIN;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,19 +13,19 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-impl Client {
-    /// Like [`Client::log_in_at`], at the domain that every server under test has.
+impl TestClient {
+    /// Like [`TestClient::log_in_at`], at the domain that every server under test has.
     ///
     /// # Errors
     /// The reason why the login failed.
     pub fn log_in(
         address: SocketAddr,
-        authority: &Path,
+        ca: &Path,
         localpart: &str,
         password: &str,
         resource: &str,
     ) -> Result<Self, String> {
-        Self::log_in_at(DOMAIN, address, authority, (localpart, password), resource)
+        Self::log_in_at(DOMAIN, address, ca, (localpart, password), resource)
     }
 
     /// Logs in, with TLS from the first byte (XEP-0368), and binds the resource.
@@ -35,18 +35,18 @@ impl Client {
     pub fn log_in_at(
         domain: &str,
         address: SocketAddr,
-        authority: &Path,
+        ca: &Path,
         (localpart, password): (&str, &str),
         resource: &str,
     ) -> Result<Self, String> {
         let socket = TcpStream::connect(address).map_err(|e| e.to_string())?;
-        let settings = socket.set_read_timeout(Some(DEADLINE)).and_then(|()| socket.set_nodelay(true));
+        let settings = socket.set_read_timeout(Some(TIMEOUT)).and_then(|()| socket.set_nodelay(true));
         settings.map_err(|e| e.to_string())?;
-        let pem = std::fs::read(authority).map_err(|e| e.to_string())?;
-        let authority = Some(CertificateDer::from_pem_slice(&pem).map_err(|e| e.to_string())?);
-        let mut client = Self::over(socket, domain);
-        let setup = TlsSetup { alpn: vec![b"xmpp-client".to_vec()], authority, ..TlsSetup::new(domain) };
-        client.secure(&setup).map_err(|e| e.to_string())?;
+        let pem = std::fs::read(ca).map_err(|e| e.to_string())?;
+        let ca = Some(CertificateDer::from_pem_slice(&pem).map_err(|e| e.to_string())?);
+        let mut client = Self::from_socket(socket, domain);
+        let setup = TestTlsConfig { alpn: vec![b"xmpp-client".to_vec()], ca, ..TestTlsConfig::new(domain) };
+        client.tls_handshake(&setup).map_err(|e| e.to_string())?;
         client.read_features()?;
         let initial = STANDARD.encode(format!("\0{localpart}\0{password}"));
         client.try_send(&format!("<auth xmlns='{SASL}' mechanism='PLAIN'>{initial}</auth>"))?;
@@ -67,7 +67,7 @@ impl Client {
     /// Opens a stream and reads the stream features.
     fn read_features(&mut self) -> Result<(), String> {
         self.try_send(&header(&self.domain))?;
-        self.read.clear();
+        self.input.clear();
         self.take(|text| {
             let text = match text.strip_prefix("<?xml") {
                 Some(declared) => declared.split_once('>').map_or("", |(_, rest)| rest),
@@ -78,7 +78,7 @@ impl Client {
         self.expect("stream:features").map(drop)
     }
 
-    fn expect(&mut self, name: &str) -> Result<Element, String> {
+    fn expect(&mut self, name: &str) -> Result<TestElement, String> {
         let element = self.receive()?;
         if element.name == name { Ok(element) } else { Err(format!("{element:?} instead of <{name}/>")) }
     }
@@ -92,19 +92,19 @@ impl Client {
     ///
     /// # Errors
     /// The stream has ended, or no stanza came in time.
-    pub fn receive(&mut self) -> Result<Element, String> {
-        self.take(Element::read)
+    pub fn receive(&mut self) -> Result<TestElement, String> {
+        self.take(TestElement::parse)
     }
 
-    /// The next stanza. `None` if none comes within `patience`.
+    /// The next stanza. `None` if none comes within `timeout`.
     ///
     /// # Errors
     /// The stream has ended.
-    pub fn receive_within(&mut self, patience: Duration) -> Result<Option<Element>, String> {
+    pub fn receive_within(&mut self, timeout: Duration) -> Result<Option<TestElement>, String> {
         let wait = |client: &Self, time| client.socket().set_read_timeout(Some(time));
-        wait(self, patience).map_err(|e| e.to_string())?;
-        let received = self.try_take(Element::read);
-        wait(self, DEADLINE).map_err(|e| e.to_string())?;
+        wait(self, timeout).map_err(|e| e.to_string())?;
+        let received = self.try_take(TestElement::parse);
+        wait(self, TIMEOUT).map_err(|e| e.to_string())?;
         received
     }
 
@@ -114,7 +114,7 @@ impl Client {
         loop {
             match self.receive() {
                 Ok(_) => {}
-                Err(_) if self.read.starts_with(b"</stream:stream>") => return Ok(()),
+                Err(_) if self.input.starts_with(b"</stream:stream>") => return Ok(()),
                 Err(error) => return Err(error),
             }
         }
@@ -132,17 +132,17 @@ impl Client {
     ) -> Result<Option<T>, String> {
         loop {
             // The last character may be incomplete.
-            let text = match std::str::from_utf8(&self.read) {
+            let text = match std::str::from_utf8(&self.input) {
                 Ok(text) => text,
-                Err(error) => std::str::from_utf8(self.read.get(..error.valid_up_to()).unwrap_or_default())
+                Err(error) => std::str::from_utf8(self.input.get(..error.valid_up_to()).unwrap_or_default())
                     .map_err(|e| e.to_string())?,
             };
             if let Some((found, rest)) = take(text)? {
                 let taken = text.len() - rest.len();
-                self.read.drain(..taken);
+                self.input.drain(..taken);
                 return Ok(Some(found));
             }
-            match self.more() {
+            match self.read_more() {
                 Ok(0) => return Err("the connection was closed".to_owned()),
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

@@ -12,34 +12,34 @@ use memchr::memmem;
 use rustls::{ClientConnection, StreamOwned};
 use socket2::{Domain, Socket, Type};
 
-pub use tls::TlsSetup;
+pub use tls::TestTlsConfig;
 
-use crate::scram::{self, Binding};
+use crate::scram::{self, ClientChannelBinding};
 
 /// The time after which waiting fails. It only stops tests that would hang.
-pub const DEADLINE: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The namespace of SASL.
 pub const SASL: &str = "urn:ietf:params:xml:ns:xmpp-sasl";
 
 /// After this time without progress, a socket counts as empty or full.
-const MOMENT: Duration = Duration::from_millis(200);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A socket with TLS.
-pub type Tls = StreamOwned<ClientConnection, TcpStream>;
+pub type ClientTlsStream = StreamOwned<ClientConnection, TcpStream>;
 
 #[derive(Debug)]
-enum Wire {
-    Clear(TcpStream),
-    Tls(Box<Tls>),
-    Gone,
+enum ClientSocket {
+    Plain(TcpStream),
+    ClientTlsStream(Box<ClientTlsStream>),
+    Closed,
 }
 
 /// A connection, with the text that was read from it.
 #[derive(Debug)]
-pub struct Client {
-    wire: Wire,
-    read: Vec<u8>,
+pub struct TestClient {
+    transport: ClientSocket,
+    input: Vec<u8>,
     /// The domain to which it opens streams.
     pub domain: String,
 }
@@ -51,8 +51,8 @@ pub fn connect(to: SocketAddr, from: IpAddr) -> TcpStream {
     socket.connect(&to.into()).expect("the server listens");
     let socket = TcpStream::from(socket);
     socket.set_nodelay(true).expect("a socket");
-    socket.set_read_timeout(Some(DEADLINE)).expect("a socket");
-    socket.set_write_timeout(Some(DEADLINE)).expect("a socket");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a socket");
+    socket.set_write_timeout(Some(TIMEOUT)).expect("a socket");
     socket
 }
 
@@ -64,25 +64,26 @@ pub fn header(domain: &str) -> String {
     )
 }
 
-impl Client {
+impl TestClient {
     /// A client on a socket without TLS. It has sent nothing.
-    pub fn over(socket: TcpStream, domain: &str) -> Self {
-        Self { wire: Wire::Clear(socket), read: Vec::new(), domain: domain.to_owned() }
+    pub fn from_socket(socket: TcpStream, domain: &str) -> Self {
+        Self { transport: ClientSocket::Plain(socket), input: Vec::new(), domain: domain.to_owned() }
     }
 
     /// Performs the TLS handshake.
-    pub fn secure(&mut self, setup: &TlsSetup) -> io::Result<()> {
-        self.secure_with(setup.connection())
+    pub fn tls_handshake(&mut self, setup: &TestTlsConfig) -> io::Result<()> {
+        self.tls_handshake_with(setup.connection())
     }
 
-    pub(crate) fn secure_with(&mut self, mut connection: ClientConnection) -> io::Result<()> {
-        let Wire::Clear(mut socket) = std::mem::replace(&mut self.wire, Wire::Gone) else {
+    pub(crate) fn tls_handshake_with(&mut self, mut connection: ClientConnection) -> io::Result<()> {
+        let ClientSocket::Plain(mut socket) = std::mem::replace(&mut self.transport, ClientSocket::Closed)
+        else {
             panic!("it has TLS already")
         };
         while connection.is_handshaking() {
             connection.complete_io(&mut socket)?;
         }
-        self.wire = Wire::Tls(Box::new(StreamOwned::new(connection, socket)));
+        self.transport = ClientSocket::ClientTlsStream(Box::new(StreamOwned::new(connection, socket)));
         Ok(())
     }
 
@@ -92,11 +93,11 @@ impl Client {
         mechanism: &str,
         local: &str,
         password: &str,
-        binding: &Binding,
+        binding: &ClientChannelBinding,
     ) -> Result<(), String> {
         scram::run(self, mechanism, local, password, binding)?;
-        self.open();
-        self.until("</stream:features>");
+        self.open_stream();
+        self.read_until("</stream:features>");
         Ok(())
     }
 
@@ -106,32 +107,32 @@ impl Client {
             "<iq type='set' id='bind'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'>\
              <resource>{resource}</resource></bind></iq>"
         ));
-        self.until("</iq>")
+        self.read_until("</iq>")
     }
 
     /// Enables stream management. Returns the id of the stream.
-    pub fn enable(&mut self) -> String {
+    pub fn enable_sm(&mut self) -> String {
         self.send("<enable xmlns='urn:xmpp:sm:3' resume='true'/>");
-        let enabled = self.until("<enabled") + &self.until(">");
+        let enabled = self.read_until("<enabled") + &self.read_until(">");
         attribute(&enabled, "id").unwrap_or_else(|| panic!("no id: {enabled}"))
     }
 
     /// Sends a ping, whose answer comes after all earlier stanzas. Returns everything that arrived before it.
-    pub fn settle(&mut self) -> String {
+    pub fn sync(&mut self) -> String {
         self.send("<iq type='get' id='settle-7'><ping xmlns='urn:xmpp:ping'/></iq>");
-        let before = self.until("settle-7");
-        self.until(">");
+        let before = self.read_until("settle-7");
+        self.read_until(">");
         before
     }
 
     /// Sends a headline to itself, and waits for it. Headlines are not stored.
-    pub fn talk_to_itself(&mut self, full: &str) {
+    pub fn echo_headline(&mut self, full: &str) {
         self.send(&format!("<message to='{full}' type='headline'><body>well</body></message>"));
-        self.until("<body>well</body>");
+        self.read_until("<body>well</body>");
     }
 
     /// Opens a stream.
-    pub fn open(&mut self) {
+    pub fn open_stream(&mut self) {
         let header = header(&self.domain);
         self.send(&header);
     }
@@ -145,25 +146,25 @@ impl Client {
 
     /// Sends bytes. The server may close the connection instead of reading them.
     pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match &mut self.wire {
-            Wire::Clear(socket) => socket.write_all(bytes),
-            Wire::Tls(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
-            Wire::Gone => Err(io::ErrorKind::NotConnected.into()),
+        match &mut self.transport {
+            ClientSocket::Plain(socket) => socket.write_all(bytes),
+            ClientSocket::ClientTlsStream(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
+            ClientSocket::Closed => Err(io::ErrorKind::NotConnected.into()),
         }
     }
 
     /// Reads up to the end of `text`, and returns everything read.
-    pub fn until(&mut self, text: &str) -> String {
+    pub fn read_until(&mut self, text: &str) -> String {
         let begun = Instant::now();
         loop {
-            if let Some(at) = memmem::find(&self.read, text.as_bytes()) {
-                let rest = self.read.split_off(at + text.len());
+            if let Some(at) = memmem::find(&self.input, text.as_bytes()) {
+                let rest = self.input.split_off(at + text.len());
                 let found = self.unread();
-                self.read = rest;
+                self.input = rest;
                 return found;
             }
-            assert!(begun.elapsed() < DEADLINE, "no {text:?} in time, but {:?}", self.unread());
-            match self.more() {
+            assert!(begun.elapsed() < TIMEOUT, "no {text:?} in time, but {:?}", self.unread());
+            match self.read_more() {
                 Ok(0) => panic!("the server closed before {text:?}, after {:?}", self.unread()),
                 Ok(_) => {}
                 Err(error) => panic!("{error} before {text:?}, after {:?}", self.unread()),
@@ -172,38 +173,38 @@ impl Client {
     }
 
     /// Reads until the connection ends, and returns everything read.
-    pub fn rest(&mut self) -> String {
-        while self.more().is_ok_and(|read| read > 0) {}
-        String::from_utf8_lossy(&std::mem::take(&mut self.read)).into_owned()
+    pub fn read_to_end(&mut self) -> String {
+        while self.read_more().is_ok_and(|input| input > 0) {}
+        String::from_utf8_lossy(&std::mem::take(&mut self.input)).into_owned()
     }
 
     fn unread(&self) -> String {
-        String::from_utf8_lossy(&self.read).into_owned()
+        String::from_utf8_lossy(&self.input).into_owned()
     }
 
     /// Reads everything that is available inside TLS, until nothing more arrives for a moment. It works even while
     /// data waits to be sent. An ordinary read would send that first.
-    pub fn available(&mut self) -> String {
-        self.be_patient(MOMENT);
-        let mut read = std::mem::take(&mut self.read);
+    pub fn read_available(&mut self) -> String {
+        self.set_timeout(IDLE_TIMEOUT);
+        let mut input = std::mem::take(&mut self.input);
         let tls = self.tls();
         loop {
             let state = tls.conn.process_new_packets().expect("TLS");
             let mut plain = vec![0; state.plaintext_bytes_to_read()];
             tls.conn.reader().read_exact(&mut plain).expect("it is there");
-            read.append(&mut plain);
+            input.append(&mut plain);
             if !matches!(tls.conn.read_tls(&mut tls.sock), Ok(1..)) {
                 break;
             }
         }
-        self.be_patient(DEADLINE);
-        String::from_utf8(read).expect("whole characters")
+        self.set_timeout(TIMEOUT);
+        String::from_utf8(input).expect("whole characters")
     }
 
     /// Sends as many of these bytes inside TLS as the server accepts, until it accepts none for a moment. Returns
     /// their number. TLS may keep some of them back. A call without bytes sends only those.
     pub fn send_some(&mut self, bytes: &[u8]) -> usize {
-        self.be_patient(MOMENT);
+        self.set_timeout(IDLE_TIMEOUT);
         let mut sent = 0;
         // Bytes that TLS has accepted are sent now or later, so none may be passed to it twice.
         while let Some(rest) = bytes.get(sent..).filter(|rest| !rest.is_empty())
@@ -214,20 +215,20 @@ impl Client {
         if bytes.is_empty() {
             let _ = self.tls().flush();
         }
-        self.be_patient(DEADLINE);
+        self.set_timeout(TIMEOUT);
         sent
     }
 
     /// Sets how long the socket waits until it can be read or written.
-    fn be_patient(&self, time: Duration) {
+    fn set_timeout(&self, time: Duration) {
         self.socket().set_read_timeout(Some(time)).expect("a socket");
         self.socket().set_write_timeout(Some(time)).expect("a socket");
     }
 
     /// True if the server sends stream features before it closes.
     pub fn gets_features(&mut self) -> bool {
-        while memmem::find(&self.read, b"</stream:features>").is_none() {
-            if !self.more().is_ok_and(|read| read > 0) {
+        while memmem::find(&self.input, b"</stream:features>").is_none() {
+            if !self.read_more().is_ok_and(|input| input > 0) {
                 return false;
             }
         }
@@ -235,49 +236,49 @@ impl Client {
     }
 
     /// Reads once from the connection.
-    fn more(&mut self) -> io::Result<usize> {
+    fn read_more(&mut self) -> io::Result<usize> {
         let mut buffer = [0; 64 * 1024];
-        let read = match &mut self.wire {
-            Wire::Clear(socket) => socket.read(&mut buffer),
-            Wire::Tls(stream) => stream.read(&mut buffer),
-            Wire::Gone => Ok(0),
+        let input = match &mut self.transport {
+            ClientSocket::Plain(socket) => socket.read(&mut buffer),
+            ClientSocket::ClientTlsStream(stream) => stream.read(&mut buffer),
+            ClientSocket::Closed => Ok(0),
         }?;
-        self.read.extend_from_slice(&buffer[..read]);
-        Ok(read)
+        self.input.extend_from_slice(&buffer[..input]);
+        Ok(input)
     }
 
     /// The connection, which must have TLS.
-    pub fn tls(&mut self) -> &mut Tls {
-        match &mut self.wire {
-            Wire::Tls(stream) => stream,
-            Wire::Clear(_) | Wire::Gone => panic!("there is no TLS"),
+    pub fn tls(&mut self) -> &mut ClientTlsStream {
+        match &mut self.transport {
+            ClientSocket::ClientTlsStream(stream) => stream,
+            ClientSocket::Plain(_) | ClientSocket::Closed => panic!("there is no TLS"),
         }
     }
 
     /// The socket, with or without TLS above it.
     pub fn socket(&self) -> &TcpStream {
-        match &self.wire {
-            Wire::Tls(stream) => &stream.sock,
-            Wire::Clear(socket) => socket,
-            Wire::Gone => panic!("there is no socket"),
+        match &self.transport {
+            ClientSocket::ClientTlsStream(stream) => &stream.sock,
+            ClientSocket::Plain(socket) => socket,
+            ClientSocket::Closed => panic!("there is no socket"),
         }
     }
 
     /// Ends the connection by RST, like a client whose network has failed.
-    pub fn cut(self) {
+    pub fn reset(self) {
         let linger = Some(Duration::ZERO);
         socket2::SockRef::from(self.socket()).set_linger(linger).expect("a socket");
     }
 }
 
 /// Sends a request, and returns its answer without other stanzas. Without an address, it goes to the own account.
-pub fn ask(client: &mut Client, to: &str, kind: &str, payload: &str) -> String {
+pub fn send_iq(client: &mut TestClient, to: &str, kind: &str, payload: &str) -> String {
     let to = if to.is_empty() { String::new() } else { format!(" to='{to}'") };
     client.send(&format!("<iq type='{kind}' id='asked'{to}>{payload}</iq>"));
-    let all = client.until("id='asked'") + &client.until(">");
-    let answer = all.rsplit("<iq").next().unwrap().to_owned();
+    let all = client.read_until("id='asked'") + &client.read_until(">");
+    let response = all.rsplit("<iq").next().unwrap().to_owned();
     // An answer without a payload has no end tag.
-    if answer.ends_with("/>") { answer } else { answer + &client.until("</iq>") }
+    if response.ends_with("/>") { response } else { response + &client.read_until("</iq>") }
 }
 
 /// The value of an attribute of the last start tag in `text`.

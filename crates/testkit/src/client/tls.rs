@@ -9,7 +9,7 @@ use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStor
 
 /// Settings of a TLS connection.
 #[derive(Clone)]
-pub struct TlsSetup {
+pub struct TestTlsConfig {
     /// The name that the client asks for.
     pub server_name: String,
     /// The protocols that it offers.
@@ -17,22 +17,16 @@ pub struct TlsSetup {
     /// Its own certificate, with the key.
     pub certificate: Option<(CertificateDer<'static>, Arc<PrivateKeyDer<'static>>)>,
     /// The authority that must have signed the server's certificate. Without one, any is accepted.
-    pub authority: Option<CertificateDer<'static>>,
+    pub ca: Option<CertificateDer<'static>>,
     /// The versions that it offers.
     pub versions: &'static [&'static rustls::SupportedProtocolVersion],
 }
 
-impl TlsSetup {
+impl TestTlsConfig {
     /// All versions, and no certificates.
     pub fn new(server_name: &str) -> Self {
         let server_name = server_name.to_owned();
-        Self {
-            server_name,
-            alpn: Vec::new(),
-            certificate: None,
-            authority: None,
-            versions: rustls::ALL_VERSIONS,
-        }
+        Self { server_name, alpn: Vec::new(), certificate: None, ca: None, versions: rustls::ALL_VERSIONS }
     }
 
     /// A connection before its handshake.
@@ -47,11 +41,11 @@ impl TlsSetup {
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(self.versions)
             .expect("versions");
-        let builder = match &self.authority {
-            None => builder.dangerous().with_custom_certificate_verifier(Arc::new(Anyone)),
-            Some(authority) => {
+        let builder = match &self.ca {
+            None => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate)),
+            Some(ca) => {
                 let mut roots = RootCertStore::empty();
-                roots.add(authority.clone()).expect("a certificate");
+                roots.add(ca.clone()).expect("a certificate");
                 builder.with_root_certificates(roots)
             }
         };
@@ -68,9 +62,9 @@ impl TlsSetup {
 
 /// Accepts every certificate.
 #[derive(Debug)]
-struct Anyone;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for Anyone {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

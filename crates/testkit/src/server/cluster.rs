@@ -2,12 +2,12 @@
 
 mod config;
 
-use super::{DOMAIN, Listeners, Server, Tls, certificate};
+use super::{ClientPorts, DOMAIN, TestServer, TlsMode, certificate};
 use crate::certificates::write_private;
-use crate::database::{Database, Engine};
-use crate::process::{self, Process, free_address, until};
+use crate::database::{DatabaseEngine, TestDatabase};
+use crate::process::{self, ChildProcess, free_address, poll_until};
 use crate::program;
-use crate::proxy::Proxy;
+use crate::proxy::FaultProxy;
 use serde_json::Value;
 use std::fs::{self};
 use std::io::{Read, Write};
@@ -19,65 +19,65 @@ use tempfile::TempDir;
 
 /// The time after which waiting fails. It only stops tests that would hang: a cluster removes a killed member after
 /// some seconds.
-const DEADLINE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The folder of the certificate authority that the cluster starts with.
-pub const MADE: &str = "members";
+pub const INITIAL_CA_FOLDER: &str = "members";
 
 /// A cluster. Some of its members may not be running.
-pub struct Cluster {
+pub struct TestCluster {
     program: PathBuf,
-    files: certificate::Certificate,
-    members: Vec<Member>,
-    database: Database,
-    standby: Option<Database>,
+    files: certificate::CertificateFiles,
+    members: Vec<TestMember>,
+    database: TestDatabase,
+    standby: Option<TestDatabase>,
     /// The settings for the federation with other servers.
     federation: String,
     // This is the last field, so that the folder is deleted after the processes have ended.
     folder: TempDir,
 }
 
-struct Member {
+struct TestMember {
     name: &'static str,
-    listeners: Listeners,
+    listeners: ClientPorts,
     http: SocketAddr,
     web: SocketAddr,
     /// The proxy between this member and the database.
-    database: Proxy,
+    database: FaultProxy,
     folder: PathBuf,
     log: PathBuf,
     /// Settings as environment variables.
     environment: Vec<(String, String)>,
-    process: Option<Process>,
+    process: Option<ChildProcess>,
 }
 
-impl Cluster {
+impl TestCluster {
     /// Creates a cluster with members of these names. No member is started.
     ///
     /// # Errors
     /// PostgreSQL is missing, or the cluster cannot be created.
     pub fn new(names: &[&'static str]) -> Result<Self, String> {
-        Self::on(Engine::Postgres, names)
+        Self::with_engine(DatabaseEngine::Postgres, names)
     }
 
-    pub(super) fn on(engine: Engine, names: &[&'static str]) -> Result<Self, String> {
-        let program = process::built("stentor")?;
-        let database = Database::start(engine)?;
+    pub(super) fn with_engine(engine: DatabaseEngine, names: &[&'static str]) -> Result<Self, String> {
+        let program = process::built_program("stentor")?;
+        let database = TestDatabase::start(engine)?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let path = folder.path();
         let files = certificate::create(path).map_err(|e| e.to_string())?;
         write_private(&path.join("password"), &database.password);
-        let member = |name: &'static str| -> Result<Member, String> {
+        let member = |name: &'static str| -> Result<TestMember, String> {
             let folder = path.join(name);
             fs::create_dir(&folder).map_err(|e| e.to_string())?;
-            let listeners = Listeners::free().map_err(|e| e.to_string())?;
+            let client_ports = ClientPorts::free().map_err(|e| e.to_string())?;
             let http = free_address().map_err(|e| e.to_string())?;
             let web = free_address().map_err(|e| e.to_string())?;
-            let proxy = Proxy::start(database.address).map_err(|e| e.to_string())?;
+            let proxy = FaultProxy::start(database.address).map_err(|e| e.to_string())?;
             let log = folder.join("log");
-            Ok(Member {
+            Ok(TestMember {
                 name,
-                listeners,
+                listeners: client_ports,
                 http,
                 web,
                 database: proxy,
@@ -90,21 +90,21 @@ impl Cluster {
         let members = names.iter().map(|name| member(name)).collect::<Result<_, _>>()?;
         let federation = "enabled = false".to_owned();
         let cluster = Self { program, files, members, database, standby: None, federation, folder };
-        cluster.make_authority(MADE)?;
-        names.iter().try_for_each(|name| cluster.give_all(MADE, name))?;
+        cluster.create_ca(INITIAL_CA_FOLDER)?;
+        names.iter().try_for_each(|name| cluster.copy_all_keys(INITIAL_CA_FOLDER, name))?;
         Ok(cluster)
     }
 
     /// Creates a certificate authority for the cluster, a gossip key, and a certificate for each member, in the
     /// folder `folder`.
-    pub fn make_authority(&self, folder: &str) -> Result<(), String> {
+    pub fn create_ca(&self, folder: &str) -> Result<(), String> {
         let of_members = self.members.iter().flat_map(|member| ["--member", member.name]);
         self.run(&["cluster", "init", folder].into_iter().chain(of_members).collect::<Vec<_>>()).map(drop)
     }
 
     /// Copies `files` from `folder` to a member.
-    pub fn give(&self, folder: &str, name: &str, files: &[&str]) -> Result<(), String> {
-        let to = self.keys_of(name);
+    pub fn copy_files(&self, folder: &str, name: &str, files: &[&str]) -> Result<(), String> {
+        let to = self.key_folder(name);
         fs::create_dir_all(&to).map_err(|e| e.to_string())?;
         files.iter().try_for_each(|file| {
             let from = self.folder.path().join(folder).join(file);
@@ -113,27 +113,27 @@ impl Cluster {
     }
 
     /// Copies the authority's certificate, the gossip keys, and the member's own certificate and key to a member.
-    pub fn give_all(&self, folder: &str, name: &str) -> Result<(), String> {
-        self.give(folder, name, &["authority.crt", "gossip.keys"])?;
-        self.give_own(folder, name)
+    pub fn copy_all_keys(&self, folder: &str, name: &str) -> Result<(), String> {
+        self.copy_files(folder, name, &["authority.crt", "gossip.keys"])?;
+        self.copy_member_keys(folder, name)
     }
 
     /// Copies the member's own certificate and key to it.
-    pub fn give_own(&self, folder: &str, name: &str) -> Result<(), String> {
-        self.give(folder, name, &[&format!("{name}.crt"), &format!("{name}.key")])
+    pub fn copy_member_keys(&self, folder: &str, name: &str) -> Result<(), String> {
+        self.copy_files(folder, name, &[&format!("{name}.crt"), &format!("{name}.key")])
     }
 
     /// Replaces the certificate of the host by one of another authority, in the same files. Returns the path of a
     /// copy of the former authority's certificate.
-    pub fn renew_host(&self) -> Result<PathBuf, String> {
+    pub fn renew_host_certificate(&self) -> Result<PathBuf, String> {
         let before = self.folder.path().join("authority-before.pem");
-        fs::copy(&self.files.authority, &before).map_err(|e| e.to_string())?;
+        fs::copy(&self.files.ca, &before).map_err(|e| e.to_string())?;
         certificate::create(self.folder.path()).map_err(|e| e.to_string())?;
         Ok(before)
     }
 
     /// The folder with a member's certificate and key, the authority's certificate and the gossip keys.
-    pub fn keys_of(&self, name: &str) -> PathBuf {
+    pub fn key_folder(&self, name: &str) -> PathBuf {
         self.member(name).folder.join("cluster")
     }
 
@@ -173,9 +173,9 @@ impl Cluster {
         command
     }
 
-    /// Starts a member without waiting for it. `of_host` is added to the settings of its host.
-    pub fn launch(&mut self, name: &str, of_host: &str) -> Result<(), String> {
-        let file = self.configure(name, of_host)?;
+    /// Starts a member without waiting for it. `host_settings` is added to the settings of its host.
+    pub fn launch(&mut self, name: &str, host_settings: &str) -> Result<(), String> {
+        let file = self.configure(name, host_settings)?;
         let member = self.member_mut(name);
         member.process = Some(program::serve(&file, &member.log, &member.environment)?);
         Ok(())
@@ -186,14 +186,14 @@ impl Cluster {
         names.iter().try_for_each(|name| self.launch(name, ""))?;
         let running: Vec<_> =
             self.members.iter().filter(|member| member.process.is_some()).map(|member| member.name).collect();
-        self.settled(&running)
+        self.wait_until_stable(&running)
     }
 
-    /// Gives the member's next process its own proxy to the database, on which it waits until [`Proxy::restore`].
+    /// Gives the member's next process its own proxy to the database, on which it waits until [`FaultProxy::restore`].
     /// Returns the proxy of the running process.
-    pub fn change_database_of(&mut self, name: &str) -> Result<Proxy, String> {
-        let next = Proxy::start(self.database.address).map_err(|e| e.to_string())?;
-        next.hold();
+    pub fn replace_database_proxy(&mut self, name: &str) -> Result<FaultProxy, String> {
+        let next = FaultProxy::start(self.database.address).map_err(|e| e.to_string())?;
+        next.pause_new_connections();
         let before = std::mem::replace(&mut self.member_mut(name).database, next);
         self.configure(name, "")?;
         Ok(before)
@@ -213,11 +213,11 @@ impl Cluster {
         Ok(())
     }
 
-    fn member(&self, name: &str) -> &Member {
+    fn member(&self, name: &str) -> &TestMember {
         self.members.iter().find(|member| member.name == name).expect("it is one of those that were named")
     }
 
-    fn member_mut(&mut self, name: &str) -> &mut Member {
+    fn member_mut(&mut self, name: &str) -> &mut TestMember {
         self.members
             .iter_mut()
             .find(|member| member.name == name)
@@ -237,16 +237,16 @@ impl Cluster {
     }
 
     /// Waits until a member's process has ended.
-    pub fn ended(&mut self, name: &str) -> Result<ExitStatus, String> {
+    pub fn wait_for_exit(&mut self, name: &str) -> Result<ExitStatus, String> {
         let mut process = self.member_mut(name).process.take().ok_or("it does not run")?;
-        process.wait(DEADLINE).ok_or_else(|| format!("{name} does not end: {}", self.log_of(name)))
+        process.wait(TIMEOUT).ok_or_else(|| format!("{name} does not end: {}", self.log_tail(name)))
     }
 
     /// Runs a `stentor` command with a member's configuration, and returns its JSON output.
     ///
     /// # Errors
     /// The error output of the command.
-    pub fn ask(&self, name: &str, arguments: &[&str]) -> Result<Value, String> {
+    pub fn run_json(&self, name: &str, arguments: &[&str]) -> Result<Value, String> {
         let mut command = self.command(name);
         let output = command.arg("--json").args(arguments).stdin(Stdio::null()).output();
         let output = output.map_err(|e| e.to_string())?;
@@ -258,7 +258,7 @@ impl Cluster {
 
     /// Asks the member `name` which member serves an account.
     pub fn locate(&self, name: &str, localpart: &str) -> Result<String, String> {
-        let location = self.ask(name, &["cluster", "locate", &format!("{localpart}@{DOMAIN}")])?;
+        let location = self.run_json(name, &["cluster", "locate", &format!("{localpart}@{DOMAIN}")])?;
         location
             .get("member")
             .and_then(|member| member.as_str())
@@ -268,17 +268,17 @@ impl Cluster {
 
     /// Waits until each of these members sees exactly these members, all of them linked and serving slots, and every
     /// slot is served.
-    pub fn settled(&self, names: &[&str]) -> Result<(), String> {
+    pub fn wait_until_stable(&self, names: &[&str]) -> Result<(), String> {
         let mut names = names.to_vec();
         names.sort_unstable();
         for name in &names {
             let mut last = Err("it was not asked".to_owned());
-            let settled = until(DEADLINE, || {
-                last = self.ask(name, &["cluster", "status"]);
-                last.as_ref().is_ok_and(|report| is_settled(report, &names)).then_some(())
+            let settled = poll_until(TIMEOUT, || {
+                last = self.run_json(name, &["cluster", "status"]);
+                last.as_ref().is_ok_and(|report| is_stable(report, &names)).then_some(())
             });
             if settled.is_none() {
-                return Err(format!("{name} does not see {names:?}: {last:?}\n{}", self.log_of(name)));
+                return Err(format!("{name} does not see {names:?}: {last:?}\n{}", self.log_tail(name)));
             }
         }
         Ok(())
@@ -288,8 +288,12 @@ impl Cluster {
     ///
     /// # Errors
     /// It does not become true in time, or `holds` fails.
-    pub fn until(&self, what: &str, holds: impl Fn(&Self) -> Result<bool, String>) -> Result<(), String> {
-        until(DEADLINE, || match holds(self) {
+    pub fn wait_until(
+        &self,
+        what: &str,
+        holds: impl Fn(&Self) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        poll_until(TIMEOUT, || match holds(self) {
             Ok(holds) => holds.then_some(Ok(())),
             Err(error) => Some(Err(error)),
         })
@@ -308,41 +312,41 @@ impl Cluster {
     }
 
     /// The last lines of a member's log.
-    pub fn log_of(&self, name: &str) -> String {
-        process::last_lines(&self.whole_log_of(name), 40)
+    pub fn log_tail(&self, name: &str) -> String {
+        process::last_lines(&self.full_log(name), 40)
     }
 
     /// The whole log of a member.
-    pub fn whole_log_of(&self, name: &str) -> String {
+    pub fn full_log(&self, name: &str) -> String {
         String::from_utf8_lossy(&fs::read(&self.member(name).log).unwrap_or_default()).into_owned()
     }
 
     /// The proxy between a member and the database.
-    pub fn database_of(&self, name: &str) -> &Proxy {
+    pub fn database_proxy(&self, name: &str) -> &FaultProxy {
         &self.member(name).database
     }
 
     /// The address for health checks and metrics at a member.
-    pub fn http_of(&self, name: &str) -> SocketAddr {
+    pub fn http_address(&self, name: &str) -> SocketAddr {
         self.member(name).http
     }
 
     /// The address for browsers at a member.
-    pub fn web_of(&self, name: &str) -> SocketAddr {
+    pub fn web_address(&self, name: &str) -> SocketAddr {
         self.member(name).web
     }
 
     /// The address for XMPP clients at a member.
-    pub fn address_of(&self, name: &str, tls: Tls) -> SocketAddr {
+    pub fn client_address(&self, name: &str, tls: TlsMode) -> SocketAddr {
         self.member(name).listeners.address(tls)
     }
 }
 
 /// A test that fails by an error shows only that. The members' warnings mostly name the cause.
-impl Drop for Cluster {
+impl Drop for TestCluster {
     fn drop(&mut self) {
         for member in &self.members {
-            let log = self.whole_log_of(member.name);
+            let log = self.full_log(member.name);
             let warnings: Vec<_> =
                 log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR")).collect();
             process::last_lines(&warnings.join("\n"), 10)
@@ -352,7 +356,7 @@ impl Drop for Cluster {
     }
 }
 
-fn is_settled(report: &Value, names: &[&str]) -> bool {
+fn is_stable(report: &Value, names: &[&str]) -> bool {
     let Some(members) = report["members"].as_array() else { return false };
     let mut seen: Vec<_> = members.iter().filter_map(|member| member["name"].as_str()).collect();
     seen.sort_unstable();
@@ -362,21 +366,21 @@ fn is_settled(report: &Value, names: &[&str]) -> bool {
 }
 
 /// Clients with STARTTLS connect to the first member, clients with TLS from the first byte to the second one.
-impl Server for Cluster {
-    fn address(&self, tls: Tls) -> SocketAddr {
+impl TestServer for TestCluster {
+    fn address(&self, tls: TlsMode) -> SocketAddr {
         let member = match tls {
-            Tls::Starttls => self.members.first(),
-            Tls::Direct => self.members.get(1),
+            TlsMode::Starttls => self.members.first(),
+            TlsMode::Direct => self.members.get(1),
         };
         member.expect("it has two members at least").listeners.address(tls)
     }
 
-    fn elsewhere(&self, tls: Tls) -> SocketAddr {
+    fn fallback_address(&self, tls: TlsMode) -> SocketAddr {
         self.members.last().expect("it has two members at least").listeners.address(tls)
     }
 
-    fn authority(&self) -> &Path {
-        &self.files.authority
+    fn ca_file(&self) -> &Path {
+        &self.files.ca
     }
 
     fn log(&self) -> &Path {
@@ -386,6 +390,7 @@ impl Server for Cluster {
     fn add_user(&self, localpart: &str, password: &str) -> Result<(), String> {
         let running = self.members.iter().find(|member| member.process.is_some());
         let name = running.ok_or("no member runs")?.name;
-        self.ask(name, &["user", "add", &format!("{localpart}@{DOMAIN}"), "--password", password]).map(drop)
+        self.run_json(name, &["user", "add", &format!("{localpart}@{DOMAIN}"), "--password", password])
+            .map(drop)
     }
 }

@@ -5,9 +5,9 @@ mod cluster;
 mod prosody;
 mod stentor;
 
-pub use crate::database::Engine;
-pub use cluster::{Cluster, MADE};
-pub use stentor::Stentor;
+pub use crate::database::DatabaseEngine;
+pub use cluster::{INITIAL_CA_FOLDER, TestCluster};
+pub use stentor::StandaloneServer;
 
 use crate::process::free_address;
 use std::io;
@@ -18,17 +18,17 @@ use std::path::Path;
 pub const DOMAIN: &str = "chat.example";
 
 /// A running server. It ends when this value is dropped.
-pub trait Server: Sync {
+pub trait TestServer: Sync {
     /// The address for clients.
-    fn address(&self, tls: Tls) -> SocketAddr;
+    fn address(&self, tls: TlsMode) -> SocketAddr;
 
     /// The address for a client that has lost its connection: another member, if there is one.
-    fn elsewhere(&self, tls: Tls) -> SocketAddr {
+    fn fallback_address(&self, tls: TlsMode) -> SocketAddr {
         self.address(tls)
     }
 
     /// The PEM file of the authority that signed the server's certificate.
-    fn authority(&self) -> &Path;
+    fn ca_file(&self) -> &Path;
 
     /// The server's log file.
     fn log(&self) -> &Path;
@@ -46,21 +46,21 @@ pub trait Server: Sync {
 ///
 /// # Errors
 /// PostgreSQL is missing, or the cluster cannot be created.
-pub fn cluster(names: &[&'static str]) -> Result<Cluster, String> {
-    cluster_on(Engine::Postgres, names)
+pub fn cluster(names: &[&'static str]) -> Result<TestCluster, String> {
+    cluster_on(DatabaseEngine::Postgres, names)
 }
 
 /// Creates a cluster with these members, on a database of this kind. No member is started.
 ///
 /// # Errors
 /// The database is missing, or the cluster cannot be created.
-pub fn cluster_on(engine: Engine, names: &[&'static str]) -> Result<Cluster, String> {
-    Cluster::on(engine, names)
+pub fn cluster_on(engine: DatabaseEngine, names: &[&'static str]) -> Result<TestCluster, String> {
+    TestCluster::with_engine(engine, names)
 }
 
 /// How TLS starts on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tls {
+pub enum TlsMode {
     /// With STARTTLS (RFC 6120 5).
     Starttls,
     /// From the first byte (XEP-0368).
@@ -69,27 +69,27 @@ pub enum Tls {
 
 /// A free address for each kind of TLS.
 #[derive(Clone, Copy, Debug)]
-struct Listeners {
+struct ClientPorts {
     starttls: SocketAddr,
     direct: SocketAddr,
 }
 
-impl Listeners {
+impl ClientPorts {
     fn free() -> io::Result<Self> {
         Ok(Self { starttls: free_address()?, direct: free_address()? })
     }
 
-    fn address(&self, tls: Tls) -> SocketAddr {
+    fn address(&self, tls: TlsMode) -> SocketAddr {
         match tls {
-            Tls::Starttls => self.starttls,
-            Tls::Direct => self.direct,
+            TlsMode::Starttls => self.starttls,
+            TlsMode::Direct => self.direct,
         }
     }
 }
 
 /// The SASL mechanisms that a server offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mechanisms {
+pub enum OfferedMechanisms {
     /// Only SCRAM. So every client that logs in has used it.
     ScramOnly,
     /// SCRAM, and PLAIN inside TLS, for clients that share no SCRAM mechanism with the server.
@@ -97,10 +97,14 @@ pub enum Mechanisms {
 }
 
 /// Starts the server `name`: `stentor`, or `prosody` to check the scenarios themselves against another server.
-pub fn start(name: &str, mechanisms: Mechanisms) -> Result<Box<dyn Server>, String> {
+pub fn start(name: &str, mechanisms: OfferedMechanisms) -> Result<Box<dyn TestServer>, String> {
     match name {
-        "stentor" => Stentor::start(mechanisms).map(|server| Box::new(server) as Box<dyn Server>),
-        "prosody" => prosody::Prosody::start(mechanisms).map(|server| Box::new(server) as Box<dyn Server>),
+        "stentor" => {
+            StandaloneServer::start(mechanisms).map(|server| Box::new(server) as Box<dyn TestServer>)
+        }
+        "prosody" => {
+            prosody::ProsodyServer::start(mechanisms).map(|server| Box::new(server) as Box<dyn TestServer>)
+        }
         other => Err(format!("no such server: {other} (stentor, prosody)")),
     }
 }

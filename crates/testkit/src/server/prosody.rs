@@ -1,8 +1,8 @@
 //! Prosody from Debian's package, with our configuration. It checks whether a failure is caused by a client or
 //! scenario and not by Stentor.
 
-use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
-use crate::process::{self, Process};
+use super::{ClientPorts, DOMAIN, OfferedMechanisms, TestServer, TlsMode, certificate};
+use crate::process::{self, ChildProcess};
 use crate::tools::require;
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -11,39 +11,39 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-pub(super) struct Prosody {
-    listeners: Listeners,
-    authority: PathBuf,
+pub(super) struct ProsodyServer {
+    listeners: ClientPorts,
+    ca: PathBuf,
     configuration: PathBuf,
     log: PathBuf,
-    _process: Process,
+    _process: ChildProcess,
     // This is the last field, so that the folder is deleted after the process has ended.
     _folder: TempDir,
 }
 
-impl Prosody {
-    pub(super) fn start(mechanisms: Mechanisms) -> Result<Self, String> {
+impl ProsodyServer {
+    pub(super) fn start(mechanisms: OfferedMechanisms) -> Result<Self, String> {
         require("prosody")?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let files = certificate::create(folder.path()).map_err(|e| e.to_string())?;
-        let listeners = Listeners::free().map_err(|e| e.to_string())?;
+        let client_ports = ClientPorts::free().map_err(|e| e.to_string())?;
         let configuration = folder.path().join("prosody.cfg.lua");
-        let text = configuration_text(folder.path(), listeners, &files, mechanisms);
+        let text = configuration_text(folder.path(), client_ports, &files, mechanisms);
         fs::write(&configuration, text).map_err(|e| e.to_string())?;
         let log = folder.path().join("log");
-        let mut command = process::bound_to_us("prosody");
+        let mut command = process::child_command("prosody");
         command
             .arg("--config")
             .arg(&configuration)
             .arg("-F")
             .stdout(File::create(&log).map_err(|e| e.to_string())?);
-        let mut process = Process::spawn(&mut command).map_err(|e| e.to_string())?;
-        for address in [listeners.starttls, listeners.direct] {
+        let mut process = ChildProcess::spawn(&mut command).map_err(|e| e.to_string())?;
+        for address in [client_ports.starttls, client_ports.direct] {
             process.wait_listening(address, Duration::from_secs(20)).map_err(|e| format!("prosody {e}"))?;
         }
         Ok(Self {
-            listeners,
-            authority: files.authority,
+            listeners: client_ports,
+            ca: files.ca,
             configuration,
             log,
             _process: process,
@@ -54,13 +54,13 @@ impl Prosody {
 
 fn configuration_text(
     folder: &Path,
-    listeners: Listeners,
-    files: &certificate::Certificate,
-    mechanisms: Mechanisms,
+    client_ports: ClientPorts,
+    files: &certificate::CertificateFiles,
+    mechanisms: OfferedMechanisms,
 ) -> String {
     let disabled = match mechanisms {
-        Mechanisms::ScramOnly => r#""PLAIN", "OAUTHBEARER", "DIGEST-MD5""#,
-        Mechanisms::PlainToo => "",
+        OfferedMechanisms::ScramOnly => r#""PLAIN", "OAUTHBEARER", "DIGEST-MD5""#,
+        OfferedMechanisms::PlainToo => "",
     };
     format!(
         r#"
@@ -80,8 +80,8 @@ c2s_require_encryption = true
 ssl = {{ certificate = {chain:?}, key = {key:?} }}
 VirtualHost {DOMAIN:?}
 "#,
-        starttls = listeners.starttls.port(),
-        direct = listeners.direct.port(),
+        starttls = client_ports.starttls.port(),
+        direct = client_ports.direct.port(),
         data = folder.join("data"),
         pid = folder.join("pid"),
         chain = files.chain,
@@ -89,13 +89,13 @@ VirtualHost {DOMAIN:?}
     )
 }
 
-impl Server for Prosody {
-    fn address(&self, tls: Tls) -> SocketAddr {
+impl TestServer for ProsodyServer {
+    fn address(&self, tls: TlsMode) -> SocketAddr {
         self.listeners.address(tls)
     }
 
-    fn authority(&self) -> &Path {
-        &self.authority
+    fn ca_file(&self) -> &Path {
+        &self.ca
     }
 
     fn log(&self) -> &Path {

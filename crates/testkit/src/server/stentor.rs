@@ -1,7 +1,7 @@
 //! Stentor, built together with the tests.
 
-use super::{DOMAIN, Listeners, Mechanisms, Server, Tls, certificate};
-use crate::process::{self, Process};
+use super::{ClientPorts, DOMAIN, OfferedMechanisms, TestServer, TlsMode, certificate};
+use crate::process::{self, ChildProcess};
 use crate::program;
 use std::fs::{self};
 use std::net::SocketAddr;
@@ -11,23 +11,23 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// A single server with a certificate that clients can verify.
-pub struct Stentor {
+pub struct StandaloneServer {
     program: PathBuf,
-    listeners: Listeners,
-    authority: PathBuf,
+    listeners: ClientPorts,
+    ca: PathBuf,
     configuration: PathBuf,
     log: PathBuf,
-    process: Process,
+    process: ChildProcess,
     // This is the last field, so that the folder is deleted after the process has ended.
     _folder: TempDir,
 }
 
-impl Stentor {
+impl StandaloneServer {
     /// Starts Stentor with a minimal configuration.
     ///
     /// # Errors
     /// The reason why it does not run.
-    pub fn start(mechanisms: Mechanisms) -> Result<Self, String> {
+    pub fn start(mechanisms: OfferedMechanisms) -> Result<Self, String> {
         Self::start_with(mechanisms, "[web]\nlisten = []\n")
     }
 
@@ -36,7 +36,7 @@ impl Stentor {
     /// # Errors
     /// The reason why it does not run.
     pub fn with_guests() -> Result<Self, String> {
-        Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", "anonymous = true\n")
+        Self::start_as(OfferedMechanisms::ScramOnly, "[web]\nlisten = []\n", "anonymous = true\n")
     }
 
     /// Starts Stentor with additional settings of its host.
@@ -44,7 +44,7 @@ impl Stentor {
     /// # Errors
     /// The reason why it does not run.
     pub fn with_host(settings: &str) -> Result<Self, String> {
-        Self::start_as(Mechanisms::ScramOnly, "[web]\nlisten = []\n", settings)
+        Self::start_as(OfferedMechanisms::ScramOnly, "[web]\nlisten = []\n", settings)
     }
 
     /// Starts Stentor with a public HTTP port. It serves the web chat in the folder `chat`.
@@ -62,22 +62,22 @@ impl Stentor {
     /// # Errors
     /// The reason why it does not run.
     pub fn with(settings: &str) -> Result<Self, String> {
-        Self::start_with(Mechanisms::ScramOnly, settings)
+        Self::start_with(OfferedMechanisms::ScramOnly, settings)
     }
 
-    /// Like [`Stentor::with`], but also offers PLAIN to clients.
+    /// Like [`StandaloneServer::with`], but also offers PLAIN to clients.
     ///
     /// # Errors
     /// The reason why it does not run.
     pub fn with_plain(settings: &str) -> Result<Self, String> {
-        Self::start_with(Mechanisms::PlainToo, settings)
+        Self::start_with(OfferedMechanisms::PlainToo, settings)
     }
 
     /// Runs an administration command of `stentor`, and returns its output.
     ///
     /// # Errors
     /// The command failed. The text contains its output.
-    pub fn operate(&self, arguments: &[&str]) -> Result<String, String> {
+    pub fn run_command(&self, arguments: &[&str]) -> Result<String, String> {
         process::run(Command::new(&self.program).arg("--config").arg(&self.configuration).args(arguments))
     }
 
@@ -88,28 +88,28 @@ impl Stentor {
     pub fn restore(&mut self, backup: &Path) -> Result<(), String> {
         self.process.kill();
         fs::remove_dir_all(self.configuration.with_file_name("data")).map_err(|e| e.to_string())?;
-        self.operate(&["restore", &backup.to_string_lossy()])?;
+        self.run_command(&["restore", &backup.to_string_lossy()])?;
         self.restart()
     }
 
-    fn start_with(mechanisms: Mechanisms, more: &str) -> Result<Self, String> {
+    fn start_with(mechanisms: OfferedMechanisms, more: &str) -> Result<Self, String> {
         Self::start_as(mechanisms, more, "")
     }
 
-    fn start_as(mechanisms: Mechanisms, more: &str, of_host: &str) -> Result<Self, String> {
-        let program = process::built("stentor")?;
+    fn start_as(mechanisms: OfferedMechanisms, more: &str, host_settings: &str) -> Result<Self, String> {
+        let program = process::built_program("stentor")?;
         let folder = TempDir::new().map_err(|e| e.to_string())?;
         let files = certificate::create(folder.path()).map_err(|e| e.to_string())?;
-        let listeners = Listeners::free().map_err(|e| e.to_string())?;
+        let client_ports = ClientPorts::free().map_err(|e| e.to_string())?;
         let configuration = folder.path().join("stentor.toml");
-        let text = configuration_text(listeners, &files, mechanisms, of_host) + more;
+        let text = configuration_text(client_ports, &files, mechanisms, host_settings) + more;
         fs::write(&configuration, text).map_err(|e| e.to_string())?;
         let log = folder.path().join("log");
-        let process = serve(&configuration, &log, listeners)?;
+        let process = serve(&configuration, &log, client_ports)?;
         Ok(Self {
             program,
-            listeners,
-            authority: files.authority,
+            listeners: client_ports,
+            ca: files.ca,
             configuration,
             log,
             process,
@@ -119,9 +119,9 @@ impl Stentor {
 }
 
 /// Starts the program and waits until it accepts connections.
-fn serve(configuration: &Path, log: &Path, listeners: Listeners) -> Result<Process, String> {
+fn serve(configuration: &Path, log: &Path, client_ports: ClientPorts) -> Result<ChildProcess, String> {
     let mut process = program::serve(configuration, log, &[])?;
-    for address in [listeners.starttls, listeners.direct] {
+    for address in [client_ports.starttls, client_ports.direct] {
         let ready = process.wait_listening(address, Duration::from_secs(20));
         ready.map_err(|e| format!("stentor {e}: {}", fs::read_to_string(log).unwrap_or_default()))?;
     }
@@ -129,14 +129,14 @@ fn serve(configuration: &Path, log: &Path, listeners: Listeners) -> Result<Proce
 }
 
 fn configuration_text(
-    listeners: Listeners,
-    files: &certificate::Certificate,
-    mechanisms: Mechanisms,
-    of_host: &str,
+    client_ports: ClientPorts,
+    files: &certificate::CertificateFiles,
+    mechanisms: OfferedMechanisms,
+    host_settings: &str,
 ) -> String {
     let plain = match mechanisms {
-        Mechanisms::ScramOnly => "",
-        Mechanisms::PlainToo => r#", "PLAIN""#,
+        OfferedMechanisms::ScramOnly => "",
+        OfferedMechanisms::PlainToo => r#", "PLAIN""#,
     };
     // All clients connect from one address at the same time, so the limit for unauthenticated connections of an
     // address is raised.
@@ -148,7 +148,7 @@ data = "data"
 domain = {DOMAIN:?}
 certificate = {chain:?}
 key = {key:?}
-{of_host}
+{host_settings}
 [listen]
 c2s = ["{starttls}"]
 c2s_tls = ["{direct}"]
@@ -164,20 +164,20 @@ mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1"{plain}]
 login_seconds_max = 180
 unauthenticated_per_address_max = 100
 "#,
-        starttls = listeners.starttls,
-        direct = listeners.direct,
+        starttls = client_ports.starttls,
+        direct = client_ports.direct,
         chain = files.chain,
         key = files.key,
     )
 }
 
-impl Server for Stentor {
-    fn address(&self, tls: Tls) -> SocketAddr {
+impl TestServer for StandaloneServer {
+    fn address(&self, tls: TlsMode) -> SocketAddr {
         self.listeners.address(tls)
     }
 
-    fn authority(&self) -> &Path {
-        &self.authority
+    fn ca_file(&self) -> &Path {
+        &self.ca
     }
 
     fn log(&self) -> &Path {

@@ -12,8 +12,10 @@ fn number(word: &str) -> Option<u16> {
 
 /// All numbers in a text. "S071 to S073" names three.
 fn numbers(text: &str) -> BTreeSet<u16> {
-    let words: Vec<&str> =
-        text.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let words: Vec<&str> = text
+        .split(|character: char| !character.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .collect();
     let single = words.iter().filter_map(|word| number(word));
     let ranges = words.windows(3).filter_map(|part| match part {
         [first, "to", last] => Some(number(first)?..=number(last)?),

@@ -1,13 +1,13 @@
 //! The permitted dependencies between crates, and the purity of the pure crates.
 
 use crate::assert_none;
-use crate::repository::{members, root, rust, short};
+use crate::repository::{members, root, rust_files, short};
 use cargo_metadata::DependencyKind;
 use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Each crate, with the crates of this repository that it may use.
-const MAY_NEED: &[(&str, &[&str])] = &[
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("xml", &[]),
     ("xmpp", &["xml"]),
     ("upload", &[]),
@@ -69,7 +69,7 @@ const MAY_NEED: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that may be used in addition for tests.
-const TESTS_MAY_NEED: &[(&str, &str)] = &[
+const ALLOWED_DEV_DEPENDENCIES: &[(&str, &str)] = &[
     ("entities", "store"),
     ("logins", "testkit"),
     ("server", "server"),
@@ -124,7 +124,7 @@ const IMPURE_NAMES: &[&str] = &[
 ];
 
 /// Packages that only a few crates may use. Each has the crates that may use it, and those that may use it for tests.
-const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
+const RESTRICTED_PACKAGES: &[(&str, &[&str], &[&str])] = &[
     ("actix", &["net", "runtime"], &[]),
     ("actix-rt", &["net", "runtime", "server"], &[]),
     ("actix-files", &["http"], &[]),
@@ -165,17 +165,17 @@ const NAMED_BY: &[(&str, &[&str], &[&str])] = &[
     ("tokio-postgres", &["store"], &[]),
 ];
 
-fn may_need(name: &str) -> Option<&'static [&'static str]> {
-    MAY_NEED.iter().find(|(package, _)| *package == name).map(|(_, needs)| *needs)
+fn allowed_dependencies(name: &str) -> Option<&'static [&'static str]> {
+    ALLOWED_DEPENDENCIES.iter().find(|(package, _)| *package == name).map(|(_, needs)| *needs)
 }
 
 /// The crates that `name` may use, directly and through others.
-fn reach(name: &str) -> BTreeSet<&'static str> {
+fn transitive_dependencies(name: &str) -> BTreeSet<&'static str> {
     let mut reached = BTreeSet::new();
-    let mut rest: Vec<_> = may_need(name).unwrap_or_default().to_vec();
+    let mut rest: Vec<_> = allowed_dependencies(name).unwrap_or_default().to_vec();
     while let Some(next) = rest.pop() {
         if reached.insert(next) {
-            rest.extend(may_need(next).unwrap_or_default());
+            rest.extend(allowed_dependencies(next).unwrap_or_default());
         }
     }
     reached
@@ -188,7 +188,7 @@ fn crates_depend_downwards() {
     let mut broken = Vec::new();
     for package in members() {
         let name = short(&package.name);
-        let Some(allowed) = may_need(name) else {
+        let Some(allowed) = allowed_dependencies(name) else {
             broken.push(format!("{name} is not in MAY_NEED"));
             continue;
         };
@@ -196,8 +196,9 @@ fn crates_depend_downwards() {
             let needed = short(&dependency.name);
             // For its tests, a crate may use every crate that it already depends on indirectly.
             let is_for_tests = dependency.kind == DependencyKind::Development;
-            let tests_may =
-                is_for_tests && (reach(name).contains(needed) || TESTS_MAY_NEED.contains(&(name, needed)));
+            let tests_may = is_for_tests
+                && (transitive_dependencies(name).contains(needed)
+                    || ALLOWED_DEV_DEPENDENCIES.contains(&(name, needed)));
             if !allowed.contains(&needed) && !tests_may {
                 broken.push(format!("{name} needs {needed}"));
             }
@@ -208,13 +209,16 @@ fn crates_depend_downwards() {
 
 #[test]
 fn nothing_reaches_itself() {
-    let broken: Vec<_> = MAY_NEED.iter().filter(|(name, _)| reach(name).contains(name)).collect();
+    let broken: Vec<_> = ALLOWED_DEPENDENCIES
+        .iter()
+        .filter(|(name, _)| transitive_dependencies(name).contains(name))
+        .collect();
     assert!(broken.is_empty(), "in a circle: {broken:?}");
 }
 
 /// The chains of dependencies from a crate down to each package that it needs, with each package once: `["auth",
 /// "x509-parser", "time"]`. The crate counts as compiled alone, so features that other crates enable are left out.
-fn ways(package: &str) -> Vec<Vec<String>> {
+fn dependency_paths(package: &str) -> Vec<Vec<String>> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args("tree --locked --edges normal --prefix depth".split(' '));
     let tree = cargo
@@ -243,7 +247,7 @@ fn the_pure_are_pure_in_all_they_need() {
     let is_given = |way: &Vec<String>| matches!(way.as_slice(), [.., by, needed] if NOT_IMPURE.contains(&(needed.as_str(), by.as_str())));
     let mut broken = Vec::new();
     for name in PURE {
-        let ways = ways(&format!("stentor-{name}"));
+        let ways = dependency_paths(&format!("stentor-{name}"));
         assert_eq!(ways[0], [format!("stentor-{name}")], "cargo tree begins with the package");
         let impure =
             ways.iter().filter(|way| way.last().is_some_and(|last| is_impure(last)) && !is_given(way));
@@ -256,20 +260,20 @@ fn the_pure_are_pure_in_all_they_need() {
 #[ignore = "needs cargo"]
 fn impurity_is_seen() {
     // The rule above assumes that the tree shows indirect dependencies of a crate that does I/O. This checks it.
-    let ways = ways("stentor-runtime");
+    let ways = dependency_paths("stentor-runtime");
     assert!(ways.iter().any(|way| way.len() > 2 && way.last().is_some_and(|last| last == "tokio")));
 }
 
 #[test]
 fn the_pure_name_nothing_impure() {
     let mut broken = Vec::new();
-    for text in rust().filter(|text| text.owner().is_some_and(|owner| PURE.contains(&owner))) {
+    for text in rust_files().filter(|text| text.crate_name().is_some_and(|owner| PURE.contains(&owner))) {
         // The simulator's program may read its seed. The simulator and its program may print.
         if text.path.ends_with("/main.rs") {
             continue;
         }
-        let may_tell = text.owner() == Some("sim");
-        for (number, line) in text.code().ships {
+        let may_tell = text.crate_name() == Some("sim");
+        for (number, line) in text.code().production {
             let names = IMPURE_NAMES.iter().filter(|name| !(may_tell && **name == "println!"));
             for name in names.filter(|name| line.contains(**name)) {
                 broken.push(format!("{}:{number}: {name}", text.path));
@@ -285,7 +289,9 @@ fn few_name_what_few_may() {
     let mut broken = Vec::new();
     for package in members() {
         for dependency in &package.dependencies {
-            let Some((_, by, by_tests)) = NAMED_BY.iter().find(|(name, ..)| *name == dependency.name) else {
+            let Some((_, by, by_tests)) =
+                RESTRICTED_PACKAGES.iter().find(|(name, ..)| *name == dependency.name)
+            else {
                 continue;
             };
             let name = short(&package.name);

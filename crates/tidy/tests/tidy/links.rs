@@ -1,18 +1,18 @@
 //! Links in the manual must lead to an existing file, and to an existing heading in it.
 
 use crate::assert_none;
-use crate::repository::{Text, root, texts};
+use crate::repository::{RepositoryFile, root, texts};
 use std::path::Path;
 
 /// The name of a heading in links: lower-case letters, digits and `_`, with `-` for each space.
 fn anchor(heading: &str) -> String {
     let heading = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-    heading.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).collect()
+    heading.chars().filter(|character| character.is_alphanumeric() || "-_".contains(*character)).collect()
 }
 
 /// The targets of `[text](target)`, without web addresses.
-fn targets(text: &Text) -> impl Iterator<Item = &str> {
-    let after = text.content.split("](").skip(1);
+fn targets(file: &RepositoryFile) -> impl Iterator<Item = &str> {
+    let after = file.content.split("](").skip(1);
     after.filter_map(|rest| rest.split_once(')')).map(|(target, _)| target).filter(|to| !to.contains("://"))
 }
 

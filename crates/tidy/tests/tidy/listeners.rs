@@ -1,7 +1,7 @@
 //! The core tells facts, and features listen. These tests keep the listeners apart from the core.
 
 use crate::assert_none;
-use crate::repository::{Text, rust};
+use crate::repository::{RepositoryFile, rust_files};
 
 const ENTITIES: &str = "crates/entities/src/";
 const LISTENERS: &str = "crates/entities/src/listeners/";
@@ -9,37 +9,39 @@ const LISTENERS: &str = "crates/entities/src/listeners/";
 const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
 /// The files below a folder that are part of the server.
-fn shipped(folder: &str) -> impl Iterator<Item = &'static Text> {
-    let is_tool = |text: &Text| text.owner().is_some_and(|owner| TOOLS.contains(&owner));
-    rust().filter(move |text| text.path.starts_with(folder) && !text.is_test() && !is_tool(text))
+fn shipped(folder: &str) -> impl Iterator<Item = &'static RepositoryFile> {
+    let is_tool = |file: &RepositoryFile| file.crate_name().is_some_and(|owner| TOOLS.contains(&owner));
+    rust_files().filter(move |file| file.path.starts_with(folder) && !file.is_test() && !is_tool(file))
 }
 
 /// A file's code without comments and tests.
-fn code(text: &Text) -> String {
-    text.code().ships.into_iter().map(|(_, line)| line).collect::<Vec<_>>().join("\n")
+fn code(file: &RepositoryFile) -> String {
+    file.code().production.into_iter().map(|(_, line)| line).collect::<Vec<_>>().join("\n")
 }
 
-/// The lines of these files that `is_meant` picks, each with its place.
+/// The lines of these files that `predicate` picks, each with its place.
 fn lines_where(
-    texts: impl Iterator<Item = &'static Text>,
-    is_meant: impl Fn(&Text, &str) -> bool,
+    texts: impl Iterator<Item = &'static RepositoryFile>,
+    predicate: impl Fn(&RepositoryFile, &str) -> bool,
 ) -> Vec<String> {
     let mut found = Vec::new();
-    for text in texts {
-        let meant = text.code().ships.into_iter().filter(|(_, line)| is_meant(text, line));
-        found.extend(meant.map(|(number, line)| format!("{}:{number}: {}", text.path, line.trim())));
+    for file in texts {
+        let meant = file.code().production.into_iter().filter(|(_, line)| predicate(file, line));
+        found.extend(meant.map(|(number, line)| format!("{}:{number}: {}", file.path, line.trim())));
     }
     found
 }
 
-fn is_in_word(letter: char) -> bool {
-    letter.is_alphanumeric() || letter == '_'
+fn is_identifier_char(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
 }
 
 /// The text before and after each place where `word` stands as a whole word.
 fn around<'a>(code: &'a str, word: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
     let places = code.match_indices(word).map(move |(at, _)| (&code[..at], &code[at + word.len()..]));
-    places.filter(|(before, after)| !before.ends_with(is_in_word) && !after.starts_with(is_in_word))
+    places.filter(|(before, after)| {
+        !before.ends_with(is_identifier_char) && !after.starts_with(is_identifier_char)
+    })
 }
 
 /// True if the line names the type. A variant of `Key` and a word in a string do not count.
@@ -52,7 +54,7 @@ fn has_type(line: &str, name: &str) -> bool {
 fn has_path_to_other(file: &str, line: &str) -> bool {
     let module = file.trim_end_matches(".rs").trim_end_matches("/mod");
     let own = module.split('/').next().unwrap_or(module);
-    let is_own = |path: &str| path.split(|letter| !is_in_word(letter)).next() == Some(own);
+    let is_own = |path: &str| path.split(|character| !is_identifier_char(character)).next() == Some(own);
     line.contains(&"super::".repeat(module.split('/').count()))
         || around(line, "listeners").any(|(_, after)| after.strip_prefix("::").is_some_and(|it| !is_own(it)))
 }

@@ -16,7 +16,7 @@ fn dependencies(manifest: &Table) -> Vec<(&str, &Table)> {
         .collect()
 }
 
-fn is_of_workspace(value: Option<&Value>) -> bool {
+fn is_inherited(value: Option<&Value>) -> bool {
     value.and_then(|value| value.get("workspace")).and_then(Value::as_bool) == Some(true)
 }
 
@@ -39,11 +39,11 @@ fn manifests_share_what_is_shared() {
         );
         check(package.license.as_deref() == Some("MIT OR Apache-2.0"), "the licence of all");
         check(package.publish.as_deref() == Some(&[]), "publish = false");
-        check(is_of_workspace(manifest.get("lints")), "lints.workspace = true");
+        check(is_inherited(manifest.get("lints")), "lints.workspace = true");
         for (kind, table) in dependencies(&manifest) {
             for (needed, value) in table {
                 check(
-                    is_of_workspace(Some(value)),
+                    is_inherited(Some(value)),
                     &format!("{kind}: {needed} has its version in the workspace"),
                 );
             }

@@ -1,7 +1,7 @@
 //! The alert rules, the dashboard and the Helm chart agree with the server. `scripts/test.d/` has their real trials.
 
 use crate::assert_none;
-use crate::repository::{members, rust, texts};
+use crate::repository::{members, rust_files, texts};
 use std::collections::BTreeSet;
 
 const RULES: &str = "packaging/monitoring/alerts.yml";
@@ -19,7 +19,9 @@ fn words<'t>(text: &'t str, prefix: &str) -> BTreeSet<&'t str> {
 
 /// The names of the series that the manual lists, and for which the server's source has a metric.
 fn series() -> BTreeSet<String> {
-    let code = rust().filter(|text| text.owner() == Some("server")).flat_map(|text| text.code().ships);
+    let code = rust_files()
+        .filter(|text| text.crate_name() == Some("server"))
+        .flat_map(|text| text.code().production);
     let literals: BTreeSet<&str> = code.flat_map(|(_, line)| line.split('"').skip(1).step_by(2)).collect();
     let mut series = BTreeSet::new();
     for row in content(MANUAL).lines().filter_map(|line| line.strip_prefix("| `")) {

@@ -18,42 +18,42 @@ fn list<'a>(policy: &'a Table, section: &str, name: &str) -> &'a [Value] {
 }
 
 /// True if licences in `allowed` satisfy the SPDX expression. The licences that it uses are added to `used`.
-fn is_met(expression: &str, allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) -> bool {
+fn is_satisfied(expression: &str, allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) -> bool {
     // Older manifests separate alternatives by a slash.
     let spaced = expression.replace('/', " OR ").replace('(', " ( ").replace(')', " ) ");
     let tokens: Vec<_> = spaced.split_whitespace().collect();
     let mut rest = tokens.as_slice();
-    let is_met = any(&mut rest, allowed, used);
+    let is_satisfied = any(&mut rest, allowed, used);
     assert!(rest.is_empty(), "not an SPDX expression: {expression}");
-    is_met
+    is_satisfied
 }
 
 fn any(rest: &mut &[&str], allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) -> bool {
-    let mut is_met = all(rest, allowed, used);
+    let mut is_satisfied = all(rest, allowed, used);
     while let ["OR", more @ ..] = *rest {
         *rest = more;
-        is_met |= all(rest, allowed, used);
+        is_satisfied |= all(rest, allowed, used);
     }
-    is_met
+    is_satisfied
 }
 
 fn all(rest: &mut &[&str], allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) -> bool {
-    let mut is_met = one(rest, allowed, used);
+    let mut is_satisfied = one(rest, allowed, used);
     while let ["AND", more @ ..] = *rest {
         *rest = more;
-        is_met &= one(rest, allowed, used);
+        is_satisfied &= one(rest, allowed, used);
     }
-    is_met
+    is_satisfied
 }
 
 fn one(rest: &mut &[&str], allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) -> bool {
     match *rest {
         ["(", inner @ ..] => {
             *rest = inner;
-            let is_met = any(rest, allowed, used);
+            let is_satisfied = any(rest, allowed, used);
             assert_eq!(rest.first(), Some(&")"), "a parenthesis is not closed");
             *rest = rest.get(1..).unwrap_or_default();
-            is_met
+            is_satisfied
         }
         [licence, "WITH", exception, more @ ..] => {
             *rest = more;
@@ -79,7 +79,7 @@ fn take(licence: &str, allowed: &BTreeSet<&str>, used: &mut BTreeSet<String>) ->
 fn expressions_are_read() {
     let check = |expression: &str, expected: bool| {
         let allowed = BTreeSet::from(["MIT", "ISC", "Apache-2.0"]);
-        assert_eq!(is_met(expression, &allowed, &mut BTreeSet::new()), expected, "{expression}");
+        assert_eq!(is_satisfied(expression, &allowed, &mut BTreeSet::new()), expected, "{expression}");
     };
     check("MIT", true);
     check("GPL-3.0-only", false);
@@ -113,8 +113,8 @@ fn licences_are_allowed() {
     for package in packages() {
         let licence = package.license.as_deref().unwrap_or_default();
         let is_met = match exceptions.iter().find(|(name, _)| package.name.as_str() == *name) {
-            Some((_, more)) => is_met(licence, &allowed.union(more).copied().collect(), &mut excepted),
-            None => is_met(licence, &allowed, &mut BTreeSet::new()),
+            Some((_, more)) => is_satisfied(licence, &allowed.union(more).copied().collect(), &mut excepted),
+            None => is_satisfied(licence, &allowed, &mut BTreeSet::new()),
         };
         if !is_met {
             broken.push(format!("{} {}: {licence:?}", package.name, package.version));

@@ -1,7 +1,7 @@
 //! Rules for test programs.
 
 use crate::assert_none;
-use crate::repository::{members, root, rust};
+use crate::repository::{members, root, rust_files};
 
 /// True if the documentation in this source has a block that rustdoc would compile.
 fn has_example(source: &str) -> bool {
@@ -36,7 +36,7 @@ fn no_test_is_switched_off() {
     for target in members().into_iter().flat_map(|package| &package.targets) {
         let main = target.src_path.as_std_path();
         let folder = main.parent().expect("a file is in a folder");
-        for text in rust().filter(|text| root().join(&text.path).starts_with(folder)) {
+        for text in rust_files().filter(|text| root().join(&text.path).starts_with(folder)) {
             // A program without modules of its own shares the folder with a library.
             let is_program = target.is_bin() && root().join(&text.path) == main;
             let has_modules = is_program && text.content.lines().any(|line| line.starts_with("mod "));

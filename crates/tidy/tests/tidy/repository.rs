@@ -53,15 +53,15 @@ pub(crate) fn short(package: &str) -> &str {
 }
 
 /// A file that is part of the repository.
-pub(crate) struct Text {
+pub(crate) struct RepositoryFile {
     /// Its path from the root.
     pub(crate) path: String,
     pub(crate) content: String,
 }
 
 /// Every text file that git tracks or would add. Empty files and files that are not UTF-8 are left out.
-pub(crate) fn texts() -> &'static [Text] {
-    static TEXTS: OnceLock<Vec<Text>> = OnceLock::new();
+pub(crate) fn texts() -> &'static [RepositoryFile] {
+    static TEXTS: OnceLock<Vec<RepositoryFile>> = OnceLock::new();
     TEXTS.get_or_init(|| {
         let paths = files_in_git().unwrap_or_else(|| files_below(""));
         paths.iter().filter_map(|path| text(path)).collect()
@@ -96,19 +96,19 @@ fn files_below(folder: &str) -> Vec<String> {
     paths
 }
 
-fn text(path: &str) -> Option<Text> {
+fn text(path: &str) -> Option<RepositoryFile> {
     let content = fs::read_to_string(root().join(path)).ok().filter(|content| !content.is_empty())?;
-    Some(Text { path: path.to_owned(), content })
+    Some(RepositoryFile { path: path.to_owned(), content })
 }
 
 /// The Rust sources.
-pub(crate) fn rust() -> impl Iterator<Item = &'static Text> {
-    texts().iter().filter(|text| text.path.ends_with(".rs"))
+pub(crate) fn rust_files() -> impl Iterator<Item = &'static RepositoryFile> {
+    texts().iter().filter(|file| file.path.ends_with(".rs"))
 }
 
-impl Text {
+impl RepositoryFile {
     /// The crate in `crates/` that the file belongs to.
-    pub(crate) fn owner(&self) -> Option<&str> {
+    pub(crate) fn crate_name(&self) -> Option<&str> {
         self.path.strip_prefix("crates/")?.split('/').next()
     }
 
@@ -120,19 +120,19 @@ impl Text {
     }
 
     /// Lines of code. Comments are left out. A test module inside a file is at its end.
-    pub(crate) fn code(&self) -> Code<'_> {
+    pub(crate) fn code(&self) -> CodeLines<'_> {
         let lines = self.content.lines().enumerate().map(|(index, line)| (index + 1, line));
         let lines: Vec<_> = lines.filter(|(_, line)| !line.trim_start().starts_with("//")).collect();
         let opens_tests = |two: &[(usize, &str)]| matches!(two, [(_, "#[cfg(test)]"), (_, module)] if module.trim_end().ends_with('{'));
         let inside = lines.windows(2).position(opens_tests);
         let split = if self.is_test() { 0 } else { inside.unwrap_or(lines.len()) };
-        let (ships, tests) = lines.split_at(split);
-        Code { ships: ships.to_vec(), tests: tests.to_vec() }
+        let (production, tests) = lines.split_at(split);
+        CodeLines { production: production.to_vec(), tests: tests.to_vec() }
     }
 }
 
 /// Lines with their numbers.
-pub(crate) struct Code<'a> {
-    pub(crate) ships: Vec<(usize, &'a str)>,
+pub(crate) struct CodeLines<'a> {
+    pub(crate) production: Vec<(usize, &'a str)>,
     pub(crate) tests: Vec<(usize, &'a str)>,
 }

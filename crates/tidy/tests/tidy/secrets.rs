@@ -2,11 +2,11 @@
 //! constant time, random numbers come from the system, and nothing that a client sends is kept permanently.
 
 use crate::assert_none;
-use crate::repository::{Text, members, rust, short};
+use crate::repository::{RepositoryFile, members, rust_files, short};
 use cargo_metadata::DependencyKind;
 
 /// Crates that handle secrets.
-const SECRETIVE: &[&str] = &[
+const SECRET_CRATES: &[&str] = &[
     "admin", "auth", "cluster", "config", "console", "engine", "entities", "net", "runtime", "server",
     "stream",
 ];
@@ -27,8 +27,10 @@ const NO_SECRETS: &[(&str, &str, &str)] = &[(
     "the token of a timer is a number, seen by the room alone",
 )];
 
-fn shipped() -> impl Iterator<Item = &'static Text> {
-    rust().filter(|text| text.owner().is_some_and(|owner| SECRETIVE.contains(&owner)) && !text.is_test())
+fn shipped() -> impl Iterator<Item = &'static RepositoryFile> {
+    rust_files().filter(|file| {
+        file.crate_name().is_some_and(|owner| SECRET_CRATES.contains(&owner)) && !file.is_test()
+    })
 }
 
 fn is_secret(name: &str) -> bool {
@@ -58,7 +60,7 @@ fn compares_a_secret(line: &str) -> bool {
 fn secrets_are_not_compared_by_operators() {
     let mut broken = Vec::new();
     for text in shipped() {
-        for (number, line) in text.code().ships {
+        for (number, line) in text.code().production {
             let is_excepted =
                 NO_SECRETS.iter().any(|(path, has, _)| text.path.starts_with(path) && line.contains(has));
             if compares_a_secret(line) && !is_excepted {
@@ -146,7 +148,8 @@ fn what_holds_secrets_is_not_compared() {
     let mut broken = Vec::new();
     let mut seen = 0;
     for text in shipped().filter(|text| {
-        ["admin", "auth", "config", "net", "stream", "server"].contains(&text.owner().unwrap_or_default())
+        ["admin", "auth", "config", "net", "stream", "server"]
+            .contains(&text.crate_name().unwrap_or_default())
     }) {
         for (name, derives, body) in types(&text.content) {
             let is_named = SECRET_TYPES.contains(&name.as_str()) || name == "Password";
@@ -171,7 +174,7 @@ const GENERATORS: &[&str] =
     &["fastrand", "nanoid", "nanorand", "oorandom", "rand", "rand_core", "ulid", "uuid"];
 
 /// Exceptions: the crate, the generator, and its purpose.
-const MAY_DRAW: &[(&str, &str, &str)] = &[(
+const GENERATOR_EXCEPTIONS: &[(&str, &str, &str)] = &[(
     "cluster",
     "rand",
     "foca asks for a generator, to choose whom it probes; no name and no key comes of it",
@@ -185,7 +188,7 @@ fn chance_comes_from_the_system() {
     for package in members() {
         for needed in package.dependencies.iter().filter(|needed| needed.kind == DependencyKind::Normal) {
             let name = short(&package.name);
-            let may = MAY_DRAW.iter().any(|(by, of, _)| *by == name && *of == needed.name);
+            let may = GENERATOR_EXCEPTIONS.iter().any(|(by, of, _)| *by == name && *of == needed.name);
             if GENERATORS.contains(&needed.name.as_str()) && !may {
                 broken.push(format!("{name} needs {}", needed.name));
             }
@@ -193,7 +196,7 @@ fn chance_comes_from_the_system() {
     }
     let names = ["thread_rng", "SmallRng", "seed_from_u64", "RandomState::", "DefaultHasher"];
     for text in shipped() {
-        for (number, line) in text.code().ships {
+        for (number, line) in text.code().production {
             let found = names.iter().filter(|name| line.contains(**name));
             broken.extend(found.map(|name| format!("{}:{number}: {name}", text.path)));
         }
@@ -203,11 +206,11 @@ fn chance_comes_from_the_system() {
 
 /// S095: names that clients choose are not kept longer than the objects to which they belong. Data that lives as long
 /// as the process is either created once or listed here.
-const FOR_GOOD: &[(&str, &str)] = &[
+const PERMANENT_DATA: &[(&str, &str)] = &[
     ("crates/admin/src/submit.rs", "the idempotency keys of requests, until their answers"),
     ("crates/net/src/keyring.rs", "the hash of one certificate for each thread"),
     ("crates/net/src/session/pump.rs", "a buffer of an arbiter"),
-    ("crates/net/src/session/turns.rs", "the sessions of an arbiter that wait, until their turn"),
+    ("crates/net/src/session/fair_queue.rs", "the sessions of an arbiter that wait, until their turn"),
     ("crates/runtime/src/backlog.rs", "a number for each write set of an arbiter, until its result"),
     ("crates/runtime/src/local.rs", "the registry of an arbiter: actors that live, each behind its gate"),
     ("crates/scripting/src/engine.rs", "an interpreter for each script and thread, until a reload"),
@@ -224,13 +227,13 @@ fn nothing_is_interned() {
         broken.extend(found.map(|needed| format!("{} needs {}", package.name, needed.name)));
     }
     let changing = ["Mutex<", "RwLock<", "DashMap<", "RefCell<", "ArcSwap<", "SkipMap<"];
-    for text in rust().filter(|text| text.path.starts_with("crates/") && !text.is_test()) {
-        for (number, line) in text.code().ships {
+    for text in rust_files().filter(|text| text.path.starts_with("crates/") && !text.is_test()) {
+        for (number, line) in text.code().production {
             let leaks = ["Box::leak", "String::leak", ".leak()", "mem::forget"]
                 .iter()
                 .any(|name| line.contains(name));
             let is_static = line.trim_start().starts_with("static ") || line.contains(" static ");
-            let is_known = FOR_GOOD.iter().any(|(path, _)| *path == text.path);
+            let is_known = PERMANENT_DATA.iter().any(|(path, _)| *path == text.path);
             if leaks || is_static && changing.iter().any(|kind| line.contains(kind)) && !is_known {
                 broken.push(format!("{}:{number}: {}", text.path, line.trim()));
             }

@@ -1,7 +1,7 @@
 //! The content of source files: leftovers, and traces of a developer's machine.
 
 use crate::assert_none;
-use crate::repository::{Code, rust, texts};
+use crate::repository::{CodeLines, rust_files, texts};
 
 #[test]
 fn nothing_is_left_over() {
@@ -9,15 +9,15 @@ fn nothing_is_left_over() {
     let left_over = [concat!("to", "do!("), concat!("unimple", "mented!("), concat!("d", "bg!(")];
     let in_tests = [concat!("sle", "ep(")];
     let mut broken = Vec::new();
-    for text in rust() {
-        let Code { ships, tests } = text.code();
+    for text in rust_files() {
+        let CodeLines { production, tests } = text.code();
         let mut find = |lines: &[(usize, &str)], what: &[&str]| {
             for (number, line) in lines {
                 let found = what.iter().filter(|name| line.contains(**name));
                 broken.extend(found.map(|name| format!("{}:{number}: {name}", text.path)));
             }
         };
-        find(&ships, &left_over);
+        find(&production, &left_over);
         find(&tests, &left_over);
         // A benchmark may measure what happens in a time.
         if !text.path.contains("/benches/") {
@@ -34,7 +34,7 @@ fn ignored_tests_name_the_tools_they_need() {
     let installer = &installer.expect("the script exists").content;
     let is_known = |tool: &str| installer.contains(&format!("\n        \"{tool}\")"));
     let mut broken = Vec::new();
-    for text in rust() {
+    for text in rust_files() {
         for (index, line) in text.content.lines().enumerate() {
             let Some(rest) = line.trim_start().strip_prefix("#[ignore") else { continue };
             let tools = rest.strip_prefix(" = \"needs ").and_then(|rest| rest.strip_suffix("\"]"));

@@ -1,7 +1,7 @@
 //! The list of specifications, the modules that implement them, and the table in the manual.
 
 use crate::assert_none;
-use crate::repository::{root, rust};
+use crate::repository::{root, rust_files};
 use std::fmt::Write as _;
 use std::fs;
 use stentor_entities::specifications;
@@ -29,7 +29,7 @@ fn first_words(content: &str) -> String {
 #[test]
 fn modules_are_declared_and_cited() {
     let mut broken = Vec::new();
-    for text in rust().filter(|text| text.path.starts_with("crates/") && text.path.contains("/src/")) {
+    for text in rust_files().filter(|text| text.path.starts_with("crates/") && text.path.contains("/src/")) {
         let Some(number) = number(&text.path) else { continue };
         let words = first_words(&text.content);
         let Some((_, _, version)) = all().into_iter().find(|(known, ..)| *known == number) else {

@@ -1,6 +1,6 @@
 //! Builds elements from validated text, from nodes, and in code.
 
-use super::{AttributeData, Element, Node, NodeData, Range};
+use super::{AttributeData, Element, ElementRef, NodeData, TextRange};
 use crate::{XML_NS, char_class, unescape};
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
@@ -26,14 +26,14 @@ use std::iter;
 /// as U+FFFD.
 #[derive(Debug)]
 pub struct ElementBuilder {
-    builder: Builder,
+    builder: TreeBuilder,
 }
 
 impl ElementBuilder {
     /// Begins an element.
     #[must_use]
     pub fn new(name: &str, namespace: &str) -> Self {
-        let mut builder = Builder::default();
+        let mut builder = TreeBuilder::default();
         debug_assert!(char_class::is_ncname(name), "{name:?} is no name");
         builder.open(name, namespace);
         Self { builder }
@@ -74,7 +74,7 @@ impl ElementBuilder {
 
     /// Appends a copy of an element as a child.
     #[must_use]
-    pub fn child(mut self, child: Node<'_>) -> Self {
+    pub fn child(mut self, child: ElementRef<'_>) -> Self {
         self.builder.copy(child);
         self
     }
@@ -88,7 +88,7 @@ impl ElementBuilder {
 
 /// An element being built, in document order.
 #[derive(Debug)]
-pub(super) struct Builder {
+pub(super) struct TreeBuilder {
     element: Element,
     /// The indexes of the open elements.
     open: Vec<usize>,
@@ -96,7 +96,7 @@ pub(super) struct Builder {
     is_in_text: bool,
 }
 
-impl Default for Builder {
+impl Default for TreeBuilder {
     fn default() -> Self {
         let element = Element { nodes: Vec::new(), attributes: Vec::new(), text: String::new() };
         Self { element, open: Vec::new(), is_in_text: false }
@@ -108,36 +108,36 @@ fn index(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }
 
-impl Builder {
-    fn keep(&mut self, text: &str) -> Range {
+impl TreeBuilder {
+    fn store_text(&mut self, text: &str) -> TextRange {
         let start = index(self.element.text.len());
         self.element.text.push_str(text);
-        Range { start, end: index(self.element.text.len()) }
+        TextRange { start, end: index(self.element.text.len()) }
     }
 
     /// Stores a namespace. Mostly it is that of the surrounding element, which is stored already.
-    fn keep_namespace(&mut self, namespace: &str) -> Range {
+    fn store_namespace(&mut self, namespace: &str) -> TextRange {
         let around = self.open.last().map(|&parent| self.element.node(parent).namespace);
         match around {
             Some(range) if self.element.str(range) == namespace => range,
-            _ => self.keep(namespace),
+            _ => self.store_text(namespace),
         }
     }
 
     pub(super) fn open(&mut self, name: &str, namespace: &str) {
-        let namespace = self.keep_namespace(namespace);
+        let namespace = self.store_namespace(namespace);
         self.open_in(name, namespace);
     }
 
-    fn open_in(&mut self, name: &str, namespace: Range) {
-        let name = self.keep(name);
+    fn open_in(&mut self, name: &str, namespace: TextRange) {
+        let name = self.store_text(name);
         let attributes = index(self.element.attributes.len());
         self.open.push(self.element.nodes.len());
         self.is_in_text = false;
         self.element.nodes.push(NodeData {
             name,
             namespace,
-            attributes: Range { start: attributes, end: attributes },
+            attributes: TextRange { start: attributes, end: attributes },
             end: 0,
             is_text: false,
         });
@@ -155,12 +155,12 @@ impl Builder {
         if text.is_empty() || self.open.is_empty() {
             return;
         }
-        let range = self.keep(text);
+        let range = self.store_text(text);
         match self.element.nodes.last_mut() {
             Some(last) if self.is_in_text => last.name.end = range.end,
             _ => {
                 let end = index(self.element.nodes.len() + 1);
-                self.element.nodes.push(NodeData { name: range, end, ..super::TEXT_BY_DEFAULT });
+                self.element.nodes.push(NodeData { name: range, end, ..super::EMPTY_TEXT_NODE });
                 self.is_in_text = true;
             }
         }
@@ -168,12 +168,12 @@ impl Builder {
 
     /// Adds an attribute to the element that was opened last.
     fn add_attribute(&mut self, namespace: &str, name: &str, value: &str) {
-        let namespace = if namespace.is_empty() { Range::default() } else { self.keep(namespace) };
+        let namespace = if namespace.is_empty() { TextRange::default() } else { self.store_text(namespace) };
         self.add_attribute_in(namespace, name, value);
     }
 
-    fn add_attribute_in(&mut self, namespace: Range, name: &str, value: &str) {
-        let (name, value) = (self.keep(name), self.keep(value));
+    fn add_attribute_in(&mut self, namespace: TextRange, name: &str, value: &str) {
+        let (name, value) = (self.store_text(name), self.store_text(value));
         self.element.attributes.push(AttributeData { namespace, name, value });
         if let Some(node) = self.open.last().and_then(|&opened| self.element.nodes.get_mut(opened)) {
             node.attributes.end = index(self.element.attributes.len());
@@ -184,11 +184,11 @@ impl Builder {
     /// Sets an attribute of the innermost open element, which may have children already.
     fn set_attribute(&mut self, namespace: &str, name: &str, value: &str) {
         let Some(&opened) = self.open.last() else { return };
-        let node = Node { element: &self.element, index: opened };
-        let range = node.data().attributes;
-        let same = node.attributes().position(|a| a.name == name && a.namespace == namespace);
+        let element_ref = ElementRef { element: &self.element, index: opened };
+        let range = element_ref.data().attributes;
+        let same = element_ref.attributes().position(|a| a.name == name && a.namespace == namespace);
         if let Some(position) = same {
-            let value = self.keep(value);
+            let value = self.store_text(value);
             self.is_in_text = false;
             if let Some(attribute) = self.element.attributes.get_mut(range.start as usize + position) {
                 attribute.value = value;
@@ -198,18 +198,18 @@ impl Builder {
         if range.end as usize == self.element.attributes.len() {
             return self.add_attribute(namespace, name, value);
         }
-        let namespace = if namespace.is_empty() { Range::default() } else { self.keep(namespace) };
-        let data = AttributeData { namespace, name: self.keep(name), value: self.keep(value) };
+        let namespace = if namespace.is_empty() { TextRange::default() } else { self.store_text(namespace) };
+        let data = AttributeData { namespace, name: self.store_text(name), value: self.store_text(value) };
         self.is_in_text = false;
         self.element.attributes.insert(range.end as usize, data);
-        for (position, node) in self.element.nodes.iter_mut().enumerate().skip(opened) {
-            node.attributes.end += u32::from(!node.is_text);
-            node.attributes.start += u32::from(!node.is_text && position != opened);
+        for (position, element_ref) in self.element.nodes.iter_mut().enumerate().skip(opened) {
+            element_ref.attributes.end += u32::from(!element_ref.is_text);
+            element_ref.attributes.start += u32::from(!element_ref.is_text && position != opened);
         }
     }
 
     /// Appends a copy of an element with its content.
-    pub(super) fn copy(&mut self, source: Node<'_>) {
+    pub(super) fn copy(&mut self, source: ElementRef<'_>) {
         let around = self.open.len();
         let mut ends = Vec::new();
         let element = source.element;
@@ -218,16 +218,16 @@ impl Builder {
                 ends.pop();
                 self.close();
             }
-            let node = Node { element, index: position };
-            if node.data().is_text {
-                self.text(node.name());
+            let element_ref = ElementRef { element, index: position };
+            if element_ref.data().is_text {
+                self.text(element_ref.name());
                 continue;
             }
-            self.open(node.name(), node.namespace());
-            for attribute in node.attributes() {
+            self.open(element_ref.name(), element_ref.namespace());
+            for attribute in element_ref.attributes() {
                 self.add_attribute(attribute.namespace, attribute.name, attribute.value);
             }
-            ends.push(node.data().end as usize);
+            ends.push(element_ref.data().end as usize);
         }
         while self.open.len() > around {
             self.close();
@@ -254,10 +254,10 @@ impl Element {
     /// Builds the first element of a text that the scanner has validated. A start tag is enough. `outer` has the
     /// surrounding declarations, including `xml`.
     pub(crate) fn from_validated_in<'a>(xml: &str, outer: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut scope = Scope::default();
-        let mut builder = Builder::default();
+        let mut scope = NamespaceScope::default();
+        let mut builder = TreeBuilder::default();
         for (prefix, namespace) in outer {
-            scope.declarations.push((builder.keep(prefix), builder.keep(namespace)));
+            scope.declarations.push((builder.store_text(prefix), builder.store_text(namespace)));
         }
         let mut reader = Reader::from_str(xml);
         // The scanner has compared the end tags already.
@@ -284,15 +284,15 @@ impl Element {
 
 /// The declared prefixes while an element is built from text.
 #[derive(Default)]
-struct Scope {
+struct NamespaceScope {
     /// Prefixes and namespaces, as ranges in the text of the element.
-    declarations: Vec<(Range, Range)>,
+    declarations: Vec<(TextRange, TextRange)>,
     /// For each open element, the number of declarations around it.
     marks: Vec<usize>,
 }
 
-impl Scope {
-    fn open(&mut self, start: &BytesStart<'_>, builder: &mut Builder) {
+impl NamespaceScope {
+    fn open(&mut self, start: &BytesStart<'_>, builder: &mut TreeBuilder) {
         self.marks.push(self.declarations.len());
         let mut attributes = start.attributes();
         attributes.with_checks(false);
@@ -302,8 +302,8 @@ impl Scope {
                 Some(PrefixDeclaration::Named(prefix)) => prefix,
                 None => continue,
             };
-            let namespace = builder.keep(&unescape::attribute(&attribute.value));
-            self.declarations.push((builder.keep(prefix), namespace));
+            let namespace = builder.store_text(&unescape::attribute(&attribute.value));
+            self.declarations.push((builder.store_text(prefix), namespace));
         }
         let (name, prefix) = start.name().decompose();
         let namespace = self.resolve(prefix.map_or("", Prefix::into_inner), builder);
@@ -316,12 +316,12 @@ impl Scope {
         }
     }
 
-    fn close(&mut self, builder: &mut Builder) {
+    fn close(&mut self, builder: &mut TreeBuilder) {
         self.declarations.truncate(self.marks.pop().unwrap_or_default());
         builder.close();
     }
 
-    fn resolve(&self, prefix: &str, builder: &Builder) -> Range {
+    fn resolve(&self, prefix: &str, builder: &TreeBuilder) -> TextRange {
         let found = self.declarations.iter().rfind(|(declared, _)| builder.element.str(*declared) == prefix);
         found.map(|&(_, namespace)| namespace).unwrap_or_default()
     }

@@ -59,7 +59,7 @@ fn element_content_is_read() {
     assert_eq!(element.text(), "tv");
     let names: Vec<_> = element.children().map(|c| (c.name(), c.namespace())).collect();
     assert_eq!(names, [("b", "ns"), ("c", "y"), ("b", "ns")]);
-    assert_eq!(element.child("b", "ns").map(Node::text).as_deref(), Some("u"));
+    assert_eq!(element.child("b", "ns").map(ElementRef::text).as_deref(), Some("u"));
     assert!(element.child("b", "y").is_none());
 }
 

@@ -1,10 +1,10 @@
 //! Writes elements. Every namespace is declared where it begins.
 
-use super::{Element, Node};
+use super::{Element, ElementRef};
 use crate::{XML_NS, escape_attribute, escape_text};
 
 /// An element whose end tag must still be written.
-struct Open<'a> {
+struct PendingEndTag<'a> {
     end: usize,
     /// Its name.
     name: &'a str,
@@ -21,34 +21,34 @@ impl Element {
     }
 }
 
-impl Node<'_> {
+impl ElementRef<'_> {
     /// Appends the element as XML. `default_ns` must be the default namespace at this place. No prefixes need to be
     /// declared.
     pub fn write_to(self, default_ns: &str, out: &mut String) {
         let element = self.element;
-        let mut open: Vec<Open<'_>> = Vec::new();
+        let mut tag: Vec<PendingEndTag<'_>> = Vec::new();
         for index in self.index..self.data().end as usize {
-            while let Some(last) = open.pop_if(|last| last.end <= index) {
+            while let Some(last) = tag.pop_if(|last| last.end <= index) {
                 write_end(&last, out);
             }
-            let node = Node { element, index };
-            if node.data().is_text {
-                escape_text(node.name(), out);
+            let element_ref = ElementRef { element, index };
+            if element_ref.data().is_text {
+                escape_text(element_ref.name(), out);
                 continue;
             }
-            let around = open.last().map_or(default_ns, |last| last.default);
-            let is_xml = node.namespace() == XML_NS;
-            node.write_start(around, is_xml, out);
-            let end = node.data().end as usize;
+            let around = tag.last().map_or(default_ns, |last| last.default);
+            let is_xml = element_ref.namespace() == XML_NS;
+            element_ref.write_start(around, is_xml, out);
+            let end = element_ref.data().end as usize;
             if end == index + 1 {
                 out.push_str("/>");
                 continue;
             }
             out.push('>');
-            let default = if is_xml { around } else { node.namespace() };
-            open.push(Open { end, name: node.name(), is_xml, default });
+            let default = if is_xml { around } else { element_ref.namespace() };
+            tag.push(PendingEndTag { end, name: element_ref.name(), is_xml, default });
         }
-        while let Some(last) = open.pop() {
+        while let Some(last) = tag.pop() {
             write_end(&last, out);
         }
     }
@@ -82,8 +82,8 @@ fn write_attribute(name: &str, value: &str, out: &mut String) {
     out.push('\'');
 }
 
-fn write_end(open: &Open<'_>, out: &mut String) {
-    out.push_str(if open.is_xml { "</xml:" } else { "</" });
-    out.push_str(open.name);
+fn write_end(tag: &PendingEndTag<'_>, out: &mut String) {
+    out.push_str(if tag.is_xml { "</xml:" } else { "</" });
+    out.push_str(tag.name);
     out.push('>');
 }

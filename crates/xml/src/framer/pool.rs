@@ -1,13 +1,13 @@
 //! The memory for reading a frame. All streams of a thread share it, so an idle stream has none.
 
 use crate::limits::{POOL_MAX, POOLED_BYTES_MAX};
-use crate::scanner::Scanner;
+use crate::scanner::XmlScanner;
 use std::cell::RefCell;
 
 /// The state of a scan, and the bytes of a frame that arrived in parts.
 #[derive(Debug, Default)]
-pub(super) struct Scratch {
-    pub(super) scanner: Scanner,
+pub(super) struct ScratchBuffer {
+    pub(super) scanner: XmlScanner,
     pub(super) buffer: Vec<u8>,
     /// True if the scanner has the declarations of the current stream.
     pub(super) has_inherited: bool,
@@ -15,17 +15,17 @@ pub(super) struct Scratch {
 
 thread_local! {
     #[expect(clippy::vec_box, reason = "a framer holds a pointer to its scratch, which moves between them as it is")]
-    static POOL: RefCell<Vec<Box<Scratch>>> = const { RefCell::new(Vec::new()) };
+    static POOL: RefCell<Vec<Box<ScratchBuffer>>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A scratch without data of any stream.
-pub(super) fn take() -> Box<Scratch> {
+pub(super) fn acquire() -> Box<ScratchBuffer> {
     // If the pool is not available, because the thread is ending, another scratch is created.
     POOL.try_with(|pool| pool.borrow_mut().pop()).ok().flatten().unwrap_or_default()
 }
 
 /// Returns a scratch to the pool, for the next frame of any stream.
-pub(super) fn give(mut scratch: Box<Scratch>) {
+pub(super) fn release(mut scratch: Box<ScratchBuffer>) {
     scratch.buffer.clear();
     scratch.has_inherited = false;
     if scratch.buffer.capacity() > POOLED_BYTES_MAX || scratch.scanner.held_bytes() > POOLED_BYTES_MAX {

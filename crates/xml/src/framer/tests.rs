@@ -10,9 +10,9 @@ fn frames(mut framer: Framer, pieces: &[&[u8]]) -> Vec<String> {
         let mut input = *piece;
         loop {
             match framer.next(&mut input) {
-                Ok(Some(Frame::Header(raw))) => out.push(format!("header {}", describe(&raw))),
-                Ok(Some(Frame::Element(raw))) => out.push(format!("element {}", describe(&raw))),
-                Ok(Some(Frame::End)) => out.push("end".to_owned()),
+                Ok(Some(XmlFrame::Header(raw))) => out.push(format!("header {}", describe(&raw))),
+                Ok(Some(XmlFrame::Element(raw))) => out.push(format!("element {}", describe(&raw))),
+                Ok(Some(XmlFrame::End)) => out.push("end".to_owned()),
                 Ok(None) => break,
                 Err(error) => {
                     out.push(format!("{error:?}"));
@@ -38,7 +38,7 @@ fn describe(raw: &RawElement<'_>) -> String {
 }
 
 fn whole(text: &[u8]) -> Vec<String> {
-    frames(Framer::new(Limits::CLIENT), &[text])
+    frames(Framer::new(XmlLimits::CLIENT), &[text])
 }
 
 #[test]
@@ -62,20 +62,20 @@ fn any_split_gives_the_same_frames() {
         let bytes = document.as_bytes();
         let expected = whole(bytes);
         let single: Vec<&[u8]> = bytes.chunks(1).collect();
-        assert_eq!(frames(Framer::new(Limits::CLIENT), &single), expected, "{document}");
+        assert_eq!(frames(Framer::new(XmlLimits::CLIENT), &single), expected, "{document}");
         for cut in 0..bytes.len() {
             let (a, b) = bytes.split_at(cut);
-            assert_eq!(frames(Framer::new(Limits::CLIENT), &[a, b]), expected, "{document} at {cut}");
+            assert_eq!(frames(Framer::new(XmlLimits::CLIENT), &[a, b]), expected, "{document} at {cut}");
         }
     }
 }
 
 #[test]
 fn a_header_is_read() {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input: &[u8] = b"<s:stream to=\"a&amp;b\" xml:lang='de' xmlns:s='urn:s' s:x='1' version='1.0'>";
     match framer.next(&mut input) {
-        Ok(Some(Frame::Header(raw))) => {
+        Ok(Some(XmlFrame::Header(raw))) => {
             assert!(raw.is("stream", "urn:s"));
             assert_eq!(raw.attribute("to").as_deref(), Some("a&b"));
             assert_eq!(raw.attribute("x"), None);
@@ -107,24 +107,24 @@ fn a_stream_ends() {
 
 #[test]
 fn a_restart_forgets_the_stream() {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input: &[u8] = b"<a xmlns:p='x'><p:b/><p:c";
     while framer.next(&mut input).expect("well-formed").is_some() {}
     assert!(framer.is_partial());
     framer.restart();
     assert!(!framer.is_partial());
     let mut input: &[u8] = b"<?xml version='1.0'?><a><p:b/>";
-    assert!(matches!(framer.next(&mut input), Ok(Some(Frame::Header(_)))));
-    assert_eq!(framer.next(&mut input).err(), Some(Error::BadNamespacePrefix(29)));
+    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_)))));
+    assert_eq!(framer.next(&mut input).err(), Some(XmlError::BadNamespacePrefix(29)));
 }
 
 #[test]
 fn whitespace_before_a_restarted_stream_is_ignored() {
     let declared = "<?xml version='1.0'?><a>";
-    let mut framer = Framer::new(Limits::CLIENT);
-    assert_eq!(framer.next(&mut format!("\n{declared}").as_bytes()).err(), Some(Error::Restricted(1)));
+    let mut framer = Framer::new(XmlLimits::CLIENT);
+    assert_eq!(framer.next(&mut format!("\n{declared}").as_bytes()).err(), Some(XmlError::Restricted(1)));
     for split in 0..2 + declared.len() {
-        let mut framer = Framer::new(Limits::CLIENT);
+        let mut framer = Framer::new(XmlLimits::CLIENT);
         framer.restart();
         let text = format!("\r\n{declared}");
         let (mut first, mut second) = text.as_bytes().split_at(split);
@@ -136,25 +136,28 @@ fn whitespace_before_a_restarted_stream_is_ignored() {
 
 #[test]
 fn limits_change_with_the_next_frame() {
-    let mut framer = Framer::new(Limits::CLIENT);
-    let small = Limits { stanza_bytes_max: 8, ..Limits::CLIENT };
+    let mut framer = Framer::new(XmlLimits::CLIENT);
+    let small = XmlLimits { stanza_bytes_max: 8, ..XmlLimits::CLIENT };
     let mut input: &[u8] = b"<aaaaaaa><bb";
     while framer.next(&mut input).expect("within the limit").is_some() {}
     framer.set_limits(small);
-    assert!(matches!(framer.next(&mut &b"bbbbbbb/>"[..]), Ok(Some(Frame::Element(_)))));
-    assert!(matches!(framer.next(&mut &b" <bbbbb/>"[..]), Ok(Some(Frame::Element(_)))));
-    assert_eq!(framer.next(&mut &b"<bbbbbb/>"[..]).err(), Some(Error::Limit(Limit::StanzaBytes)));
+    assert!(matches!(framer.next(&mut &b"bbbbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
+    assert!(matches!(framer.next(&mut &b" <bbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
+    assert_eq!(
+        framer.next(&mut &b"<bbbbbb/>"[..]).err(),
+        Some(XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes))
+    );
 }
 
 #[test]
 fn fragments_need_no_header() {
-    let mut framer = Framer::fragments(Limits::CLIENT, "urn:d");
+    let mut framer = Framer::fragments(XmlLimits::CLIENT, "urn:d");
     let mut input: &[u8] = b"<open/> <p:a xmlns:p='x'/>";
     match framer.next(&mut input) {
-        Ok(Some(Frame::Element(raw))) => assert!(raw.is("open", "urn:d")),
+        Ok(Some(XmlFrame::Element(raw))) => assert!(raw.is("open", "urn:d")),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(framer.next(&mut input), Ok(Some(Frame::Element(raw))) if raw.is("a", "x")));
+    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Element(raw))) if raw.is("a", "x")));
     assert!(framer.next(&mut &b"</open>"[..]).is_err());
 }
 
@@ -175,6 +178,6 @@ proptest::proptest! {
             rest = tail;
         }
         pieces.push(rest);
-        proptest::prop_assert_eq!(frames(Framer::new(Limits::CLIENT), &pieces), whole(document.as_bytes()));
+        proptest::prop_assert_eq!(frames(Framer::new(XmlLimits::CLIENT), &pieces), whole(document.as_bytes()));
     }
 }

@@ -1,8 +1,8 @@
 //! Namespaces in XML 1.0: handles declarations, and resolves prefixes.
 
-use super::Scanner;
-use crate::outline::{AttributeSpans, Binding, QName, Span};
-use crate::{Error, Limit, XML_NS, XMLNS_NS, unescape};
+use super::XmlScanner;
+use crate::outline::{AttributeSpans, NamespaceBinding, OutlineSpan, QName};
+use crate::{XML_NS, XMLNS_NS, XmlError, XmlLimitKind, unescape};
 
 /// The index of a declaration. Limits keep it far below 2^32.
 #[expect(clippy::cast_possible_truncation, reason = "there are fewer declarations than bytes in a stanza")]
@@ -10,48 +10,48 @@ pub(super) const fn index(length: usize) -> u32 {
     length as u32
 }
 
-impl Scanner {
+impl XmlScanner {
     pub(super) fn declare_inherited(&mut self, prefix: &str, namespace: &str) {
-        let prefix = self.keep(prefix);
-        let namespace = self.keep(namespace);
-        self.outline.bindings.push(Binding { prefix, namespace, is_used: false });
+        let prefix = self.store_text(prefix);
+        let namespace = self.store_text(namespace);
+        self.outline.bindings.push(NamespaceBinding { prefix, namespace, is_used: false });
     }
 
-    pub(super) fn keep(&mut self, text: &str) -> Span {
+    pub(super) fn store_text(&mut self, text: &str) -> OutlineSpan {
         let start = self.outline.text.len();
         self.outline.text.push_str(text);
-        Span::in_text(start, self.outline.text.len())
+        OutlineSpan::in_text(start, self.outline.text.len())
     }
 
     /// Called at the closing quote of an attribute. Declares a prefix, or records the attribute.
-    pub(super) fn attribute(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let value = Span::new(self.value_start, self.position);
+    pub(super) fn attribute(&mut self, bytes: &[u8]) -> Result<(), XmlError> {
+        let value = OutlineSpan::new(self.value_start, self.position);
         let name = if self.colon == 0 {
-            QName { prefix: Span::default(), local: Span::new(self.mark, self.name_end) }
+            QName { prefix: OutlineSpan::default(), local: OutlineSpan::new(self.token_start, self.name_end) }
         } else {
             QName {
-                prefix: Span::new(self.mark, self.colon),
-                local: Span::new(self.colon + 1, self.name_end),
+                prefix: OutlineSpan::new(self.token_start, self.colon),
+                local: OutlineSpan::new(self.colon + 1, self.name_end),
             }
         };
-        let local = name.local.of(bytes, "");
+        let local = name.local.slice(bytes, "");
         if self.colon == 0 {
             if local == b"xmlns" {
-                return self.declare(bytes, Span::default(), value);
+                return self.declare(bytes, OutlineSpan::default(), value);
             }
-        } else if name.prefix.of(bytes, "") == b"xmlns" {
+        } else if name.prefix.slice(bytes, "") == b"xmlns" {
             return self.declare(bytes, name.local, value);
         } else {
             self.has_prefixed_attributes = true;
         }
         let mine = self.outline.attributes.get(self.attributes..).unwrap_or_default();
         if mine.len() >= usize::from(self.limits.attributes_max) {
-            return Err(Error::Limit(Limit::Attributes));
+            return Err(XmlError::XmlLimitKind(XmlLimitKind::Attributes));
         }
         // XML 1.0 3.1: attribute names are unique. Names that differ only in the prefix are compared at the end of
         // the tag.
-        let whole = bytes.get(self.mark..self.name_end);
-        let length = self.name_end - self.mark;
+        let whole = bytes.get(self.token_start..self.name_end);
+        let length = self.name_end - self.token_start;
         let is_same = |other: &AttributeSpans| {
             let (start, end) = (other.name_start(), other.name.local.end());
             end - start == length && bytes.get(start..end) == whole
@@ -61,17 +61,17 @@ impl Scanner {
         }
         self.outline.attributes.push(AttributeSpans {
             name,
-            namespace: Span::default(),
+            namespace: OutlineSpan::default(),
             value,
             is_plain: self.is_plain,
         });
         Ok(())
     }
 
-    fn declare(&mut self, bytes: &[u8], prefix: Span, value: Span) -> Result<(), Error> {
+    fn declare(&mut self, bytes: &[u8], prefix: OutlineSpan, value: OutlineSpan) -> Result<(), XmlError> {
         let namespace = self.namespace_name(bytes, value)?;
         let text = &self.outline.text;
-        let (name, uri) = (prefix.of(bytes, text), namespace.of(bytes, text));
+        let (name, uri) = (prefix.slice(bytes, text), namespace.slice(bytes, text));
         // Namespaces in XML 1.0, 3: the prefixes `xml` and `xmlns` belong to their fixed namespaces, and no prefix
         // can be removed.
         let is_xml = uri == XML_NS.as_bytes();
@@ -82,61 +82,61 @@ impl Scanner {
             return Err(self.bad_prefix());
         }
         let mine = self.outline.bindings.get(self.bindings..).unwrap_or_default();
-        if mine.iter().any(|other| other.prefix.of(bytes, text) == name) {
+        if mine.iter().any(|other| other.prefix.slice(bytes, text) == name) {
             return Err(self.malformed());
         }
         if self.outline.bindings.len() - self.outline.inherited >= usize::from(self.limits.namespaces_max) {
-            return Err(Error::Limit(Limit::Namespaces));
+            return Err(XmlError::XmlLimitKind(XmlLimitKind::Namespaces));
         }
         if prefix.is_empty() {
             self.default = index(self.outline.bindings.len());
         }
-        self.outline.bindings.push(Binding { prefix, namespace, is_used: false });
+        self.outline.bindings.push(NamespaceBinding { prefix, namespace, is_used: false });
         Ok(())
     }
 
     /// The namespace in a declaration. Mostly it is the value itself, without escapes.
-    fn namespace_name(&mut self, bytes: &[u8], value: Span) -> Result<Span, Error> {
+    fn namespace_name(&mut self, bytes: &[u8], value: OutlineSpan) -> Result<OutlineSpan, XmlError> {
         if self.is_plain {
             return Ok(value);
         }
-        let Ok(raw) = std::str::from_utf8(value.of(bytes, "")) else { return Err(self.malformed()) };
+        let Ok(raw) = std::str::from_utf8(value.slice(bytes, "")) else { return Err(self.malformed()) };
         let unescaped = unescape::attribute(raw);
-        Ok(self.keep(&unescaped))
+        Ok(self.store_text(&unescaped))
     }
 
     /// Resolves the name of the element around the target, which was stored last.
     pub(super) fn resolve_parent(&mut self) {
         let (text, whole) = (&self.outline.text, self.parent);
-        let name = whole.of(&[], text);
+        let name = whole.slice(&[], text);
         let colon = name.iter().position(|&byte| byte == b':');
         let prefix = colon.and_then(|colon| name.get(..colon)).unwrap_or_default();
         let mut bindings = self.outline.bindings.iter().rev();
-        let binding = bindings.find(|binding| binding.prefix.of(&[], text) == prefix);
-        self.parent_namespace = binding.map_or_else(Span::default, |binding| binding.namespace);
+        let binding = bindings.find(|binding| binding.prefix.slice(&[], text) == prefix);
+        self.parent_namespace = binding.map_or_else(OutlineSpan::default, |binding| binding.namespace);
         let local = whole.start() + colon.map_or(0, |colon| colon + 1);
-        self.parent_local = Span::in_text(local, whole.end());
+        self.parent_local = OutlineSpan::in_text(local, whole.end());
     }
 
     /// True if the current element has the name and namespace of the one around the target.
     #[inline]
-    pub(super) fn is_parent_again(&self, bytes: &[u8], namespace: Span) -> bool {
+    pub(super) fn is_parent_again(&self, bytes: &[u8], namespace: OutlineSpan) -> bool {
         let text = &self.outline.text;
         !self.parent.is_empty()
-            && self.element_name.local.of(bytes, text) == self.parent_local.of(bytes, text)
-            && namespace.of(bytes, text) == self.parent_namespace.of(bytes, text)
+            && self.element_name.local.slice(bytes, text) == self.parent_local.slice(bytes, text)
+            && namespace.slice(bytes, text) == self.parent_namespace.slice(bytes, text)
     }
 
     /// Called at the end of a start tag. Returns the element's namespace, and resolves those of its attributes.
-    pub(super) fn resolve_tag(&mut self, bytes: &[u8]) -> Result<Span, Error> {
+    pub(super) fn resolve_tag(&mut self, bytes: &[u8]) -> Result<OutlineSpan, XmlError> {
         let prefix = self.element_name.prefix;
         let namespace = if prefix.is_empty() {
             // The stanza's own name is written again without its prefix, so it does not count as a use of a
             // declaration.
-            self.note_use(self.default as usize, self.open.len() > 1)
+            self.record_use(self.default as usize, self.open.len() > 1)
         } else {
             let binding = self.find(bytes, prefix)?;
-            self.note_use(binding, self.open.len() > 1)
+            self.record_use(binding, self.open.len() > 1)
         };
         if self.has_prefixed_attributes {
             self.resolve_attributes(bytes)?;
@@ -144,20 +144,20 @@ impl Scanner {
         Ok(namespace)
     }
 
-    fn resolve_attributes(&mut self, bytes: &[u8]) -> Result<(), Error> {
+    fn resolve_attributes(&mut self, bytes: &[u8]) -> Result<(), XmlError> {
         for position in self.attributes..self.outline.attributes.len() {
             let Some(&attribute) = self.outline.attributes.get(position) else { break };
             if attribute.name.prefix.is_empty() {
                 continue;
             }
             let binding = self.find(bytes, attribute.name.prefix)?;
-            let namespace = self.note_use(binding, true);
+            let namespace = self.record_use(binding, true);
             let text = &self.outline.text;
             let earlier = self.outline.attributes.get(self.attributes..position).unwrap_or_default();
             // Namespaces in XML 1.0, 6.3: attributes are unique by namespace and local name.
             let is_repeated = earlier.iter().any(|other| {
-                other.name.local.of(bytes, text) == attribute.name.local.of(bytes, text)
-                    && other.namespace.of(bytes, text) == namespace.of(bytes, text)
+                other.name.local.slice(bytes, text) == attribute.name.local.slice(bytes, text)
+                    && other.namespace.slice(bytes, text) == namespace.slice(bytes, text)
             });
             if is_repeated {
                 return Err(self.malformed());
@@ -170,26 +170,26 @@ impl Scanner {
     }
 
     /// The index of a prefix's declaration.
-    fn find(&self, bytes: &[u8], prefix: Span) -> Result<usize, Error> {
+    fn find(&self, bytes: &[u8], prefix: OutlineSpan) -> Result<usize, XmlError> {
         let text = &self.outline.text;
-        let prefix = prefix.of(bytes, text);
+        let prefix = prefix.slice(bytes, text);
         let found =
-            self.outline.bindings.iter().rposition(|binding| binding.prefix.of(bytes, text) == prefix);
+            self.outline.bindings.iter().rposition(|binding| binding.prefix.slice(bytes, text) == prefix);
         found.ok_or_else(|| self.bad_prefix())
     }
 
     /// The namespace of a declaration. Also records that the declaration is used.
-    fn note_use(&mut self, binding: usize, is_used: bool) -> Span {
-        let Some(binding) = self.outline.bindings.get_mut(binding) else { return Span::default() };
+    fn record_use(&mut self, binding: usize, is_used: bool) -> OutlineSpan {
+        let Some(binding) = self.outline.bindings.get_mut(binding) else { return OutlineSpan::default() };
         binding.is_used |= is_used;
         binding.namespace
     }
 
     /// The current default namespace.
-    pub(super) fn default_namespace(&self) -> Span {
+    pub(super) fn default_namespace(&self) -> OutlineSpan {
         self.outline
             .bindings
             .get(self.default as usize)
-            .map_or_else(Span::default, |binding| binding.namespace)
+            .map_or_else(OutlineSpan::default, |binding| binding.namespace)
     }
 }

@@ -4,27 +4,31 @@
 mod clients;
 
 use crate::by_rxml::rxml;
-use crate::said::{Said, push_text, roxmltree};
-use crate::support::{HEADER, Random, damage, stanza};
-use stentor_xml::{Content, Element, Frame, Framer, Limits, Node};
+use crate::said::{ParserEvent, push_text, roxmltree};
+use crate::support::{HEADER, SeededRng, damage, stanza};
+use stentor_xml::{Element, ElementContent, ElementRef, Framer, XmlFrame, XmlLimits};
 
-fn ours(node: Node<'_>, said: &mut Vec<Said>) {
+fn ours(element_ref: ElementRef<'_>, events: &mut Vec<ParserEvent>) {
     let attributes =
-        node.attributes().map(|a| (a.namespace.to_owned(), a.name.to_owned(), a.value.to_owned()));
-    said.push(Said::Start(node.namespace().to_owned(), node.name().to_owned(), attributes.collect()));
-    for content in node.content() {
+        element_ref.attributes().map(|a| (a.namespace.to_owned(), a.name.to_owned(), a.value.to_owned()));
+    events.push(ParserEvent::Start(
+        element_ref.namespace().to_owned(),
+        element_ref.name().to_owned(),
+        attributes.collect(),
+    ));
+    for content in element_ref.content() {
         match content {
-            Content::Element(child) => ours(child, said),
-            Content::Text(text) => push_text(said, text),
+            ElementContent::Element(child) => ours(child, events),
+            ElementContent::Text(text) => push_text(events, text),
         }
     }
-    said.push(Said::End);
+    events.push(ParserEvent::End);
 }
 
 /// The other parsers, with their names.
-const OTHERS: [(&str, Read); 2] = [("rxml", rxml), ("roxmltree", roxmltree)];
+const OTHER_PARSERS: [(&str, ParseFn); 2] = [("rxml", rxml), ("roxmltree", roxmltree)];
 
-type Read = fn(&str) -> Option<Vec<Said>>;
+type ParseFn = fn(&str) -> Option<Vec<ParserEvent>>;
 
 /// True if a parser can read the document. roxmltree accepts the prefix `xml` only for attributes.
 fn knows(name: &str, document: &str) -> bool {
@@ -34,11 +38,11 @@ fn knows(name: &str, document: &str) -> bool {
 /// Reads a fragment in a stream. `None` if the framer refuses it or it is not exactly one element.
 fn framed(fragment: &[u8]) -> Option<(Element, String)> {
     let document = [HEADER.as_bytes(), fragment].concat();
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = document.as_slice();
     framer.next(&mut input).expect("a header");
     let found = match framer.next(&mut input) {
-        Ok(Some(Frame::Element(raw))) => (raw.to_element(), raw.bytes.to_owned()),
+        Ok(Some(XmlFrame::Element(raw))) => (raw.to_element(), raw.bytes.to_owned()),
         _ => return None,
     };
     (found.1.as_bytes() == fragment).then_some(found)
@@ -48,10 +52,10 @@ fn framed(fragment: &[u8]) -> Option<(Element, String)> {
 fn other_parsers_read_accepted_elements_alike() {
     let (mut accepted, mut refused) = (0, 0);
     for seed in 0..20_000 {
-        let mut random = Random::new(seed);
-        let mut fragment = stanza(&mut random, seed % 2 == 0).into_bytes();
+        let mut seeded_rng = SeededRng::new(seed);
+        let mut fragment = stanza(&mut seeded_rng, seed % 2 == 0).into_bytes();
         if seed % 5 == 0 {
-            damage(&mut random, &mut fragment);
+            damage(&mut seeded_rng, &mut fragment);
         }
         let in_stream = format!("{HEADER}{}</stream:stream>", String::from_utf8_lossy(&fragment));
         let Some((element, text)) = framed(&fragment) else {
@@ -61,14 +65,14 @@ fn other_parsers_read_accepted_elements_alike() {
         accepted += 1;
         let mut expected = Vec::new();
         ours(element.root(), &mut expected);
-        for (name, read) in OTHERS.into_iter().filter(|(name, _)| knows(name, &text)) {
+        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| knows(name, &text)) {
             let found = read(&in_stream).unwrap_or_else(|| panic!("{name} refuses {text:?} (seed {seed})"));
             // Compares the element without the stream around it.
             assert_eq!(found[1..found.len() - 1], expected, "{name} reads {text:?} (seed {seed})");
         }
         let mut written = String::new();
         element.write_to("", &mut written);
-        for (name, read) in OTHERS.into_iter().filter(|(name, _)| knows(name, &written)) {
+        for (name, read) in OTHER_PARSERS.into_iter().filter(|(name, _)| knows(name, &written)) {
             let found = read(&written).unwrap_or_else(|| panic!("{name} refuses {written:?} (seed {seed})"));
             assert_eq!(found, expected, "{name} reads {written:?}, written for {text:?} (seed {seed})");
         }
@@ -82,14 +86,15 @@ fn other_parsers_read_accepted_elements_alike() {
 #[test]
 fn elements_accepted_by_others_are_accepted() {
     for seed in 0..20_000 {
-        let mut random = Random::new(seed);
-        let fragment = stanza(&mut random, seed % 2 == 0);
+        let mut seeded_rng = SeededRng::new(seed);
+        let fragment = stanza(&mut seeded_rng, seed % 2 == 0);
         let in_stream = format!("{HEADER}{fragment}</stream:stream>");
         let (Some(by_rxml), Some(_)) = (rxml(&in_stream), roxmltree(&in_stream)) else { continue };
         // Text beside the element is an error on a stream, but not for a parser.
-        let is_one_element = matches!(by_rxml.get(1), Some(Said::Start(..))) && fragment.ends_with('>');
-        let is_stream = |said: &Said| {
-            matches!(said, Said::Start(namespace, name, _)
+        let is_one_element =
+            matches!(by_rxml.get(1), Some(ParserEvent::Start(..))) && fragment.ends_with('>');
+        let is_stream = |events: &ParserEvent| {
+            matches!(events, ParserEvent::Start(namespace, name, _)
                 if namespace == "http://etherx.jabber.org/streams" && name == "stream")
         };
         if is_one_element {

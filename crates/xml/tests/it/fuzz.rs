@@ -2,7 +2,7 @@
 
 mod framer;
 
-use crate::support::{HEADER, Random, damage, stanza};
+use crate::support::{HEADER, SeededRng, damage, stanza};
 use std::panic::catch_unwind;
 
 const INPUTS: u64 = 100_000;
@@ -10,17 +10,17 @@ const INPUTS: u64 = 100_000;
 #[test]
 fn holds_for_seeded_inputs() {
     for seed in 0..INPUTS {
-        let mut random = Random::new(seed);
-        let mut fragment = stanza(&mut random, seed % 3 == 0).into_bytes();
+        let mut seeded_rng = SeededRng::new(seed);
+        let mut fragment = stanza(&mut seeded_rng, seed % 3 == 0).into_bytes();
         if seed % 4 == 0 {
-            damage(&mut random, &mut fragment);
+            damage(&mut seeded_rng, &mut fragment);
         }
         let mut document = Vec::new();
         if seed % 8 != 1 {
             document.extend_from_slice(HEADER.as_bytes());
         }
         document.extend_from_slice(&fragment);
-        if random.one_in(3) {
+        if seeded_rng.one_in(3) {
             document.extend_from_slice(b"\n<a/></stream:stream> ");
         }
         let run = || {

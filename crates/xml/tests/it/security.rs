@@ -1,47 +1,47 @@
 //! Hostile bytes on a stream, named by the kind of attack, and their results.
 
-use Expected::{Accepted, BadPrefix, Malformed, Nested, OverLimit, Restricted};
+use FramingOutcome::{Accepted, BadPrefix, Malformed, Nested, OverLimit, Restricted};
 use std::mem::size_of;
-use stentor_xml::{Element, Error, Frame, Framer, Limit, Limits};
+use stentor_xml::{Element, Framer, XmlError, XmlFrame, XmlLimitKind, XmlLimits};
 
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Expected {
+enum FramingOutcome {
     Accepted,
     Malformed,
     BadPrefix,
     Restricted,
     Nested,
-    OverLimit(Limit),
+    OverLimit(XmlLimitKind),
     UnsupportedEncoding,
 }
 
-fn read(framer: &mut Framer, mut input: &[u8]) -> Expected {
+fn read(framer: &mut Framer, mut input: &[u8]) -> FramingOutcome {
     loop {
         match framer.next(&mut input) {
             Ok(Some(_)) => {}
             Ok(None) => return Accepted,
-            Err(Error::NotWellFormed(_)) => return Malformed,
-            Err(Error::BadNamespacePrefix(_)) => return BadPrefix,
-            Err(Error::Restricted(_)) => return Restricted,
-            Err(Error::Nested(_)) => return Nested,
-            Err(Error::UnsupportedEncoding) => return Expected::UnsupportedEncoding,
-            Err(Error::Limit(limit)) => return OverLimit(limit),
+            Err(XmlError::NotWellFormed(_)) => return Malformed,
+            Err(XmlError::BadNamespacePrefix(_)) => return BadPrefix,
+            Err(XmlError::Restricted(_)) => return Restricted,
+            Err(XmlError::Nested(_)) => return Nested,
+            Err(XmlError::UnsupportedEncoding) => return FramingOutcome::UnsupportedEncoding,
+            Err(XmlError::XmlLimitKind(limit)) => return OverLimit(limit),
         }
     }
 }
 
 /// Checks the result of bytes at the start of a stream.
-fn check_start(row: &str, bytes: impl AsRef<[u8]>, expected: Expected) {
+fn check_start(row: &str, bytes: impl AsRef<[u8]>, outcome: FramingOutcome) {
     let bytes = bytes.as_ref();
-    let found = read(&mut Framer::new(Limits::CLIENT), bytes);
-    assert_eq!(found, expected, "{row}: {}", String::from_utf8_lossy(bytes));
+    let found = read(&mut Framer::new(XmlLimits::CLIENT), bytes);
+    assert_eq!(found, outcome, "{row}: {}", String::from_utf8_lossy(bytes));
 }
 
 /// Checks the result of bytes after a stream header.
-fn check(row: &str, bytes: impl AsRef<[u8]>, expected: Expected) {
-    check_start(row, [HEADER.as_bytes(), bytes.as_ref()].concat(), expected);
+fn check(row: &str, bytes: impl AsRef<[u8]>, outcome: FramingOutcome) {
+    check_start(row, [HEADER.as_bytes(), bytes.as_ref()].concat(), outcome);
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn s001_to_s003_no_document_types_no_entities() {
     check("S002", "<a b='&e9;'/>", Restricted);
     check("S003", "<!DOCTYPE a SYSTEM 'file:///etc/passwd'>", Restricted);
     check("S003", "<!DOCTYPE a PUBLIC 'x' 'http://example.net/'>", Restricted);
-    assert_eq!(Element::parse("<!DOCTYPE a><a/>", ""), Err(Error::Restricted(0)), "S003");
-    let mut fragments = Framer::fragments(Limits::CLIENT, "");
+    assert_eq!(Element::parse("<!DOCTYPE a><a/>", ""), Err(XmlError::Restricted(0)), "S003");
+    let mut fragments = Framer::fragments(XmlLimits::CLIENT, "");
     assert_eq!(read(&mut fragments, b"<!DOCTYPE a><open/>"), Restricted, "S003");
 }
 
@@ -159,8 +159,8 @@ fn s007_utf_8() {
 
 #[test]
 fn s008_encodings() {
-    check_start("S008", "<?xml version='1.0' encoding='UTF-16'?>", Expected::UnsupportedEncoding);
-    check_start("S008", "<?xml version='1.0' encoding='ISO-8859-1'?>", Expected::UnsupportedEncoding);
+    check_start("S008", "<?xml version='1.0' encoding='UTF-16'?>", FramingOutcome::UnsupportedEncoding);
+    check_start("S008", "<?xml version='1.0' encoding='ISO-8859-1'?>", FramingOutcome::UnsupportedEncoding);
     check_start(
         "S008",
         format!("<?xml version=\"1.0\" encoding=\"utf-8\" standalone=\"yes\"?>\n{HEADER}"),
@@ -176,7 +176,7 @@ fn s008_encodings() {
         "<?xml version='1.0' x='y'?>",
         "<?xml version='1.0\"?>",
     ] {
-        let found = read(&mut Framer::new(Limits::CLIENT), declaration.as_bytes());
+        let found = read(&mut Framer::new(XmlLimits::CLIENT), declaration.as_bytes());
         assert!(matches!(found, Malformed | Restricted), "S008: {declaration}: {found:?}");
     }
     let endless = format!("<?xml version='1.0'{}", " ".repeat(1000));
@@ -239,12 +239,12 @@ fn s011_tags_out_of_place() {
 #[test]
 fn s012_prefixes_do_not_deceive() {
     let children = |xml: &str| {
-        let mut framer = Framer::new(Limits::CLIENT);
+        let mut framer = Framer::new(XmlLimits::CLIENT);
         let document = format!("{HEADER}{xml}");
         let mut input = document.as_bytes();
         framer.next(&mut input).expect("a header");
         match framer.next(&mut input) {
-            Ok(Some(Frame::Element(raw))) => {
+            Ok(Some(XmlFrame::Element(raw))) => {
                 raw.children().map(|c| (c.namespace.to_owned(), c.name.to_owned())).collect::<Vec<_>>()
             }
             other => panic!("S012: {other:?}"),
@@ -298,24 +298,24 @@ fn s013_declarations() {
 #[test]
 fn s014_to_s019_limits_hold_while_reading() {
     let attributes = |count: usize| (0..count).map(|n| format!(" a{n}=''")).collect::<String>();
-    let max = usize::from(Limits::CLIENT.attributes_max);
+    let max = usize::from(XmlLimits::CLIENT.attributes_max);
     check("S014", format!("<a{}/>", attributes(max)), Accepted);
     for count in [max + 1, 5_000, 20_000] {
-        check("S014", format!("<a{}", attributes(count)), OverLimit(Limit::Attributes));
+        check("S014", format!("<a{}", attributes(count)), OverLimit(XmlLimitKind::Attributes));
     }
     let namespaces = |count: usize| (0..count).map(|n| format!(" xmlns:a{n}='x'")).collect::<String>();
-    let max = usize::from(Limits::CLIENT.namespaces_max);
+    let max = usize::from(XmlLimits::CLIENT.namespaces_max);
     check("S015", format!("<a{}/>", namespaces(max)), Accepted);
-    check("S015", format!("<a{}", namespaces(10_000)), OverLimit(Limit::Namespaces));
-    check("S015", "<a xmlns:p='x'>".repeat(max + 1), OverLimit(Limit::Depth));
-    let max = usize::from(Limits::CLIENT.depth_max);
+    check("S015", format!("<a{}", namespaces(10_000)), OverLimit(XmlLimitKind::Namespaces));
+    check("S015", "<a xmlns:p='x'>".repeat(max + 1), OverLimit(XmlLimitKind::Depth));
+    let max = usize::from(XmlLimits::CLIENT.depth_max);
     check("S016", format!("{}{}", "<a>".repeat(max), "</a>".repeat(max)), Accepted);
-    check("S016", "<a>".repeat(100_000), OverLimit(Limit::Depth));
-    check("S019", format!("<a>{}", "<b/>".repeat(50_000)), OverLimit(Limit::Elements));
-    check("S019", format!("<a><c>{}", "<b/>".repeat(50_000)), OverLimit(Limit::Elements));
+    check("S016", "<a>".repeat(100_000), OverLimit(XmlLimitKind::Depth));
+    check("S019", format!("<a>{}", "<b/>".repeat(50_000)), OverLimit(XmlLimitKind::Elements));
+    check("S019", format!("<a><c>{}", "<b/>".repeat(50_000)), OverLimit(XmlLimitKind::Elements));
     let many = format!("<query>{}</query>", "<item/>".repeat(10_000));
     assert!(Element::parse(&many, "").is_ok(), "S019: a large roster of our own");
-    let long = "x".repeat(Limits::CLIENT.stanza_bytes_max as usize);
+    let long = "x".repeat(XmlLimits::CLIENT.stanza_bytes_max as usize);
     for endless in [
         format!("<{long}"),
         format!("<a {long}"),
@@ -324,12 +324,12 @@ fn s014_to_s019_limits_hold_while_reading() {
         format!("<a{}", " ".repeat(long.len())),
         format!("<a><![CDATA[{long}"),
     ] {
-        check("S018", endless, OverLimit(Limit::StanzaBytes));
+        check("S018", endless, OverLimit(XmlLimitKind::StanzaBytes));
     }
 }
 
 const _: () = {
-    let (before, after) = (Limits::BEFORE_AUTHENTICATION, Limits::CLIENT);
+    let (before, after) = (XmlLimits::BEFORE_AUTHENTICATION, XmlLimits::CLIENT);
     assert!(before.stanza_bytes_max * 8 <= after.stanza_bytes_max);
     assert!(before.elements_max * 8 <= after.elements_max);
     assert!(before.depth_max * 2 <= after.depth_max);
@@ -349,7 +349,7 @@ fn s016_deep_trees_need_no_recursion() {
         let copy = element.root().to_element();
         assert_eq!(copy, element, "S016");
         drop(copy);
-        let depth = usize::from(Limits::STORED.depth_max);
+        let depth = usize::from(XmlLimits::STORED.depth_max);
         let text = format!("{}{}", "<a>".repeat(depth), "</a>".repeat(depth));
         assert!(Element::parse(&text, "").is_ok(), "S016");
         written.len()
@@ -360,7 +360,7 @@ fn s016_deep_trees_need_no_recursion() {
 
 #[test]
 fn s017_a_stanza_is_held_up_to_its_limit_only() {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     assert_eq!(read(&mut framer, HEADER.as_bytes()), Accepted);
     assert_eq!(read(&mut framer, b"<a>"), Accepted);
     let mut sent = 3_u32;
@@ -369,10 +369,10 @@ fn s017_a_stanza_is_held_up_to_its_limit_only() {
             Accepted => sent += 1,
             found => break found,
         }
-        assert!(framer.is_partial() && sent < Limits::CLIENT.stanza_bytes_max, "S017");
+        assert!(framer.is_partial() && sent < XmlLimits::CLIENT.stanza_bytes_max, "S017");
     };
-    assert_eq!(found, OverLimit(Limit::StanzaBytes), "S017");
-    assert_eq!(sent + 1, Limits::CLIENT.stanza_bytes_max, "S017");
+    assert_eq!(found, OverLimit(XmlLimitKind::StanzaBytes), "S017");
+    assert_eq!(sent + 1, XmlLimits::CLIENT.stanza_bytes_max, "S017");
 }
 
 #[test]

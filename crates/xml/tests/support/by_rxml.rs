@@ -1,25 +1,29 @@
 //! rxml, one of the parsers to compare with.
 
-use crate::said::{Said, push_text};
+use crate::said::{ParserEvent, push_text};
 use rxml::Parse;
 
 /// A document as rxml reads it. `None` if rxml refuses it.
-pub(crate) fn rxml(document: &str) -> Option<Vec<Said>> {
+pub(crate) fn rxml(document: &str) -> Option<Vec<ParserEvent>> {
     let mut parser = rxml::Parser::new();
     let mut input = document.as_bytes();
-    let mut said = Vec::new();
+    let mut parser_event = Vec::new();
     loop {
         match parser.parse(&mut input, true) {
             Ok(Some(rxml::Event::StartElement(_, (namespace, name), attributes))) => {
                 let attributes = attributes.iter().map(|((namespace, name), value)| {
                     (namespace.as_str().to_owned(), name.to_string(), value.clone())
                 });
-                said.push(Said::Start(namespace.as_str().to_owned(), name.to_string(), attributes.collect()));
+                parser_event.push(ParserEvent::Start(
+                    namespace.as_str().to_owned(),
+                    name.to_string(),
+                    attributes.collect(),
+                ));
             }
-            Ok(Some(rxml::Event::EndElement(_))) => said.push(Said::End),
-            Ok(Some(rxml::Event::Text(_, text))) => push_text(&mut said, &text),
+            Ok(Some(rxml::Event::EndElement(_))) => parser_event.push(ParserEvent::End),
+            Ok(Some(rxml::Event::Text(_, text))) => push_text(&mut parser_event, &text),
             Ok(Some(rxml::Event::XmlDeclaration(..))) => {}
-            Ok(None) => return Some(said),
+            Ok(None) => return Some(parser_event),
             Err(_) => return None,
         }
     }

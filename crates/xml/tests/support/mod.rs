@@ -1,9 +1,9 @@
 //! Random documents for tests: valid and hostile XML fragments, some of them damaged.
 
 /// A random generator. The seed determines the whole sequence (SplitMix64).
-pub(crate) struct Random(u64);
+pub(crate) struct SeededRng(u64);
 
-impl Random {
+impl SeededRng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -95,78 +95,79 @@ const BAD_ATTRIBUTES: [&str; 10] = [
 ];
 
 /// A random stanza. With `hostile`, it usually contains an error.
-pub(crate) fn stanza(random: &mut Random, hostile: bool) -> String {
+pub(crate) fn stanza(seeded_rng: &mut SeededRng, hostile: bool) -> String {
     let mut out = String::new();
     let mut open: Vec<&str> = Vec::new();
-    for _ in 0..2 + random.below(12) {
-        match random.below(5) {
+    for _ in 0..2 + seeded_rng.below(12) {
+        match seeded_rng.below(5) {
             _ if open.is_empty() && !out.is_empty() => break,
-            0 | 1 => tag(random, hostile, &mut open, &mut out),
-            _ if open.is_empty() => tag(random, hostile, &mut open, &mut out),
-            2 => out.push_str(random.pick(&TEXTS)),
-            3 if hostile && random.one_in(4) => out.push_str(random.pick(&BAD_TEXTS)),
-            3 => out.push_str(random.pick(&TEXTS)),
-            _ => end(random, hostile, &mut open, &mut out),
+            0 | 1 => tag(seeded_rng, hostile, &mut open, &mut out),
+            _ if open.is_empty() => tag(seeded_rng, hostile, &mut open, &mut out),
+            2 => out.push_str(seeded_rng.pick(&TEXTS)),
+            3 if hostile && seeded_rng.one_in(4) => out.push_str(seeded_rng.pick(&BAD_TEXTS)),
+            3 => out.push_str(seeded_rng.pick(&TEXTS)),
+            _ => end(seeded_rng, hostile, &mut open, &mut out),
         }
     }
     while !open.is_empty() {
-        end(random, hostile, &mut open, &mut out);
+        end(seeded_rng, hostile, &mut open, &mut out);
     }
     out
 }
 
-fn tag(random: &mut Random, hostile: bool, open: &mut Vec<&str>, out: &mut String) {
-    let is_bad = hostile && random.one_in(16);
-    let name = if is_bad { random.pick(&BAD_NAMES) } else { random.pick(&NAMES) };
+fn tag(seeded_rng: &mut SeededRng, hostile: bool, open: &mut Vec<&str>, out: &mut String) {
+    let is_bad = hostile && seeded_rng.one_in(16);
+    let name = if is_bad { seeded_rng.pick(&BAD_NAMES) } else { seeded_rng.pick(&NAMES) };
     out.push('<');
     out.push_str(name);
     // The document does not declare `p` outside this element.
-    if name.starts_with("p:") && !(hostile && random.one_in(8)) {
+    if name.starts_with("p:") && !(hostile && seeded_rng.one_in(8)) {
         out.push_str(" xmlns:p='urn:p'");
     }
-    if random.one_in(4) {
-        let namespace = random.pick(&NAMESPACES);
-        let prefix = random.pick(&["xmlns", "xmlns", "xmlns:r", "xmlns:q"]);
+    if seeded_rng.one_in(4) {
+        let namespace = seeded_rng.pick(&NAMESPACES);
+        let prefix = seeded_rng.pick(&["xmlns", "xmlns", "xmlns:r", "xmlns:q"]);
         out.push_str(&format!(" {prefix}='{namespace}'"));
     }
-    if hostile && random.one_in(24) {
-        out.push_str(&format!(" {}", random.pick(&BAD_DECLARATIONS)));
+    if hostile && seeded_rng.one_in(24) {
+        out.push_str(&format!(" {}", seeded_rng.pick(&BAD_DECLARATIONS)));
     }
-    if random.one_in(2) {
-        let value = random.pick(&["1", "it's", "&lt;&#9;", "\n", "\u{e9}]]>", ""]).replace('\'', "&apos;");
+    if seeded_rng.one_in(2) {
+        let value =
+            seeded_rng.pick(&["1", "it's", "&lt;&#9;", "\n", "\u{e9}]]>", ""]).replace('\'', "&apos;");
         out.push_str(&format!(
             "{}{}{}'{value}'",
-            random.pick(&[" ", "\n ", "\t"]),
-            random.pick(&["k", "q:k", "xml:lang", "type"]),
-            random.pick(&["=", " = ", "=\r\n"])
+            seeded_rng.pick(&[" ", "\n ", "\t"]),
+            seeded_rng.pick(&["k", "q:k", "xml:lang", "type"]),
+            seeded_rng.pick(&["=", " = ", "=\r\n"])
         ));
     }
-    if hostile && random.one_in(24) {
-        out.push_str(&format!(" {}", random.pick(&BAD_ATTRIBUTES)));
+    if hostile && seeded_rng.one_in(24) {
+        out.push_str(&format!(" {}", seeded_rng.pick(&BAD_ATTRIBUTES)));
     }
-    if random.one_in(3) {
-        out.push_str(random.pick(&["/>", " />"]));
+    if seeded_rng.one_in(3) {
+        out.push_str(seeded_rng.pick(&["/>", " />"]));
     } else {
-        out.push_str(random.pick(&[">", " >"]));
+        out.push_str(seeded_rng.pick(&[">", " >"]));
         open.push(name);
     }
 }
 
-fn end(random: &mut Random, hostile: bool, open: &mut Vec<&str>, out: &mut String) {
+fn end(seeded_rng: &mut SeededRng, hostile: bool, open: &mut Vec<&str>, out: &mut String) {
     let Some(name) = open.pop() else { return };
-    let name = if hostile && random.one_in(32) { random.pick(&NAMES) } else { name };
-    let tail = if hostile && random.one_in(32) { " a='1'" } else { random.pick(&["", "", " "]) };
+    let name = if hostile && seeded_rng.one_in(32) { seeded_rng.pick(&NAMES) } else { name };
+    let tail = if hostile && seeded_rng.one_in(32) { " a='1'" } else { seeded_rng.pick(&["", "", " "]) };
     out.push_str(&format!("</{name}{tail}>"));
 }
 
 /// Changes a few bytes.
-pub(crate) fn damage(random: &mut Random, bytes: &mut Vec<u8>) {
-    for _ in 0..1 + random.below(3) {
-        let place = random.below(bytes.len().max(1));
-        match random.below(4) {
-            0 => bytes.iter_mut().skip(place).take(1).for_each(|byte| *byte = random.next() as u8),
+pub(crate) fn damage(seeded_rng: &mut SeededRng, bytes: &mut Vec<u8>) {
+    for _ in 0..1 + seeded_rng.below(3) {
+        let place = seeded_rng.below(bytes.len().max(1));
+        match seeded_rng.below(4) {
+            0 => bytes.iter_mut().skip(place).take(1).for_each(|byte| *byte = seeded_rng.next() as u8),
             1 if place < bytes.len() => drop(bytes.remove(place)),
-            2 => bytes.insert(place, random.pick(b"<>&;'\"/=: ]!?\0\xC3\xFF\xED\xA0a")),
+            2 => bytes.insert(place, seeded_rng.pick(b"<>&;'\"/=: ]!?\0\xC3\xFF\xED\xA0a")),
             _ => bytes.truncate(place),
         }
     }

@@ -1,7 +1,7 @@
 //! The parsers of common clients, as programs: expat and libxml2 through Python, and Java's parser as Smack
 //! configures it. `scripts/install-test-tools` installs what they need.
 
-use super::said::Said;
+use super::said::ParserEvent;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -56,15 +56,15 @@ pub(crate) fn read(parser: &str, documents: &[String]) -> Vec<String> {
 }
 
 /// The events in the format of `read.py` and `Read.java`.
-pub(crate) fn line_of(said: &[Said]) -> String {
-    let events = said.iter().map(|event| match event {
-        Said::Start(namespace, name, attributes) => {
+pub(crate) fn line_of(parser_event: &[ParserEvent]) -> String {
+    let events = parser_event.iter().map(|event| match event {
+        ParserEvent::Start(namespace, name, attributes) => {
             let attributes = attributes.iter().flat_map(|(namespace, name, value)| [namespace, name, value]);
             let fields = [namespace, name].into_iter().chain(attributes).map(String::as_str);
             std::iter::once("start").chain(fields).collect::<Vec<_>>().join("\u{1f}")
         }
-        Said::Text(text) => format!("text\u{1f}{text}"),
-        Said::End => "end".to_owned(),
+        ParserEvent::Text(text) => format!("text\u{1f}{text}"),
+        ParserEvent::End => "end".to_owned(),
     });
     events.collect::<Vec<_>>().join("\u{1e}").replace('\n', "\u{11}").replace('\r', "\u{12}")
 }

@@ -1,12 +1,12 @@
 //! Errors that answer a stanza (RFC 6120 8.3).
 
-use super::{content_of, write_condition, write_text};
+use super::{trimmed_text, write_condition, write_text};
 use crate::ns;
-use stentor_xml::Node;
+use stentor_xml::ElementRef;
 
 /// The sender's possible reaction to an error (RFC 6120 8.3.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ErrorType {
+pub enum StanzaErrorType {
     /// Retry after providing credentials.
     Auth,
     /// Do not retry.
@@ -21,7 +21,7 @@ pub enum ErrorType {
 
 /// All defined conditions (RFC 6120 8.3.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Condition {
+pub enum StanzaCondition {
     /// RFC 6120 8.3.3.1. The stanza violates the schema, or cannot be processed.
     BadRequest,
     /// RFC 6120 8.3.3.2. The name or address exists already.
@@ -70,47 +70,47 @@ pub enum Condition {
 
 /// Each condition with its element name, and its type from RFC 6120 8.3.3. If that section has two types, this is the
 /// first that fits a server. If it allows any, this is `cancel`.
-const CONDITIONS: [(Condition, &str, ErrorType); 22] = [
-    (Condition::BadRequest, "bad-request", ErrorType::Modify),
-    (Condition::Conflict, "conflict", ErrorType::Cancel),
-    (Condition::FeatureNotImplemented, "feature-not-implemented", ErrorType::Cancel),
-    (Condition::Forbidden, "forbidden", ErrorType::Auth),
-    (Condition::Gone, "gone", ErrorType::Cancel),
-    (Condition::InternalServerError, "internal-server-error", ErrorType::Cancel),
-    (Condition::ItemNotFound, "item-not-found", ErrorType::Cancel),
-    (Condition::JidMalformed, "jid-malformed", ErrorType::Modify),
-    (Condition::NotAcceptable, "not-acceptable", ErrorType::Modify),
-    (Condition::NotAllowed, "not-allowed", ErrorType::Cancel),
-    (Condition::NotAuthorized, "not-authorized", ErrorType::Auth),
-    (Condition::PolicyViolation, "policy-violation", ErrorType::Modify),
-    (Condition::RecipientUnavailable, "recipient-unavailable", ErrorType::Wait),
-    (Condition::Redirect, "redirect", ErrorType::Modify),
-    (Condition::RegistrationRequired, "registration-required", ErrorType::Auth),
-    (Condition::RemoteServerNotFound, "remote-server-not-found", ErrorType::Cancel),
-    (Condition::RemoteServerTimeout, "remote-server-timeout", ErrorType::Wait),
-    (Condition::ResourceConstraint, "resource-constraint", ErrorType::Wait),
-    (Condition::ServiceUnavailable, "service-unavailable", ErrorType::Cancel),
-    (Condition::SubscriptionRequired, "subscription-required", ErrorType::Auth),
-    (Condition::UndefinedCondition, "undefined-condition", ErrorType::Cancel),
-    (Condition::UnexpectedRequest, "unexpected-request", ErrorType::Wait),
+const CONDITIONS: [(StanzaCondition, &str, StanzaErrorType); 22] = [
+    (StanzaCondition::BadRequest, "bad-request", StanzaErrorType::Modify),
+    (StanzaCondition::Conflict, "conflict", StanzaErrorType::Cancel),
+    (StanzaCondition::FeatureNotImplemented, "feature-not-implemented", StanzaErrorType::Cancel),
+    (StanzaCondition::Forbidden, "forbidden", StanzaErrorType::Auth),
+    (StanzaCondition::Gone, "gone", StanzaErrorType::Cancel),
+    (StanzaCondition::InternalServerError, "internal-server-error", StanzaErrorType::Cancel),
+    (StanzaCondition::ItemNotFound, "item-not-found", StanzaErrorType::Cancel),
+    (StanzaCondition::JidMalformed, "jid-malformed", StanzaErrorType::Modify),
+    (StanzaCondition::NotAcceptable, "not-acceptable", StanzaErrorType::Modify),
+    (StanzaCondition::NotAllowed, "not-allowed", StanzaErrorType::Cancel),
+    (StanzaCondition::NotAuthorized, "not-authorized", StanzaErrorType::Auth),
+    (StanzaCondition::PolicyViolation, "policy-violation", StanzaErrorType::Modify),
+    (StanzaCondition::RecipientUnavailable, "recipient-unavailable", StanzaErrorType::Wait),
+    (StanzaCondition::Redirect, "redirect", StanzaErrorType::Modify),
+    (StanzaCondition::RegistrationRequired, "registration-required", StanzaErrorType::Auth),
+    (StanzaCondition::RemoteServerNotFound, "remote-server-not-found", StanzaErrorType::Cancel),
+    (StanzaCondition::RemoteServerTimeout, "remote-server-timeout", StanzaErrorType::Wait),
+    (StanzaCondition::ResourceConstraint, "resource-constraint", StanzaErrorType::Wait),
+    (StanzaCondition::ServiceUnavailable, "service-unavailable", StanzaErrorType::Cancel),
+    (StanzaCondition::SubscriptionRequired, "subscription-required", StanzaErrorType::Auth),
+    (StanzaCondition::UndefinedCondition, "undefined-condition", StanzaErrorType::Cancel),
+    (StanzaCondition::UnexpectedRequest, "unexpected-request", StanzaErrorType::Wait),
 ];
 
 /// An error that answers a stanza.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StanzaError {
     /// The condition.
-    pub condition: Condition,
+    pub condition: StanzaCondition,
     /// The type, which says what the sender can do.
-    pub kind: ErrorType,
+    pub kind: StanzaErrorType,
     /// A text for people.
     pub text: Option<String>,
-    /// The next address as a URI, for [`Condition::Gone`] and [`Condition::Redirect`].
+    /// The next address as a URI, for [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`].
     pub uri: Option<Box<str>>,
     /// An application-specific element as XML.
     pub application: Option<Box<str>>,
 }
 
-impl ErrorType {
+impl StanzaErrorType {
     const ALL: [Self; 5] = [Self::Auth, Self::Cancel, Self::Continue, Self::Modify, Self::Wait];
 
     /// Its name in XML.
@@ -130,7 +130,7 @@ impl ErrorType {
     }
 }
 
-impl Condition {
+impl StanzaCondition {
     /// All conditions, in the order of RFC 6120 8.3.3.
     pub fn all() -> impl ExactSizeIterator<Item = Self> {
         CONDITIONS.iter().map(|(condition, ..)| *condition)
@@ -147,11 +147,11 @@ impl Condition {
     }
 
     /// Its type from RFC 6120 8.3.3.
-    pub fn default_type(self) -> ErrorType {
+    pub fn default_type(self) -> StanzaErrorType {
         self.row().2
     }
 
-    fn row(self) -> &'static (Self, &'static str, ErrorType) {
+    fn row(self) -> &'static (Self, &'static str, StanzaErrorType) {
         CONDITIONS
             .get(self as usize)
             .expect("the table has a row for each condition, in order: a test compares")
@@ -160,12 +160,12 @@ impl Condition {
 
 impl StanzaError {
     /// An error with the condition's type from RFC 6120 8.3.3.
-    pub fn new(condition: Condition) -> Self {
+    pub fn new(condition: StanzaCondition) -> Self {
         Self { condition, kind: condition.default_type(), text: None, uri: None, application: None }
     }
 
     /// Replaces the type.
-    pub fn with_type(self, kind: ErrorType) -> Self {
+    pub fn with_type(self, kind: StanzaErrorType) -> Self {
         Self { kind, ..self }
     }
 
@@ -174,7 +174,7 @@ impl StanzaError {
         Self { text: Some(text.into()), ..self }
     }
 
-    /// Adds the next address. Only [`Condition::Gone`] and [`Condition::Redirect`] write it.
+    /// Adds the next address. Only [`StanzaCondition::Gone`] and [`StanzaCondition::Redirect`] write it.
     pub fn with_uri(self, uri: impl Into<Box<str>>) -> Self {
         Self { uri: Some(uri.into()), ..self }
     }
@@ -188,7 +188,7 @@ impl StanzaError {
     pub fn write_to(&self, out: &mut String) {
         out.push_str("<error type='");
         out.push_str(self.kind.name());
-        if self.condition == Condition::ItemNotFound {
+        if self.condition == StanzaCondition::ItemNotFound {
             // XEP-0086: profanity 0.13 needs this number to learn that an account has no encryption keys yet.
             out.push_str("' code='404");
         }
@@ -205,39 +205,44 @@ impl StanzaError {
     }
 
     /// Reads an `<error/>` element. `None` if it has another name, or no condition. A condition that RFC 6120 does
-    /// not define is read as [`Condition::UndefinedCondition`] (8.3.1). An unknown type becomes the condition's own.
-    pub fn parse(error: Node<'_>) -> Option<Self> {
+    /// not define is read as [`StanzaCondition::UndefinedCondition`] (8.3.1). An unknown type becomes the condition's own.
+    pub fn parse(error: ElementRef<'_>) -> Option<Self> {
         if error.name() != "error" {
             return None;
         }
-        let defined = |node: &Node<'_>| node.namespace() == ns::STANZAS && node.name() != "text";
-        let node = error.children().find(defined)?;
-        let condition = Condition::from_name(node.name()).unwrap_or(Condition::UndefinedCondition);
-        let kind = error.attribute("type").and_then(ErrorType::from_name);
-        let application =
-            error.children().find(|node| !matches!(node.namespace(), "" | ns::STANZAS)).map(|node| {
+        let defined = |element_ref: &ElementRef<'_>| {
+            element_ref.namespace() == ns::STANZAS && element_ref.name() != "text"
+        };
+        let element_ref = error.children().find(defined)?;
+        let condition =
+            StanzaCondition::from_name(element_ref.name()).unwrap_or(StanzaCondition::UndefinedCondition);
+        let kind = error.attribute("type").and_then(StanzaErrorType::from_name);
+        let application = error
+            .children()
+            .find(|element_ref| !matches!(element_ref.namespace(), "" | ns::STANZAS))
+            .map(|element_ref| {
                 let mut element = String::new();
-                node.write_to("", &mut element);
+                element_ref.write_to("", &mut element);
                 element.into_boxed_str()
             });
         Some(Self {
             condition,
             kind: kind.unwrap_or(condition.default_type()),
-            text: error.child("text", ns::STANZAS).and_then(content_of),
-            uri: content_of(node).filter(|_| condition.has_uri()).map(String::into_boxed_str),
+            text: error.child("text", ns::STANZAS).and_then(trimmed_text),
+            uri: trimmed_text(element_ref).filter(|_| condition.has_uri()).map(String::into_boxed_str),
             application,
         })
     }
 }
 
-impl Condition {
+impl StanzaCondition {
     fn has_uri(self) -> bool {
         matches!(self, Self::Gone | Self::Redirect)
     }
 }
 
-impl From<Condition> for StanzaError {
-    fn from(condition: Condition) -> Self {
+impl From<StanzaCondition> for StanzaError {
+    fn from(condition: StanzaCondition) -> Self {
         Self::new(condition)
     }
 }

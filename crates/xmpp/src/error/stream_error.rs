@@ -1,8 +1,8 @@
 //! Errors that end a stream (RFC 6120 4.9).
 
-use super::{content_of, write_condition, write_text};
+use super::{trimmed_text, write_condition, write_text};
 use crate::{StreamManagementError, ns};
-use stentor_xml::{Limit, Node};
+use stentor_xml::{ElementRef, XmlLimitKind};
 
 /// All defined conditions (RFC 6120 4.9.3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -174,26 +174,31 @@ impl StreamError {
 
     /// Reads a `<stream:error/>` element. `None` for another element. A missing or unknown condition is read as
     /// [`StreamCondition::UndefinedCondition`], because the stream has ended in any case.
-    pub fn parse(error: Node<'_>) -> Option<Self> {
+    pub fn parse(error: ElementRef<'_>) -> Option<Self> {
         if !error.is("error", ns::STREAM) {
             return None;
         }
-        let defined = |node: &Node<'_>| node.namespace() == ns::STREAMS && node.name() != "text";
-        let node = error.children().find(defined);
-        let condition = match node.and_then(|node| StreamCondition::from_name(node.name())) {
-            Some(StreamCondition::SeeOtherHost(_)) => {
-                StreamCondition::SeeOtherHost(node.and_then(content_of).unwrap_or_default())
-            }
-            Some(condition) => condition,
-            None => StreamCondition::UndefinedCondition,
+        let defined = |element_ref: &ElementRef<'_>| {
+            element_ref.namespace() == ns::STREAMS && element_ref.name() != "text"
         };
-        let application =
-            error.children().find(|node| !matches!(node.namespace(), "" | ns::STREAMS)).map(|node| {
+        let element_ref = error.children().find(defined);
+        let condition =
+            match element_ref.and_then(|element_ref| StreamCondition::from_name(element_ref.name())) {
+                Some(StreamCondition::SeeOtherHost(_)) => {
+                    StreamCondition::SeeOtherHost(element_ref.and_then(trimmed_text).unwrap_or_default())
+                }
+                Some(condition) => condition,
+                None => StreamCondition::UndefinedCondition,
+            };
+        let application = error
+            .children()
+            .find(|element_ref| !matches!(element_ref.namespace(), "" | ns::STREAMS))
+            .map(|element_ref| {
                 let mut element = String::new();
-                node.write_to("", &mut element);
+                element_ref.write_to("", &mut element);
                 element
             });
-        Some(Self { condition, text: error.child("text", ns::STREAMS).and_then(content_of), application })
+        Some(Self { condition, text: error.child("text", ns::STREAMS).and_then(trimmed_text), application })
     }
 }
 
@@ -203,27 +208,29 @@ impl From<StreamCondition> for StreamError {
     }
 }
 
-impl From<stentor_xml::Error> for StreamError {
-    fn from(error: stentor_xml::Error) -> Self {
-        use stentor_xml::Error;
+impl From<stentor_xml::XmlError> for StreamError {
+    fn from(error: stentor_xml::XmlError) -> Self {
+        use stentor_xml::XmlError;
         match error {
-            Error::NotWellFormed(_) => StreamCondition::NotWellFormed.into(),
-            Error::BadNamespacePrefix(_) => StreamCondition::BadNamespacePrefix.into(),
-            Error::Restricted(_) => StreamCondition::RestrictedXml.into(),
-            Error::Nested(_) => StreamCondition::InvalidXml.into(),
-            Error::UnsupportedEncoding => StreamCondition::UnsupportedEncoding.into(),
+            XmlError::NotWellFormed(_) => StreamCondition::NotWellFormed.into(),
+            XmlError::BadNamespacePrefix(_) => StreamCondition::BadNamespacePrefix.into(),
+            XmlError::Restricted(_) => StreamCondition::RestrictedXml.into(),
+            XmlError::Nested(_) => StreamCondition::InvalidXml.into(),
+            XmlError::UnsupportedEncoding => StreamCondition::UnsupportedEncoding.into(),
             // XEP-0205 4.1 defines this element for stanza errors. A stanza that was not read to its end cannot be
             // answered, so the stream error has it.
-            Error::Limit(Limit::StanzaBytes) => Self::new(StreamCondition::PolicyViolation)
+            XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes) => Self::new(StreamCondition::PolicyViolation)
                 .with_text("too many bytes in one stanza")
                 .with_application("<stanza-too-big xmlns='urn:xmpp:errors'/>"),
-            Error::Limit(limit) => Self::new(StreamCondition::PolicyViolation).with_text(match limit {
-                Limit::StanzaBytes => "too many bytes in one stanza",
-                Limit::Depth => "elements nested too deeply",
-                Limit::Attributes => "too many attributes in one element",
-                Limit::Namespaces => "too many namespace declarations in one element",
-                Limit::Elements => "too many elements in one stanza",
-            }),
+            XmlError::XmlLimitKind(limit) => {
+                Self::new(StreamCondition::PolicyViolation).with_text(match limit {
+                    XmlLimitKind::StanzaBytes => "too many bytes in one stanza",
+                    XmlLimitKind::Depth => "elements nested too deeply",
+                    XmlLimitKind::Attributes => "too many attributes in one element",
+                    XmlLimitKind::Namespaces => "too many namespace declarations in one element",
+                    XmlLimitKind::Elements => "too many elements in one stanza",
+                })
+            }
         }
     }
 }

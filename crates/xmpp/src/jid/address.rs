@@ -1,13 +1,13 @@
 //! The shared text of an address, and the positions of its parts.
 
-use super::prepare::any_localpart;
+use super::prepare::prepare_any_localpart;
 use super::{JidError, ascii, domain, prepare_resourcepart};
 use crate::limits::BARE_BYTES_MAX;
 use std::sync::Arc;
 
 /// A prepared address. The type around it decides whether the text after `bare_len` is part of it.
 #[derive(Clone)]
-pub(super) struct Address {
+pub(super) struct JidRepr {
     text: Arc<str>,
     /// Bytes of the localpart, or 0 if there is none.
     local_len: u16,
@@ -17,7 +17,7 @@ pub(super) struct Address {
     is_plain: bool,
 }
 
-impl Address {
+impl JidRepr {
     pub(super) fn parse(text: &str) -> Result<Self, JidError> {
         match ascii::scan(text) {
             Some(split) => Ok(Self::from_ascii(text, &split)),
@@ -46,7 +46,7 @@ impl Address {
         resource: Option<&str>,
     ) -> Result<Self, JidError> {
         let domain = domain::prepare(domain)?;
-        let local = local.map(any_localpart).transpose()?;
+        let local = local.map(prepare_any_localpart).transpose()?;
         let resource = resource.map(prepare_resourcepart).transpose()?;
         Ok(Self::join(local.as_deref(), &domain, resource.as_deref()))
     }
@@ -70,7 +70,7 @@ impl Address {
         Self { text: text.into(), local_len, bare_len: offset(bare_len), is_plain: false }
     }
 
-    fn from_ascii(text: &str, split: &ascii::Split) -> Self {
+    fn from_ascii(text: &str, split: &ascii::JidOffsets) -> Self {
         let mut text: Arc<str> = Arc::from(text);
         if split.has_upper_case
             && let Some(bare) = Arc::get_mut(&mut text).and_then(|text| text.get_mut(..split.bare_len))
@@ -147,9 +147,9 @@ mod tests {
 
     /// The fast scan may skip an address. If it does not, its result must equal that of the full preparation.
     fn same(text: &str) {
-        let full = Address::parse_any(text).map(|a| (a.text, a.local_len, a.bare_len));
+        let full = JidRepr::parse_any(text).map(|a| (a.text, a.local_len, a.bare_len));
         if let Some(split) = ascii::scan(text) {
-            let Address { text: short, local_len, bare_len, is_plain } = Address::from_ascii(text, &split);
+            let JidRepr { text: short, local_len, bare_len, is_plain } = JidRepr::from_ascii(text, &split);
             let mut escaped = String::new();
             stentor_xml::escape_attribute(&short, &mut escaped);
             assert!(!is_plain || *escaped == *short, "{text:?}");

@@ -1,10 +1,10 @@
 //! Recognizes common addresses in one fast scan. These are in ASCII, and only need a change to lower case. Other
-//! addresses may still be valid, and `Address::parse_any` checks them.
+//! addresses may still be valid, and `JidRepr::parse_any` checks them.
 
 use crate::limits::PART_BYTES_MAX;
 
 /// The positions of an address's parts.
-pub(super) struct Split {
+pub(super) struct JidOffsets {
     /// Bytes of the localpart, or 0 if there is none.
     pub(super) local_len: usize,
     /// Bytes before the resourcepart's `/`, or of the whole text.
@@ -20,15 +20,15 @@ const LOCAL: u8 = 1;
 const DOMAIN: u8 = 2;
 const RESOURCE: u8 = 4;
 const UPPER_CASE: u8 = 8;
-const LETTER: u8 = 16;
+const ALPHABETIC: u8 = 16;
 /// Must be escaped in XML.
 const ESCAPED: u8 = 32;
 
 /// The classes of a byte.
 const fn class(byte: u8) -> u8 {
     match byte {
-        b'a'..=b'z' => LOCAL | DOMAIN | RESOURCE | LETTER,
-        b'A'..=b'Z' => LOCAL | DOMAIN | RESOURCE | LETTER | UPPER_CASE,
+        b'a'..=b'z' => LOCAL | DOMAIN | RESOURCE | ALPHABETIC,
+        b'A'..=b'Z' => LOCAL | DOMAIN | RESOURCE | ALPHABETIC | UPPER_CASE,
         b'0'..=b'9' => LOCAL | DOMAIN | RESOURCE,
         // The characters of RFC 7622 3.3.1, and the space, which the IdentifierClass excludes.
         b'"' | b'&' | b'\'' | b'<' | b'>' => RESOURCE | ESCAPED,
@@ -91,11 +91,11 @@ fn domain(bytes: &[u8]) -> Option<(usize, u8)> {
         }
         length += 1;
     }
-    (first_of_label & LETTER != 0 && length <= PART_BYTES_MAX).then_some((length, any))
+    (first_of_label & ALPHABETIC != 0 && length <= PART_BYTES_MAX).then_some((length, any))
 }
 
 /// Splits `text` if it is a common address.
-pub(super) fn scan(text: &str) -> Option<Split> {
+pub(super) fn scan(text: &str) -> Option<JidOffsets> {
     let part = 1..=PART_BYTES_MAX;
     let bytes = text.as_bytes();
     let (local, mut any) = run(bytes, LOCAL);
@@ -120,7 +120,7 @@ pub(super) fn scan(text: &str) -> Option<Split> {
         _ => return None,
     };
     let (has_upper_case, is_plain) = (any & UPPER_CASE != 0, in_resource & ESCAPED == 0);
-    Some(Split { local_len, bare_len, has_upper_case, is_plain })
+    Some(JidOffsets { local_len, bare_len, has_upper_case, is_plain })
 }
 
 /// True if `local` is a valid ASCII localpart, if upper case is ignored.

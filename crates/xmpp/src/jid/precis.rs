@@ -15,14 +15,14 @@ use icu_properties::{CodePointMapData, CodePointSetData};
 
 /// A string class (RFC 8264 4).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Class {
+enum StringClass {
     Identifier,
     Freeform,
 }
 
 /// The property of a code point (RFC 8264 8). Unassigned code points are disallowed in both classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Property {
+enum PrecisProperty {
     Valid,
     /// Valid only in the FreeformClass (FREE_PVAL, ID_DIS).
     Freeform,
@@ -45,7 +45,7 @@ pub(super) fn username_case_mapped(text: &str) -> Option<String> {
                 _ => mapped.push(c),
             }
         }
-        if !is_allowed(&mapped, Class::Identifier) {
+        if !is_allowed(&mapped, StringClass::Identifier) {
             return None;
         }
         let lower: String = mapped.chars().flat_map(char::to_lowercase).collect();
@@ -57,7 +57,7 @@ pub(super) fn username_case_mapped(text: &str) -> Option<String> {
 /// OpaqueString (RFC 8265 4.2). `None` if the text is not allowed.
 pub(super) fn opaque_string(text: &str) -> Option<String> {
     until_stable(text, |text| {
-        if !is_allowed(text, Class::Freeform) {
+        if !is_allowed(text, StringClass::Freeform) {
             return None;
         }
         let is_space = |c: char| category(c) == Category::SpaceSeparator;
@@ -67,7 +67,7 @@ pub(super) fn opaque_string(text: &str) -> Option<String> {
 }
 
 /// The form in which nicknames are compared (RFC 8266 2.4). `None` if the text keeps changing.
-pub(super) fn compared_nickname(nick: &str) -> Option<String> {
+pub(super) fn nickname_comparison_key(nick: &str) -> Option<String> {
     until_stable(nick, |text| {
         let is_space = |c: char| category(c) == Category::SpaceSeparator;
         let words: Vec<&str> = text.split(is_space).filter(|word| !word.is_empty()).collect();
@@ -78,7 +78,7 @@ pub(super) fn compared_nickname(nick: &str) -> Option<String> {
 
 /// True if a label is a U-label (RFC 5892 3). UTS #46 has mapped it before, but accepts symbols such as emoji.
 pub(super) fn is_u_label(label: &str) -> bool {
-    !label.contains(is_in_ignorable_block) && is_allowed(label, Class::Identifier)
+    !label.contains(is_in_ignorable_block) && is_allowed(label, StringClass::Identifier)
 }
 
 /// RFC 8264 7: the rules are applied until the text no longer changes. A text that keeps changing is refused.
@@ -94,43 +94,43 @@ pub(super) fn until_stable(text: &str, apply: impl Fn(&str) -> Option<String>) -
     None
 }
 
-fn is_allowed(text: &str, class: Class) -> bool {
+fn is_allowed(text: &str, class: StringClass) -> bool {
     let in_class = |c| match property(c) {
-        Property::Valid | Property::Context => true,
-        Property::Freeform => class == Class::Freeform,
-        Property::Disallowed => false,
+        PrecisProperty::Valid | PrecisProperty::Context => true,
+        PrecisProperty::Freeform => class == StringClass::Freeform,
+        PrecisProperty::Disallowed => false,
     };
     !text.is_empty() && text.chars().all(in_class) && context::is_satisfied(text)
 }
 
 /// The algorithm of RFC 8264 8, in its order. The section numbers below are those of RFC 8264.
-fn property(c: char) -> Property {
+fn property(c: char) -> PrecisProperty {
     match c {
         // 9.6, Exceptions.
-        'ß' | 'ς' | '\u{6fd}' | '\u{6fe}' | '\u{f0b}' | '〇' => return Property::Valid,
+        'ß' | 'ς' | '\u{6fd}' | '\u{6fe}' | '\u{f0b}' | '〇' => return PrecisProperty::Valid,
         '\u{640}' | '\u{7fa}' | '\u{302e}' | '\u{302f}' | '\u{3031}'..='\u{3035}' | '\u{303b}' => {
-            return Property::Disallowed;
+            return PrecisProperty::Disallowed;
         }
-        _ if context::has_rule(c) => return Property::Context,
+        _ if context::has_rule(c) => return PrecisProperty::Context,
         // 9.11, ASCII7. The rest of ASCII are control characters and the space.
-        '!'..='~' => return Property::Valid,
+        '!'..='~' => return PrecisProperty::Valid,
         _ => {}
     }
     match CodePointMapData::<Hangul>::new().get(c) {
-        Hangul::LeadingJamo | Hangul::VowelJamo | Hangul::TrailingJamo => return Property::Disallowed,
+        Hangul::LeadingJamo | Hangul::VowelJamo | Hangul::TrailingJamo => return PrecisProperty::Disallowed,
         _ => {}
     }
     let category = category(c);
     let is_ignorable = CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c)
         || CodePointSetData::new::<NoncharacterCodePoint>().contains(c);
     if is_ignorable || matches!(category, Category::Unassigned | Category::Control) {
-        return Property::Disallowed;
+        return PrecisProperty::Disallowed;
     }
     // 9.17, HasCompat.
     let is_own_nfkc = || ComposingNormalizerBorrowed::new_nfkc().is_normalized(c.encode_utf8(&mut [0; 4]));
     match category {
-        Category::Format | Category::PrivateUse | Category::Surrogate => Property::Disallowed,
-        Category::LineSeparator | Category::ParagraphSeparator => Property::Disallowed,
+        Category::Format | Category::PrivateUse | Category::Surrogate => PrecisProperty::Disallowed,
+        Category::LineSeparator | Category::ParagraphSeparator => PrecisProperty::Disallowed,
         Category::LowercaseLetter
         | Category::UppercaseLetter
         | Category::OtherLetter
@@ -140,9 +140,9 @@ fn property(c: char) -> Property {
         | Category::SpacingMark
             if is_own_nfkc() =>
         {
-            Property::Valid
+            PrecisProperty::Valid
         }
-        _ => Property::Freeform,
+        _ => PrecisProperty::Freeform,
     }
 }
 

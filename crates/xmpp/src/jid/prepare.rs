@@ -10,7 +10,7 @@ use std::borrow::Cow;
 pub struct PasswordError;
 
 /// Prepares a text. `None` if the text is not allowed.
-type Profile = fn(&str) -> Option<String>;
+type PreparationProfile = fn(&str) -> Option<String>;
 
 /// RFC 7622 3.3.1: characters that PRECIS allows, but a localpart must not have.
 const EXCLUDED: [char; 8] = ['"', '&', '\'', '/', ':', '<', '>', '@'];
@@ -24,22 +24,26 @@ pub fn prepare_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
 }
 
 /// Prepares the localpart of any address: by RFC 7622, or else by RFC 6122.
-pub(super) fn any_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
-    localpart(local, |text| either(text, precis::username_case_mapped, stringprep::nodeprep))
+pub(super) fn prepare_any_localpart(local: &str) -> Result<Cow<'_, str>, JidError> {
+    localpart(local, |text| prepare_with_fallback(text, precis::username_case_mapped, stringprep::nodeprep))
 }
 
 /// The spelling into which servers that follow RFC 6122 turn a prepared localpart, if it is another one: `strasse` for
 /// `straße`. Their users cannot reach an account with such a name.
-pub fn spelling_elsewhere(local: &str) -> Option<String> {
+pub fn legacy_localpart(local: &str) -> Option<String> {
     stringprep::nodeprep(local).filter(|other| other != local)
 }
 
 /// The profile of PRECIS, or the older one where PRECIS refuses. The result stays the same when it is prepared again.
-fn either(text: &str, precis: Profile, older: Profile) -> Option<String> {
+fn prepare_with_fallback(
+    text: &str,
+    precis: PreparationProfile,
+    older: PreparationProfile,
+) -> Option<String> {
     precis(text).or_else(|| precis::until_stable(text, |text| precis(text).or_else(|| older(text))))
 }
 
-fn localpart(local: &str, profile: Profile) -> Result<Cow<'_, str>, JidError> {
+fn localpart(local: &str, profile: PreparationProfile) -> Result<Cow<'_, str>, JidError> {
     if local.is_empty() || local.len() > PART_INPUT_BYTES_MAX {
         return Err(JidError::Local);
     }
@@ -67,19 +71,19 @@ pub fn prepare_resourcepart(resource: &str) -> Result<Cow<'_, str>, JidError> {
     if resource.len() > PART_INPUT_BYTES_MAX {
         return Err(JidError::Resource);
     }
-    let profile = |text: &str| either(text, precis::opaque_string, stringprep::resourceprep);
+    let profile = |text: &str| prepare_with_fallback(text, precis::opaque_string, stringprep::resourceprep);
     let prepared = opaque_string(resource, profile).ok_or(JidError::Resource)?;
     if prepared.len() > PART_BYTES_MAX { Err(JidError::Resource) } else { Ok(prepared) }
 }
 
 /// The form in which the nicknames of a room are compared (RFC 8266 2.4). Nicknames with the same form differ only in
 /// upper and lower case, in the width of letters, or in spaces. So people would confuse them.
-pub fn compared_nickname(nick: &str) -> Cow<'_, str> {
+pub fn nickname_comparison_key(nick: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| byte.is_ascii_graphic() && !byte.is_ascii_uppercase();
     if nick.bytes().all(is_plain) {
         return Cow::Borrowed(nick);
     }
-    match precis::compared_nickname(nick) {
+    match precis::nickname_comparison_key(nick) {
         Some(compared) if compared != nick => Cow::Owned(compared),
         _ => Cow::Borrowed(nick),
     }
@@ -97,7 +101,7 @@ pub fn prepare_password(password: &str) -> Result<Cow<'_, str>, PasswordError> {
     if prepared.len() > PASSWORD_BYTES_MAX { Err(PasswordError) } else { Ok(prepared) }
 }
 
-fn opaque_string(text: &str, profile: Profile) -> Option<Cow<'_, str>> {
+fn opaque_string(text: &str, profile: PreparationProfile) -> Option<Cow<'_, str>> {
     if text.is_empty() {
         return None;
     }

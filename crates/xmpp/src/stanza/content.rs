@@ -5,11 +5,11 @@ use smallvec::SmallVec;
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use stentor_xml::{Child, Element, RawElement, escape_attribute_to};
+use stentor_xml::{Element, RawChild, RawElement, escape_attribute_to};
 
 /// A range in one of a content's two texts. It takes eight bytes, even in an `Option`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
+pub(super) struct ContentSpan {
     /// The highest bit selects the text.
     start: u32,
     /// The end of the range plus one.
@@ -19,7 +19,7 @@ pub(super) struct Span {
 /// The bit in `start` for a range of the added text.
 const ADDED: u32 = 1 << 31;
 
-impl Span {
+impl ContentSpan {
     /// A range of the received text.
     pub(super) fn new(range: Range<usize>) -> Self {
         Self { start: position(range.start), end: NonZeroU32::MIN.saturating_add(position(range.end)) }
@@ -52,30 +52,30 @@ impl Span {
 
 /// An entry of the index of first-level children.
 #[derive(Clone, Copy, Debug)]
-struct ChildSpans {
-    bytes: Span,
-    name: Span,
+struct ChildIndexEntry {
+    bytes: ContentSpan,
+    name: ContentSpan,
     /// `None` stands for `jabber:client`, the default namespace of the output.
-    namespace: Option<Span>,
+    namespace: Option<ContentSpan>,
 }
 
 /// Everything in a stanza except its addresses and its type.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Content {
+pub(super) struct StanzaContent {
     /// The whole received element with its start tag, in a copy of its exact size.
     received: Option<Arc<str>>,
     /// Added children, and the parts of the header that `received` does not contain in the right form.
     added: String,
     /// The text between the tags, in order.
-    payload: SmallVec<[Span; 2]>,
-    children: SmallVec<[ChildSpans; 4]>,
-    id: Option<Span>,
-    lang: Option<Span>,
+    payload: SmallVec<[ContentSpan; 2]>,
+    children: SmallVec<[ChildIndexEntry; 4]>,
+    id: Option<ContentSpan>,
+    lang: Option<ContentSpan>,
     /// The other attributes, in their written form.
-    attributes: Option<Span>,
+    attributes: Option<ContentSpan>,
     /// The prefixes that attributes and payload use, with their namespaces.
-    declarations: Vec<(Span, Span)>,
-    /// The result of [`Content::without_last`].
+    declarations: Vec<(ContentSpan, ContentSpan)>,
+    /// The result of [`StanzaContent::without_last`].
     shorter: OnceLock<Arc<Self>>,
 }
 
@@ -84,9 +84,9 @@ fn position(length: usize) -> u32 {
     u32::try_from(length).map_or(ADDED - 1, |position| position & !ADDED)
 }
 
-impl Content {
+impl StanzaContent {
     /// The content of one stanza, which is copied if others share it.
-    pub(super) fn to_change(shared: &mut Arc<Self>) -> &mut Self {
+    pub(super) fn make_mut(shared: &mut Arc<Self>) -> &mut Self {
         let content = Arc::make_mut(shared);
         content.shorter.take();
         content
@@ -104,19 +104,19 @@ impl Content {
     }
 
     /// Copies an element whose start tag has no prefix. The id, the language and other attributes must still be set.
-    pub(super) fn take_up(&mut self, raw: &RawElement<'_>) {
+    pub(super) fn copy_from_raw(&mut self, raw: &RawElement<'_>) {
         self.received = Some(raw.bytes.into());
         // Children without a namespace declaration inherit the stream's content namespace. In the output, this is
         // `jabber:client`.
         for child in raw.child_ranges() {
             let namespace = child.namespace.filter(|&namespace| namespace != ns::CLIENT);
             let namespace = namespace.map(|namespace| self.part(raw, namespace));
-            let (bytes, name) = (Span::new(child.bytes), Span::new(child.name));
-            self.children.push(ChildSpans { bytes, name, namespace });
+            let (bytes, name) = (ContentSpan::new(child.bytes), ContentSpan::new(child.name));
+            self.children.push(ChildIndexEntry { bytes, name, namespace });
         }
         let content = raw.content_range();
         if !content.is_empty() {
-            self.payload.push(Span::new(content));
+            self.payload.push(ContentSpan::new(content));
         }
         for (prefix, namespace) in raw.used_declarations() {
             let declaration = (self.part(raw, prefix), self.part(raw, namespace));
@@ -126,30 +126,30 @@ impl Content {
 
     /// The position of a name or namespace in the received text. It is added if the text does not contain it in the
     /// right form.
-    pub(super) fn part(&mut self, raw: &RawElement<'_>, text: &str) -> Span {
+    pub(super) fn part(&mut self, raw: &RawElement<'_>, text: &str) -> ContentSpan {
         match raw.range_of(text) {
-            Some(range) => Span::new(range),
+            Some(range) => ContentSpan::new(range),
             None => self.add(text),
         }
     }
 
-    pub(super) fn add(&mut self, text: &str) -> Span {
+    pub(super) fn add(&mut self, text: &str) -> ContentSpan {
         self.add_with(|added| added.push_str(text))
     }
 
     /// Runs `write` on the added text, and returns the span of its output.
-    pub(super) fn add_with(&mut self, write: impl FnOnce(&mut String)) -> Span {
+    pub(super) fn add_with(&mut self, write: impl FnOnce(&mut String)) -> ContentSpan {
         let start = self.added.len();
         write(&mut self.added);
-        Span::added(start..self.added.len())
+        ContentSpan::added(start..self.added.len())
     }
 
-    fn source(&self, span: Span) -> &str {
+    fn source(&self, span: ContentSpan) -> &str {
         let received = self.received.as_deref().unwrap_or_default();
         if span.is_added() { &self.added } else { received }
     }
 
-    fn str(&self, span: Span) -> &str {
+    fn str(&self, span: ContentSpan) -> &str {
         self.source(span).get(span.range()).unwrap_or_default()
     }
 
@@ -166,7 +166,7 @@ impl Content {
     }
 
     /// Like `str`, without the check that the bytes are text. This is for output.
-    fn bytes(&self, span: Span) -> &[u8] {
+    fn bytes(&self, span: ContentSpan) -> &[u8] {
         self.source(span).as_bytes().get(span.range()).unwrap_or_default()
     }
 
@@ -202,36 +202,42 @@ impl Content {
     }
 
     /// Sets the values from the start tag.
-    pub(super) fn set_header(&mut self, id: Option<Span>, lang: Option<Span>, attributes: Option<Span>) {
+    pub(super) fn set_header(
+        &mut self,
+        id: Option<ContentSpan>,
+        lang: Option<ContentSpan>,
+        attributes: Option<ContentSpan>,
+    ) {
         (self.id, self.lang, self.attributes) = (id, lang, attributes);
     }
 
-    pub(super) fn children(&self) -> impl ExactSizeIterator<Item = Child<'_>> {
+    pub(super) fn children(&self) -> impl ExactSizeIterator<Item = RawChild<'_>> {
         self.children.iter().map(|child| self.resolved(child))
     }
 
     /// The first child with this name.
-    pub(super) fn find(&self, name: &str, namespace: &str) -> Option<Child<'_>> {
+    pub(super) fn find(&self, name: &str, namespace: &str) -> Option<RawChild<'_>> {
         let similar = self.children.iter().filter(|child| self.has_text(child.name, name));
         similar.map(|child| self.resolved(child)).find(|child| child.namespace == namespace)
     }
 
     /// The first child in this namespace, with its index.
-    pub(super) fn find_in(&self, namespace: &str) -> Option<(usize, Child<'_>)> {
-        let is_in =
-            |own: Option<Span>| own.map_or(namespace == ns::CLIENT, |own| self.has_text(own, namespace));
+    pub(super) fn find_in(&self, namespace: &str) -> Option<(usize, RawChild<'_>)> {
+        let is_in = |own: Option<ContentSpan>| {
+            own.map_or(namespace == ns::CLIENT, |own| self.has_text(own, namespace))
+        };
         let (at, child) = self.children.iter().enumerate().find(|(_, child)| is_in(child.namespace))?;
         Some((at, self.resolved(child)))
     }
 
     /// Most spans differ already in their length, which needs no text.
-    fn has_text(&self, span: Span, text: &str) -> bool {
+    fn has_text(&self, span: ContentSpan, text: &str) -> bool {
         span.range().len() == text.len() && self.bytes(span) == text.as_bytes()
     }
 
     #[inline]
-    fn resolved(&self, child: &ChildSpans) -> Child<'_> {
-        Child {
+    fn resolved(&self, child: &ChildIndexEntry) -> RawChild<'_> {
+        RawChild {
             namespace: child.namespace.map_or(ns::CLIENT, |span| self.str(span)),
             name: self.str(child.name),
             bytes: self.str(child.bytes),
@@ -239,7 +245,7 @@ impl Content {
     }
 
     /// A child as a tree.
-    pub(super) fn element(&self, child: Child<'_>) -> Element {
+    pub(super) fn element(&self, child: RawChild<'_>) -> Element {
         Element::from_validated(child.bytes, [("", ns::CLIENT)].into_iter().chain(self.declarations()))
     }
 
@@ -247,14 +253,14 @@ impl Content {
         let bytes = self.add_with(|added| child.write_to(ns::CLIENT, added));
         let name = self.add(child.name());
         let namespace = (child.namespace() != ns::CLIENT).then(|| self.add(child.namespace()));
-        self.children.push(ChildSpans { bytes, name, namespace });
+        self.children.push(ChildIndexEntry { bytes, name, namespace });
         self.payload.push(bytes);
     }
 
     /// Removes the marked children. The marks are in the order of the children.
     pub(super) fn remove(&mut self, marks: &[bool]) {
         let mut marks = marks.iter();
-        let mut cut = SmallVec::<[Span; 4]>::new();
+        let mut cut = SmallVec::<[ContentSpan; 4]>::new();
         self.children.retain(|child| {
             let is_cut = marks.next().is_some_and(|&mark| mark);
             if is_cut {
@@ -265,7 +271,7 @@ impl Content {
         for hole in cut {
             let Some(place) = self.payload.iter().position(|span| span.contains(hole)) else { continue };
             let around = self.payload.remove(place);
-            self.payload.insert_many(place, around.without(hole).collect::<SmallVec<[Span; 2]>>());
+            self.payload.insert_many(place, around.without(hole).collect::<SmallVec<[ContentSpan; 2]>>());
         }
         if self.children.is_empty() && self.attributes.is_none() {
             self.declarations.clear();

@@ -1,16 +1,16 @@
 //! Creates stanzas from the framer's elements, and finds their faults.
 
-use super::content::{Content, Span};
-use super::{IqType, Kind, MessageType, PresenceType, Stanza, StanzaType};
-use crate::{Condition, Jid, JidError, StanzaError, StreamCondition, StreamError, ns};
+use super::content::{ContentSpan, StanzaContent};
+use super::{IqType, MessageType, PresenceType, Stanza, StanzaKind, StanzaType};
+use crate::{Jid, JidError, StanzaCondition, StanzaError, StreamCondition, StreamError, ns};
 use std::sync::Arc;
 use stentor_xml::{
-    ElementBuilder, Error, Frame, Framer, Limits, RawAttribute, RawElement, XML_NS, escape_attribute,
+    ElementBuilder, Framer, RawAttribute, RawElement, XML_NS, XmlError, XmlFrame, XmlLimits, escape_attribute,
 };
 
 /// Why an element is no valid stanza.
 #[derive(Clone, Debug)]
-pub enum StanzaFault {
+pub enum InvalidStanzaError {
     /// The stream must end with this error.
     Stream(StreamError),
     /// The stanza must get this reply, which is complete.
@@ -19,7 +19,7 @@ pub enum StanzaFault {
     Drop,
 }
 
-impl From<StreamCondition> for StanzaFault {
+impl From<StreamCondition> for InvalidStanzaError {
     fn from(condition: StreamCondition) -> Self {
         Self::Stream(condition.into())
     }
@@ -39,24 +39,24 @@ impl Stanza {
     ///   (RFC 6121 4.7.1).
     ///
     /// If the stanza is itself an error or a result, it is dropped instead of answered.
-    pub fn from_raw(raw: &RawElement<'_>, content_ns: &str) -> Result<Self, StanzaFault> {
-        let Some(kind) = Kind::named(raw.name()) else {
+    pub fn from_raw(raw: &RawElement<'_>, content_ns: &str) -> Result<Self, InvalidStanzaError> {
+        let Some(kind) = StanzaKind::from_name(raw.name()) else {
             return Err(StreamCondition::UnsupportedStanzaType.into());
         };
         if !raw.is_in(content_ns) {
             return Err(StreamCondition::InvalidNamespace.into());
         }
-        if !can_be_kept(raw, content_ns) {
+        if !can_reuse_payload(raw, content_ns) {
             return canonical(raw, content_ns)
                 .unwrap_or_else(|| Err(StreamCondition::InternalServerError.into()));
         }
-        let header = Header::read(raw, kind);
-        let fault = header.fault(raw);
+        let header = StanzaHeader::read(raw, kind);
+        let fault = header.error_condition(raw);
         let Ok(from) = header.from.transpose() else { return Err(StreamCondition::InvalidFrom.into()) };
         let is_resource_invalid = matches!(header.to, Some(Err(JidError::Resource)));
         let to = if is_resource_invalid { bare_recipient(raw) } else { header.to.and_then(Result::ok) };
         // An unknown type is only needed to answer the stanza.
-        let stanza_type = header.stanza_type.unwrap_or(kind.usual_type());
+        let stanza_type = header.stanza_type.unwrap_or(kind.default_type());
         let stanza = Self { content: header.content, to, from, stanza_type };
         match fault {
             None if stanza_type == StanzaType::Presence(PresenceType::Available) => {
@@ -65,11 +65,12 @@ impl Stanza {
             None => Ok(stanza),
             Some(condition) => {
                 let mut error = StanzaError::from(condition);
-                if is_resource_invalid && condition == Condition::JidMalformed {
+                if is_resource_invalid && condition == StanzaCondition::JidMalformed {
                     error = error.with_text("The nickname or resource is empty, too long, or has a character that is not allowed.");
                 }
                 let reply = stanza.error_reply(error);
-                Err(reply.map_or(StanzaFault::Drop, |reply| StanzaFault::Stanza(Box::new(reply))))
+                Err(reply
+                    .map_or(InvalidStanzaError::Drop, |reply| InvalidStanzaError::Stanza(Box::new(reply))))
             }
         }
     }
@@ -84,25 +85,25 @@ impl Stanza {
     /// # Errors
     /// The fault in the text. Text that is no stanza, or has an invalid `to`, `from` or `type`, counts as not
     /// well-formed.
-    pub fn parse(xml: &str) -> Result<Self, Error> {
-        let mut framer = Framer::fragments(Limits::STORED, ns::CLIENT);
+    pub fn parse(xml: &str) -> Result<Self, XmlError> {
+        let mut framer = Framer::fragments(XmlLimits::STORED, ns::CLIENT);
         let mut input = xml.as_bytes();
         let stanza = match framer.next(&mut input)? {
-            Some(Frame::Element(raw)) => Self::from_own(&raw),
+            Some(XmlFrame::Element(raw)) => Self::from_trusted(&raw),
             _ => None,
         };
         let is_alone = framer.next(&mut input)?.is_none() && !framer.is_partial();
-        stanza.filter(|_| is_alone).ok_or(Error::NotWellFormed(0))
+        stanza.filter(|_| is_alone).ok_or(XmlError::NotWellFormed(0))
     }
 
     /// Creates a stanza from this server's own output. It may contain a client's mistakes in an iq, and nothing is
     /// answered.
-    fn from_own(raw: &RawElement<'_>) -> Option<Self> {
-        let kind = Kind::named(raw.name())?;
+    fn from_trusted(raw: &RawElement<'_>) -> Option<Self> {
+        let kind = StanzaKind::from_name(raw.name())?;
         if raw.is_prefixed() || !raw.is_in(ns::CLIENT) {
             return None;
         }
-        let header = Header::read(raw, kind);
+        let header = StanzaHeader::read(raw, kind);
         let (to, from) = (header.to.transpose().ok()?, header.from.transpose().ok()?);
         Some(Self { content: header.content, to, from, stanza_type: header.stanza_type? })
     }
@@ -128,39 +129,39 @@ fn bare_recipient(raw: &RawElement<'_>) -> Option<Jid> {
 }
 
 /// True if the payload keeps its meaning after a start tag without a prefix in `jabber:client`.
-fn can_be_kept(raw: &RawElement<'_>, content_ns: &str) -> bool {
+fn can_reuse_payload(raw: &RawElement<'_>, content_ns: &str) -> bool {
     !raw.is_prefixed()
         && (content_ns == ns::CLIENT || raw.used_declarations().all(|(_, namespace)| namespace != content_ns))
 }
 
 /// Writes the element again so that the stream's content namespace has no prefix, and parses the result. `None` if
 /// that fails, which would be a fault of the server.
-fn canonical(raw: &RawElement<'_>, content_ns: &str) -> Option<Result<Stanza, StanzaFault>> {
+fn canonical(raw: &RawElement<'_>, content_ns: &str) -> Option<Result<Stanza, InvalidStanzaError>> {
     let mut text = String::with_capacity(raw.bytes.len());
     raw.to_element().with_namespace(content_ns, ns::CLIENT).write_to(ns::CLIENT, &mut text);
-    let mut framer = Framer::fragments(Limits::STORED, ns::CLIENT);
+    let mut framer = Framer::fragments(XmlLimits::STORED, ns::CLIENT);
     match framer.next(&mut text.as_bytes()) {
-        Ok(Some(Frame::Element(raw))) if !raw.is_prefixed() => Some(Stanza::from_raw(&raw, ns::CLIENT)),
+        Ok(Some(XmlFrame::Element(raw))) if !raw.is_prefixed() => Some(Stanza::from_raw(&raw, ns::CLIENT)),
         _ => None,
     }
 }
 
 /// The content of a start tag.
-struct Header {
+struct StanzaHeader {
     to: Option<Result<Jid, JidError>>,
     from: Option<Result<Jid, JidError>>,
     /// `None` if it is unknown, or missing although it is required.
     stanza_type: Option<StanzaType>,
-    content: Arc<Content>,
+    content: Arc<StanzaContent>,
 }
 
-impl Header {
+impl StanzaHeader {
     #[inline]
-    fn read(raw: &RawElement<'_>, kind: Kind) -> Self {
+    fn read(raw: &RawElement<'_>, kind: StanzaKind) -> Self {
         // Created in its final place, because it is large.
-        let mut shared = Arc::<Content>::default();
+        let mut shared = Arc::<StanzaContent>::default();
         let content = Arc::make_mut(&mut shared);
-        content.take_up(raw);
+        content.copy_from_raw(raw);
         let (mut to, mut from, mut id, mut lang, mut others) = (None, None, None, None, None);
         let mut stanza_type = kind.with_type(None);
         for attribute in raw.attributes() {
@@ -185,7 +186,7 @@ impl Header {
     }
 
     /// The error with which the stanza must be answered, if it is malformed.
-    fn fault(&self, raw: &RawElement<'_>) -> Option<Condition> {
+    fn error_condition(&self, raw: &RawElement<'_>) -> Option<StanzaCondition> {
         let children = raw.children().len();
         let is_malformed = match self.stanza_type {
             None => true,
@@ -200,18 +201,18 @@ impl Header {
             Some(StanzaType::Message(_) | StanzaType::Presence(_)) => false,
         };
         match &self.to {
-            _ if is_malformed => Some(Condition::BadRequest),
-            Some(Err(_)) => Some(Condition::JidMalformed),
+            _ if is_malformed => Some(StanzaCondition::BadRequest),
+            Some(Err(_)) => Some(StanzaCondition::JidMalformed),
             _ => None,
         }
     }
 }
 
-impl Content {
+impl StanzaContent {
     /// The position of an attribute's unescaped value.
-    fn value(&mut self, attribute: RawAttribute<'_>) -> Span {
+    fn value(&mut self, attribute: RawAttribute<'_>) -> ContentSpan {
         match attribute.value_range() {
-            Some(range) => Span::new(range),
+            Some(range) => ContentSpan::new(range),
             None => self.add(&attribute.value()),
         }
     }
@@ -229,9 +230,9 @@ fn write_other(attribute: RawAttribute<'_>, out: &mut String) {
     out.push('\'');
 }
 
-impl Kind {
+impl StanzaKind {
     /// The kind with this element name.
-    fn named(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "message" => Self::Message,
             "presence" => Self::Presence,
@@ -241,7 +242,7 @@ impl Kind {
     }
 
     /// The type that replaces an unknown one.
-    const fn usual_type(self) -> StanzaType {
+    const fn default_type(self) -> StanzaType {
         match self {
             Self::Message => StanzaType::Message(MessageType::Normal),
             Self::Presence => StanzaType::Presence(PresenceType::Available),

@@ -1,22 +1,22 @@
 use super::*;
-use crate::{Condition, StreamCondition};
-use stentor_xml::{ElementBuilder, Frame, Framer, Limits};
+use crate::{StanzaCondition, StreamCondition};
+use stentor_xml::{ElementBuilder, Framer, XmlFrame, XmlLimits};
 
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' \
                       xmlns:q='urn:q'>";
 
-fn read_in(header: &str, xml: &str, content_ns: &str) -> Result<Stanza, StanzaFault> {
-    let mut framer = Framer::new(Limits::CLIENT);
+fn read_in(header: &str, xml: &str, content_ns: &str) -> Result<Stanza, InvalidStanzaError> {
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let text = format!("{header}{xml}");
     let mut input = text.as_bytes();
-    assert!(matches!(framer.next(&mut input), Ok(Some(Frame::Header(_)))), "{header}");
+    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_)))), "{header}");
     match framer.next(&mut input) {
-        Ok(Some(Frame::Element(raw))) => Stanza::from_raw(&raw, content_ns),
+        Ok(Some(XmlFrame::Element(raw))) => Stanza::from_raw(&raw, content_ns),
         other => panic!("{xml}: {other:?}"),
     }
 }
 
-fn read(xml: &str) -> Result<Stanza, StanzaFault> {
+fn read(xml: &str) -> Result<Stanza, InvalidStanzaError> {
     read_in(HEADER, xml, ns::CLIENT)
 }
 
@@ -92,9 +92,9 @@ fn faults() {
     let check = |xml: &str, expected: &str| {
         let found = match read(xml) {
             Ok(_) => "stanza".to_owned(),
-            Err(StanzaFault::Stream(error)) => error.condition.name().to_owned(),
-            Err(StanzaFault::Stanza(reply)) => written(&reply),
-            Err(StanzaFault::Drop) => "drop".to_owned(),
+            Err(InvalidStanzaError::Stream(error)) => error.condition.name().to_owned(),
+            Err(InvalidStanzaError::Stanza(reply)) => written(&reply),
+            Err(InvalidStanzaError::Drop) => "drop".to_owned(),
         };
         assert_eq!(found, expected, "{xml}");
     };
@@ -144,7 +144,7 @@ fn header_is_read() {
     assert_eq!((stanza.id(), stanza.lang()), (Some("a&b"), Some("de")));
     let stanza = read("<presence><show>aw<![CDATA[ay]]></show></presence>").expect("a stanza");
     assert_eq!(stanza.presence_type(), PresenceType::Available);
-    assert_eq!(stanza.text_of("show").as_deref(), Some("away"));
+    assert_eq!(stanza.child_text("show").as_deref(), Some("away"));
     assert_eq!((stanza.id(), stanza.lang(), stanza.to()), (None, None, None));
 }
 
@@ -164,7 +164,7 @@ fn changing_the_header_leaves_the_rest() {
                     <delay xmlns='urn:xmpp:delay' stamp='now'/><thread>t</thread></message>";
     assert_eq!(written(&stanza), expected);
     assert_eq!(stanza.child("x", "urn:q").map(|x| x.namespace().to_owned()).as_deref(), Some("urn:q"));
-    assert_eq!(stanza.text_of("thread").as_deref(), Some("t"));
+    assert_eq!(stanza.child_text("thread").as_deref(), Some("t"));
     stanza.remove(|child| child.name != "x");
     assert_eq!(stanza.children().len(), 1);
     stanza.remove(|_| true);
@@ -181,7 +181,7 @@ fn clones_share_the_content_without_the_last_child() {
         stanza
     };
     assert_eq!(written(&popped(&whole)), "<message><a/></message>");
-    assert!(popped(&whole).is_same_but_to(&popped(&whole)));
+    assert!(popped(&whole).is_same_except_to(&popped(&whole)));
     assert_eq!(written(&popped(&popped(&popped(&whole)))), "<message/>");
     assert_eq!(written(&whole), "<message><a/><b/></message>");
 
@@ -195,16 +195,16 @@ fn replies() {
     let stanza = read("<iq to='a@b' from='c@d/e' id='1' type='get'><q:x/></iq>").expect("a stanza");
     let result = stanza.result_reply(Some(&ElementBuilder::new("x", "urn:q").build()));
     assert_eq!(written(&result), "<iq to='c@d/e' from='a@b' type='result' id='1'><x xmlns='urn:q'/></iq>");
-    let error = stanza.error_reply(Condition::ItemNotFound.into()).expect("a reply");
+    let error = stanza.error_reply(StanzaCondition::ItemNotFound.into()).expect("a reply");
     assert!(error.is_error() && error.has_child("error", ns::CLIENT));
-    assert!(error.error_reply(Condition::ItemNotFound.into()).is_none());
-    assert!(result.error_reply(Condition::ItemNotFound.into()).is_none());
+    assert!(error.error_reply(StanzaCondition::ItemNotFound.into()).is_none());
+    assert!(result.error_reply(StanzaCondition::ItemNotFound.into()).is_none());
 }
 
 #[test]
 fn condition_of_a_wrong_root_is_a_stream_error() {
     let fault = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
     assert!(
-        matches!(fault, StanzaFault::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)
+        matches!(fault, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)
     );
 }

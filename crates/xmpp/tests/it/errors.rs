@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use stentor_xml::{Element, Limit};
+use stentor_xml::{Element, XmlLimitKind};
 use stentor_xmpp::{
-    Condition, ErrorType, StanzaError, StreamCondition, StreamError, StreamManagementError, ns,
+    StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError, StreamManagementError, ns,
 };
 
 /// RFC 6120 8.3.3: each condition with the types that its section permits. An empty list permits any type.
-const STANZA: [(&str, &[ErrorType]); 22] = {
-    use ErrorType::{Auth, Cancel, Modify, Wait};
+const STANZA: [(&str, &[StanzaErrorType]); 22] = {
+    use StanzaErrorType::{Auth, Cancel, Modify, Wait};
     [
         ("bad-request", &[Modify]),
         ("conflict", &[Cancel]),
@@ -67,16 +67,16 @@ const STREAM: [&str; 25] = [
 
 #[test]
 fn every_stanza_condition() {
-    assert_eq!(Condition::all().len(), STANZA.len());
-    for (at, (condition, (name, types))) in Condition::all().zip(STANZA).enumerate() {
+    assert_eq!(StanzaCondition::all().len(), STANZA.len());
+    for (at, (condition, (name, types))) in StanzaCondition::all().zip(STANZA).enumerate() {
         let section = format!("RFC 6120 8.3.3.{}, {name}", at + 1);
         assert_eq!(condition.name(), name, "{section}");
-        assert_eq!(Condition::from_name(name), Some(condition), "{section}");
+        assert_eq!(StanzaCondition::from_name(name), Some(condition), "{section}");
         let kind = StanzaError::new(condition).kind;
         assert!(types.is_empty() || types.contains(&kind), "{section}: {kind:?}");
     }
-    assert_eq!(Condition::from_name("payment-required"), None);
-    assert_eq!(ErrorType::from_name("fatal"), None);
+    assert_eq!(StanzaCondition::from_name("payment-required"), None);
+    assert_eq!(StanzaErrorType::from_name("fatal"), None);
 }
 
 #[test]
@@ -112,11 +112,14 @@ fn parse_stream_error(xml: &str) -> Option<StreamError> {
 #[test]
 fn written_error_is_read_back() {
     let application = "<stanza-too-big xmlns='urn:xmpp:errors'/>";
-    for condition in Condition::all() {
+    for condition in StanzaCondition::all() {
         let plain = StanzaError::new(condition);
-        let mut full =
-            plain.clone().with_type(ErrorType::Wait).with_text("<a> & 'b'").with_application(application);
-        if matches!(condition, Condition::Gone | Condition::Redirect) {
+        let mut full = plain
+            .clone()
+            .with_type(StanzaErrorType::Wait)
+            .with_text("<a> & 'b'")
+            .with_application(application);
+        if matches!(condition, StanzaCondition::Gone | StanzaCondition::Redirect) {
             full = full.with_uri("xmpp:juliet@example.com?x=1&y='2'");
         }
         for error in [plain, full] {
@@ -141,16 +144,16 @@ fn written_error_is_read_back() {
 fn written() {
     let check = |error: StanzaError, expected: &str| assert_eq!(stanza_xml(&error), expected);
     check(
-        Condition::ItemNotFound.into(),
+        StanzaCondition::ItemNotFound.into(),
         "<error type='cancel' code='404'><item-not-found xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>",
     );
     check(
-        StanzaError::new(Condition::Gone).with_uri("xmpp:romeo@afterlife.example.net"),
+        StanzaError::new(StanzaCondition::Gone).with_uri("xmpp:romeo@afterlife.example.net"),
         "<error type='cancel'><gone xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'>\
          xmpp:romeo@afterlife.example.net</gone></error>",
     );
     check(
-        StanzaError::new(Condition::Forbidden).with_uri("xmpp:only@where.it.belongs"),
+        StanzaError::new(StanzaCondition::Forbidden).with_uri("xmpp:only@where.it.belongs"),
         "<error type='auth'><forbidden xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>",
     );
     // XEP-0198 7, with the text first, as RFC 6120 4.9.2 requires.
@@ -166,11 +169,11 @@ fn written() {
 
 #[test]
 fn read() {
-    let check = |xml: &str, expected: Option<(Condition, ErrorType)>| {
+    let check = |xml: &str, expected: Option<(StanzaCondition, StanzaErrorType)>| {
         assert_eq!(parse_stanza_error(xml).map(|e| (e.condition, e.kind)), expected, "{xml}");
     };
     let defined = "xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'";
-    let cancel = Some((Condition::ItemNotFound, ErrorType::Cancel));
+    let cancel = Some((StanzaCondition::ItemNotFound, StanzaErrorType::Cancel));
     check(&format!("<error type='cancel'><item-not-found {defined}/></error>"), cancel);
     // The condition may come after other elements, and the type may be unknown.
     check(
@@ -180,7 +183,7 @@ fn read() {
     check(&format!("<error type='fatal' code='404'><item-not-found {defined}/></error>"), cancel);
     check(&format!("<error xmlns='jabber:server' type='cancel'><item-not-found {defined}/></error>"), cancel);
     // 8.3.1: an undefined condition.
-    let undefined = Some((Condition::UndefinedCondition, ErrorType::Wait));
+    let undefined = Some((StanzaCondition::UndefinedCondition, StanzaErrorType::Wait));
     check(&format!("<error type='wait'><payment-required {defined}/></error>"), undefined);
     check("<error type='cancel'/>", None);
     check("<error type='cancel'><item-not-found/></error>", None);
@@ -196,18 +199,18 @@ fn read() {
 
 #[test]
 fn framer_errors_become_stream_errors() {
-    use stentor_xml::Error;
+    use stentor_xml::XmlError;
     for (error, expected) in [
-        (Error::NotWellFormed(3), "not-well-formed"),
-        (Error::BadNamespacePrefix(3), "bad-namespace-prefix"),
-        (Error::Restricted(3), "restricted-xml"),
-        (Error::UnsupportedEncoding, "unsupported-encoding"),
-        (Error::Nested(1), "invalid-xml"),
-        (Error::Limit(Limit::StanzaBytes), "policy-violation"),
-        (Error::Limit(Limit::Depth), "policy-violation"),
-        (Error::Limit(Limit::Attributes), "policy-violation"),
-        (Error::Limit(Limit::Namespaces), "policy-violation"),
-        (Error::Limit(Limit::Elements), "policy-violation"),
+        (XmlError::NotWellFormed(3), "not-well-formed"),
+        (XmlError::BadNamespacePrefix(3), "bad-namespace-prefix"),
+        (XmlError::Restricted(3), "restricted-xml"),
+        (XmlError::UnsupportedEncoding, "unsupported-encoding"),
+        (XmlError::Nested(1), "invalid-xml"),
+        (XmlError::XmlLimitKind(XmlLimitKind::StanzaBytes), "policy-violation"),
+        (XmlError::XmlLimitKind(XmlLimitKind::Depth), "policy-violation"),
+        (XmlError::XmlLimitKind(XmlLimitKind::Attributes), "policy-violation"),
+        (XmlError::XmlLimitKind(XmlLimitKind::Namespaces), "policy-violation"),
+        (XmlError::XmlLimitKind(XmlLimitKind::Elements), "policy-violation"),
     ] {
         let stream_error = StreamError::from(error);
         assert_eq!(stream_error.condition.name(), expected, "{error:?}");

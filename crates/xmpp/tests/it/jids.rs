@@ -10,8 +10,8 @@ use proptest::test_runner::RngSeed;
 use std::borrow::Cow;
 use std::collections::HashSet;
 use stentor_xmpp::{
-    BareJid, FullJid, Jid, JidError, compared_nickname, prepare_localpart, prepare_password,
-    spelling_elsewhere,
+    BareJid, FullJid, Jid, JidError, legacy_localpart, nickname_comparison_key, prepare_localpart,
+    prepare_password,
 };
 use stringprep::tables;
 
@@ -84,8 +84,8 @@ fn addresses_of_other_servers_are_accepted() {
         assert_eq!(Jid::parse(given).ok().as_ref().map(Jid::as_str), expected, "{given:?}");
     }
     assert!(prepare_localpart("caf\u{e9}\u{2615}").is_err(), "accounts here follow RFC 7622");
-    assert_eq!(spelling_elsewhere("stra\u{df}e").as_deref(), Some("strasse"));
-    assert_eq!(spelling_elsewhere("zo\u{eb}"), None);
+    assert_eq!(legacy_localpart("stra\u{df}e").as_deref(), Some("strasse"));
+    assert_eq!(legacy_localpart("zo\u{eb}"), None);
 }
 
 #[test]
@@ -190,8 +190,8 @@ fn nicknames_are_compared() {
         ("Bob \u{1fad6}", "bob \u{1fad6}"),
         ("\u{a0}", ""),
     ] {
-        assert_eq!(compared_nickname(given), expected, "{given:?}");
-        assert_eq!(compared_nickname(expected), expected, "{expected:?}");
+        assert_eq!(nickname_comparison_key(given), expected, "{given:?}");
+        assert_eq!(nickname_comparison_key(expected), expected, "{expected:?}");
     }
 }
 

@@ -10,10 +10,10 @@ use proptest::test_runner::RngSeed;
 use std::borrow::Cow;
 use stentor_xmpp::{prepare_localpart, prepare_password};
 
-type Enforce = fn(&str) -> Result<Cow<'_, str>, Error>;
+type EnforceFn = fn(&str) -> Result<Cow<'_, str>, Error>;
 
 /// The other implementation gives no usable result, for example because it knows only the characters of Unicode 6.3.
-struct Unknown;
+struct NoOracleResult;
 
 fn is_mark(c: char) -> bool {
     // The two half-width marks become ordinary marks.
@@ -23,18 +23,20 @@ fn is_mark(c: char) -> bool {
 
 /// The result of the other implementation. If repeated preparation never settles on one text, the text is refused
 /// (RFC 8264 7).
-fn other(text: &str, enforce: Enforce) -> Result<Option<String>, Unknown> {
+fn other(text: &str, enforce: EnforceFn) -> Result<Option<String>, NoOracleResult> {
     let is_unknown =
         |c| IdentifierClass::default().get_value_from_char(c) == DerivedPropertyValue::Unassigned;
     if text.contains(is_unknown) {
-        return Err(Unknown);
+        return Err(NoOracleResult);
     }
     let once = |text: &str| match enforce(text) {
         Ok(prepared) => Ok(Some(prepared.into_owned())),
-        Err(Error::BadCodepoint(info)) if info.property == DerivedPropertyValue::Unassigned => Err(Unknown),
+        Err(Error::BadCodepoint(info)) if info.property == DerivedPropertyValue::Unassigned => {
+            Err(NoOracleResult)
+        }
         // Its Bidi Rule refuses a mark that is not at the end, as in a name with vowel signs. RFC 5893 2, 3 and 6,
         // restrict only the end.
-        Err(Error::Invalid) if text.contains(is_mark) => Err(Unknown),
+        Err(Error::Invalid) if text.contains(is_mark) => Err(NoOracleResult),
         Err(_) => Ok(None),
     };
     let Some(mut prepared) = once(text)? else { return Ok(None) };
@@ -70,7 +72,7 @@ fn every_character() {
 }
 
 /// Strings of characters for which PRECIS has special rules.
-fn telling() -> impl Strategy<Value = String> {
+fn special_characters() -> impl Strategy<Value = String> {
     let ranges = prop_oneof![
         Just('\0'..='\u{7f}'),
         Just('\u{80}'..='\u{24f}'),
@@ -99,7 +101,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, failure_persistence: None, rng_seed: RngSeed::Fixed(7622), ..ProptestConfig::default() })]
 
     #[test]
-    fn strings(text in telling()) {
+    fn strings(text in special_characters()) {
         check(&text);
     }
 }

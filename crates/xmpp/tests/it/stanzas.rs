@@ -5,11 +5,11 @@
 mod fuzz;
 
 use crate::by_rxml::rxml;
-use crate::said::{Said, roxmltree};
-use crate::support::{HEADER, Random, damage, stanza as fragment};
+use crate::said::{ParserEvent, roxmltree};
+use crate::support::{HEADER, SeededRng, damage, stanza as fragment};
 use std::panic::catch_unwind;
-use stentor_xml::{Frame, Framer, Limits};
-use stentor_xmpp::{Kind, Stanza, ns};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
+use stentor_xmpp::{Stanza, StanzaKind, ns};
 
 /// Stream headers with different declarations of the content namespace. All declare `q`, and some declare more.
 const HEADERS: [&str; 4] = [
@@ -21,7 +21,7 @@ const HEADERS: [&str; 4] = [
 ];
 
 /// A stream with one stanza, which has random children.
-fn document(random: &mut Random, hostile: bool) -> (&'static str, String) {
+fn document(random: &mut SeededRng, hostile: bool) -> (&'static str, String) {
     let kind = random.pick(&["message", "presence", "iq"]);
     let mut children = String::new();
     for _ in 0..random.below(4) {
@@ -49,7 +49,7 @@ fn document(random: &mut Random, hostile: bool) -> (&'static str, String) {
 }
 
 /// The only stanza of a stream as a parser reads it: namespace and name, attributes, content.
-fn stanza_of(parser: &str, said: Option<Vec<Said>>, document: &str) -> Vec<Said> {
+fn stanza_of(parser: &str, said: Option<Vec<ParserEvent>>, document: &str) -> Vec<ParserEvent> {
     let mut said = said.unwrap_or_else(|| panic!("{parser} refuses {document}"));
     // Leaves out the stream around the stanza.
     said.drain(1..said.len() - 1).collect()
@@ -57,13 +57,13 @@ fn stanza_of(parser: &str, said: Option<Vec<Said>>, document: &str) -> Vec<Said>
 
 /// The stanza that our framer reads from a stream. `None` if it refuses the stream.
 fn accepted(document: &str) -> Option<Stanza> {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = document.as_bytes();
     loop {
         match framer.next(&mut input).ok()?? {
-            Frame::Header(_) => {}
-            Frame::Element(raw) => return Stanza::from_raw(&raw, ns::CLIENT).ok(),
-            Frame::End => return None,
+            XmlFrame::Header(_) => {}
+            XmlFrame::Element(raw) => return Stanza::from_raw(&raw, ns::CLIENT).ok(),
+            XmlFrame::End => return None,
         }
     }
 }
@@ -72,7 +72,7 @@ fn accepted(document: &str) -> Option<Stanza> {
 fn forwarded_stanza_keeps_its_meaning() {
     let mut count = 0;
     for seed in 0..20_000 {
-        let mut random = Random::new(seed);
+        let mut random = SeededRng::new(seed);
         let (header, stanza) = document(&mut random, seed % 3 == 0);
         let end = if header.starts_with("<stream ") {
             "</stream>"
@@ -88,9 +88,9 @@ fn forwarded_stanza_keeps_its_meaning() {
         // The receiving stream declares only the content namespace.
         let sent_on = format!("<s:stream xmlns:s='urn:s' xmlns='jabber:client'>{written}</s:stream>");
         let mut expected = stanza_of("rxml", rxml(&came_in), &came_in);
-        if let Some(Said::Start(_, _, attributes)) = expected.first_mut() {
+        if let Some(ParserEvent::Start(_, _, attributes)) = expected.first_mut() {
             // An unknown type of a message counts as no type (RFC 6121 5.2.2).
-            let is_unknown = stanza.kind() == Kind::Message;
+            let is_unknown = stanza.kind() == StanzaKind::Message;
             attributes.retain(|(_, name, value)| name != "type" || value != "result" || !is_unknown);
         }
         assert_eq!(
@@ -113,7 +113,7 @@ fn forwarded_stanza_keeps_its_meaning() {
 #[test]
 fn holds_for_seeded_inputs() {
     for seed in 0..100_000 {
-        let mut random = Random::new(seed);
+        let mut random = SeededRng::new(seed);
         let (header, stanza) = document(&mut random, seed % 4 == 0);
         let mut stream = format!("{header}{stanza}<message/>").into_bytes();
         if seed % 5 == 0 {

@@ -4,8 +4,9 @@
 use std::sync::LazyLock;
 
 use stentor_auth::{
-    ChannelBindings, ClientIdentities, Credential, Exchange, Family, Iterations, Offer, Salts, SaslFailure,
-    Security, ServerNonce, ServerSecret, Settings, Step, limits, payload, tls_server_end_point,
+    ChannelBindings, ClientIdentities, Credential, Iterations, MechanismFamily, MechanismOffer, Salts,
+    SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret, StreamSecurity, limits,
+    payload, tls_server_end_point,
 };
 
 const MECHANISMS: [&str; 8] = [
@@ -25,36 +26,36 @@ static CREDENTIAL: LazyLock<Credential> = LazyLock::new(|| {
         .expect("a password")
 });
 
-static OFFER: LazyLock<Offer> = LazyLock::new(|| {
-    let mut settings = Settings::default();
-    settings.families.push(Family::Plain);
+static OFFER: LazyLock<MechanismOffer> = LazyLock::new(|| {
+    let mut settings = SaslSettings::default();
+    settings.families.push(MechanismFamily::Plain);
     let bindings = ChannelBindings::new(Some([1; 32]), Some(vec![2; 32]));
-    Offer::new(&settings, "example.org", Security::Tls { bindings, client: None })
+    MechanismOffer::new(&settings, "example.org", StreamSecurity::Tls { bindings, client: None })
 });
 
 /// A message for a provider never logs in by itself, and passes on no empty secret and no account of another domain.
 fn for_provider(message: &[u8]) {
-    let settings = Settings {
-        families: vec![Family::Plain, Family::OAuthBearer],
+    let settings = SaslSettings {
+        families: vec![MechanismFamily::Plain, MechanismFamily::OAuthBearer],
         has_provider: true,
-        ..Settings::default()
+        ..SaslSettings::default()
     };
-    let offer = Offer::new(
+    let offer = MechanismOffer::new(
         &settings,
         "example.org",
-        Security::Tls { bindings: ChannelBindings::default(), client: None },
+        StreamSecurity::Tls { bindings: ChannelBindings::default(), client: None },
     );
     let as_header = [b"n,a=", message, b",\x01auth=Bearer t\x01\x01"].concat();
     for (mechanism, message) in [("PLAIN", message), ("OAUTHBEARER", message), ("OAUTHBEARER", &as_header)] {
         let nonce = ServerNonce::from_random([0; limits::NONCE_RANDOM_BYTES]);
-        let mut exchange =
-            Exchange::start(&offer, mechanism, nonce, &ServerSecret::new([0; 32])).expect("it is offered");
-        match exchange.response(message) {
-            Step::AskProvider(login) => {
+        let mut exchange = SaslExchange::start(&offer, mechanism, nonce, &ServerSecret::new([0; 32]))
+            .expect("it is offered");
+        match exchange.on_response(message) {
+            SaslStep::CheckWithProvider(login) => {
                 assert!(!login.secret.is_empty());
                 assert!(login.account.is_none_or(|it| it.local().is_some() && it.domain() == "example.org"));
             }
-            step => assert!(matches!(step, Step::Challenge(_) | Step::Failure(_)), "{step:?}"),
+            step => assert!(matches!(step, SaslStep::Challenge(_) | SaslStep::Failure(_)), "{step:?}"),
         }
     }
 }
@@ -74,32 +75,32 @@ pub(crate) fn exchange(data: &[u8]) -> usize {
     for_provider(rest);
     let mechanism = MECHANISMS[usize::from(choice % 8)];
     let nonce = ServerNonce::from_random([0; limits::NONCE_RANDOM_BYTES]);
-    let Ok(mut exchange) = Exchange::start(&OFFER, mechanism, nonce, &ServerSecret::new([5; 32])) else {
+    let Ok(mut exchange) = SaslExchange::start(&OFFER, mechanism, nonce, &ServerSecret::new([5; 32])) else {
         assert_eq!(mechanism, "EXTERNAL");
         return 0;
     };
     let mut understood = 0;
     for message in rest.split(|byte| *byte == b'\n') {
-        let mut step = exchange.response(message);
-        if let Step::NeedCredentials { identity } = step {
+        let mut step = exchange.on_response(message);
+        if let SaslStep::NeedCredentials { identity } = step {
             assert_eq!(identity.domain(), "example.org");
             assert!(identity.local().is_some());
-            step = exchange.credentials(Ok((choice & 8 == 0).then(|| CREDENTIAL.clone()).into()));
+            step = exchange.on_credentials(Ok((choice & 8 == 0).then(|| CREDENTIAL.clone()).into()));
         }
         match step {
-            Step::Challenge(challenge) => {
+            SaslStep::Challenge(challenge) => {
                 assert!(challenge.len() < 2 * limits::MESSAGE_BYTES_MAX);
                 assert!(!challenge.contains(&0));
                 understood += 1;
             }
             // PBKDF2 is slow, and its only input from the client is the password.
-            Step::Verify(_) | Step::AskProvider(_) => return understood + 1,
-            Step::Failure(_) => {
-                let again = exchange.response(message);
-                assert!(matches!(again, Step::Failure(SaslFailure::MalformedRequest)), "{again:?}");
+            SaslStep::Verify(_) | SaslStep::CheckWithProvider(_) => return understood + 1,
+            SaslStep::Failure(_) => {
+                let again = exchange.on_response(message);
+                assert!(matches!(again, SaslStep::Failure(SaslFailure::MalformedRequest)), "{again:?}");
                 return understood;
             }
-            Step::NeedCredentials { .. } | Step::Success { .. } => panic!("{step:?}"),
+            SaslStep::NeedCredentials { .. } | SaslStep::Success { .. } => panic!("{step:?}"),
         }
     }
     understood

@@ -24,9 +24,9 @@ const CORPUS: [&[u8]; 9] = [
 const INTERESTING: &[u8] = b",,,===\0\nnyparcsimvex@/AB=2C=3D\xff\xc3\xa9\x80 \"{}";
 
 /// SplitMix64.
-struct Random(u64);
+struct SplitMix64(u64);
 
-impl Random {
+impl SplitMix64 {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -40,15 +40,15 @@ impl Random {
 }
 
 fn input(seed: u64) -> Vec<u8> {
-    let mut random = Random(seed);
-    let mut data = CORPUS[random.below(CORPUS.len())].to_vec();
-    for _ in 0..random.below(4) {
-        let at = random.below(data.len() + 1);
-        let byte = INTERESTING[random.below(INTERESTING.len())];
-        match random.below(5) {
+    let mut split_mix = SplitMix64(seed);
+    let mut data = CORPUS[split_mix.below(CORPUS.len())].to_vec();
+    for _ in 0..split_mix.below(4) {
+        let at = split_mix.below(data.len() + 1);
+        let byte = INTERESTING[split_mix.below(INTERESTING.len())];
+        match split_mix.below(5) {
             0 => data.insert(at, byte),
             1 if at < data.len() => data[at] = byte,
-            2 if at < data.len() => data[at] ^= 1 << random.below(8),
+            2 if at < data.len() => data[at] ^= 1 << split_mix.below(8),
             3 => data.truncate(at.max(1)),
             _ => {
                 let part = data[at..].to_vec();

@@ -1,10 +1,10 @@
 //! The encoding of addresses: entities, slots with their epoch, sessions, and IP addresses of clients.
 
-use super::super::codec::Reader;
+use super::super::codec::FrameReader;
 use crate::wire::{self, WireError};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Epoch, Key, MemberId, SessionKey, Slot};
+use stentor_engine::{EntityKey, Epoch, MemberId, SessionKey, Slot};
 use stentor_xmpp::Jid;
 
 /// The sender is the member itself.
@@ -13,77 +13,77 @@ const MEMBER: u8 = 0;
 const ENTITY: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Source {
-    what: u8,
+pub(super) struct WireSource {
+    tag: u8,
     slot: u16,
     epoch: u64,
 }
 
-impl Source {
-    pub(super) fn of(source: wire::Source) -> Self {
+impl WireSource {
+    pub(super) fn from_source(source: wire::EventSource) -> Self {
         match source {
-            wire::Source::Member => Self { what: MEMBER, slot: 0, epoch: 0 },
-            wire::Source::Entity(slot, epoch) => Self::entity((slot, epoch)),
+            wire::EventSource::Member => Self { tag: MEMBER, slot: 0, epoch: 0 },
+            wire::EventSource::Entity(slot, epoch) => Self::from_entity((slot, epoch)),
         }
     }
 
-    pub(super) fn entity((slot, epoch): (Slot, Epoch)) -> Self {
-        Self { what: ENTITY, slot: slot.number(), epoch: epoch.0 }
+    pub(super) fn from_entity((slot, epoch): (Slot, Epoch)) -> Self {
+        Self { tag: ENTITY, slot: slot.number(), epoch: epoch.0 }
     }
 
-    pub(super) fn into_source(self) -> Result<wire::Source, WireError> {
+    pub(super) fn into_source(self) -> Result<wire::EventSource, WireError> {
         let slot = Slot::new(self.slot).ok_or(WireError::Malformed("no slot"))?;
-        match self.what {
-            MEMBER => Ok(wire::Source::Member),
-            ENTITY => Ok(wire::Source::Entity(slot, Epoch(self.epoch))),
+        match self.tag {
+            MEMBER => Ok(wire::EventSource::Member),
+            ENTITY => Ok(wire::EventSource::Entity(slot, Epoch(self.epoch))),
             _ => Err(WireError::Malformed("no source")),
         }
     }
 }
 
 /// Reads the sender of a message that only entities send.
-pub(super) fn from_entity(reader: &mut Reader<'_>) -> Result<(Slot, Epoch), WireError> {
-    match reader.get::<Source>()?.into_source()? {
-        wire::Source::Entity(slot, epoch) => Ok((slot, epoch)),
-        wire::Source::Member => Err(WireError::Malformed("a message that only entities send")),
+pub(super) fn from_entity(reader: &mut FrameReader<'_>) -> Result<(Slot, Epoch), WireError> {
+    match reader.get::<WireSource>()?.into_source()? {
+        wire::EventSource::Entity(slot, epoch) => Ok((slot, epoch)),
+        wire::EventSource::Member => Err(WireError::Malformed("a message that only entities send")),
     }
 }
 
 /// The entity of this kind and name. If `near` has the same address, its memory is shared.
-pub(super) fn to_entity(kind: u8, text: &str, near: Option<&Jid>) -> Result<Key, WireError> {
+pub(super) fn to_entity(kind: u8, text: &str, near: Option<&Jid>) -> Result<EntityKey, WireError> {
     if let Some(near) = near.filter(|near| kind == b'u' && near.bare() == text) {
-        return Ok(Key::User(near.to_bare()));
+        return Ok(EntityKey::User(near.to_bare()));
     }
-    Key::from_parts(kind, text).ok_or(WireError::Malformed("no entity has this kind and address"))
+    EntityKey::from_parts(kind, text).ok_or(WireError::Malformed("no entity has this kind and address"))
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Session {
+pub(super) struct WireSessionKey {
     pub member: u64,
     pub arbiter: u16,
     pub serial: u64,
 }
 
-pub(super) fn session(SessionKey { member, arbiter, serial }: SessionKey) -> Session {
-    Session { member: member.0, arbiter, serial }
+pub(super) fn session(SessionKey { member, arbiter, serial }: SessionKey) -> WireSessionKey {
+    WireSessionKey { member: member.0, arbiter, serial }
 }
 
-impl From<Session> for SessionKey {
-    fn from(Session { member, arbiter, serial }: Session) -> Self {
+impl From<WireSessionKey> for SessionKey {
+    fn from(WireSessionKey { member, arbiter, serial }: WireSessionKey) -> Self {
         Self { member: MemberId(member), arbiter, serial }
     }
 }
 
-pub(super) fn get_session(reader: &mut Reader<'_>) -> Result<SessionKey, WireError> {
-    reader.get::<Session>().map(SessionKey::from)
+pub(super) fn get_session(reader: &mut FrameReader<'_>) -> Result<SessionKey, WireError> {
+    reader.get::<WireSessionKey>().map(SessionKey::from)
 }
 
 /// A client's address: the version of IP, or 0 for an unknown address, and the address as a number.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Peer(u8, u128);
+pub(super) struct WireIpAddress(u8, u128);
 
-impl Peer {
-    pub(super) fn of(peer: Option<IpAddr>) -> Self {
+impl WireIpAddress {
+    pub(super) fn from_address(peer: Option<IpAddr>) -> Self {
         match peer {
             None => Self(0, 0),
             Some(IpAddr::V4(address)) => Self(4, address.to_bits().into()),

@@ -1,12 +1,12 @@
 //! The encoding of stanza errors and stream errors, by their names in RFC 6120.
 
 use super::super::WireError;
-use super::super::codec::{Reader, Writer};
+use super::super::codec::{FrameReader, FrameWriter};
 use serde::{Deserialize, Serialize};
-use stentor_xmpp::{Condition, ErrorType, StanzaError, StreamCondition, StreamError};
+use stentor_xmpp::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 
 #[derive(Serialize, Deserialize)]
-struct OfStanza<'a> {
+struct WireStanzaError<'a> {
     condition: &'a str,
     kind: &'a str,
     text: Option<&'a str>,
@@ -14,8 +14,8 @@ struct OfStanza<'a> {
     application: Option<&'a str>,
 }
 
-pub(super) fn put_stanza_error(error: &StanzaError, writer: &mut Writer) {
-    writer.put(&OfStanza {
+pub(super) fn put_stanza_error(error: &StanzaError, writer: &mut FrameWriter) {
+    writer.put(&WireStanzaError {
         condition: error.condition.name(),
         kind: error.kind.name(),
         text: error.text.as_deref(),
@@ -25,12 +25,12 @@ pub(super) fn put_stanza_error(error: &StanzaError, writer: &mut Writer) {
 }
 
 /// Reads a stanza error. Unknown parts are treated as in [`StanzaError::parse`].
-pub(super) fn get_stanza_error(reader: &mut Reader<'_>) -> Result<StanzaError, WireError> {
-    let OfStanza { condition, kind, text, uri, application } = reader.get()?;
-    let condition = Condition::from_name(condition).unwrap_or(Condition::UndefinedCondition);
+pub(super) fn get_stanza_error(reader: &mut FrameReader<'_>) -> Result<StanzaError, WireError> {
+    let WireStanzaError { condition, kind, text, uri, application } = reader.get()?;
+    let condition = StanzaCondition::from_name(condition).unwrap_or(StanzaCondition::UndefinedCondition);
     Ok(StanzaError {
         condition,
-        kind: ErrorType::from_name(kind).unwrap_or(condition.default_type()),
+        kind: StanzaErrorType::from_name(kind).unwrap_or(condition.default_type()),
         text: text.map(str::to_owned),
         uri: uri.map(Box::from),
         application: application.map(Box::from),
@@ -38,7 +38,7 @@ pub(super) fn get_stanza_error(reader: &mut Reader<'_>) -> Result<StanzaError, W
 }
 
 #[derive(Serialize, Deserialize)]
-struct OfStream<'a> {
+struct WireStreamError<'a> {
     condition: &'a str,
     /// The host of a `see-other-host` error.
     host: Option<&'a str>,
@@ -46,12 +46,12 @@ struct OfStream<'a> {
     application: Option<&'a str>,
 }
 
-pub(super) fn put_stream_error(error: &StreamError, writer: &mut Writer) {
+pub(super) fn put_stream_error(error: &StreamError, writer: &mut FrameWriter) {
     let host = match &error.condition {
         StreamCondition::SeeOtherHost(host) => Some(host.as_str()),
         _ => None,
     };
-    writer.put(&OfStream {
+    writer.put(&WireStreamError {
         condition: error.condition.name(),
         host,
         text: error.text.as_deref(),
@@ -59,8 +59,8 @@ pub(super) fn put_stream_error(error: &StreamError, writer: &mut Writer) {
     });
 }
 
-pub(super) fn get_stream_error(reader: &mut Reader<'_>) -> Result<StreamError, WireError> {
-    let OfStream { condition, host, text, application } = reader.get()?;
+pub(super) fn get_stream_error(reader: &mut FrameReader<'_>) -> Result<StreamError, WireError> {
+    let WireStreamError { condition, host, text, application } = reader.get()?;
     let condition = match StreamCondition::from_name(condition) {
         Some(StreamCondition::SeeOtherHost(_)) => {
             StreamCondition::SeeOtherHost(host.unwrap_or_default().to_owned())

@@ -1,15 +1,17 @@
 //! The encoding of events between entities.
 
 use super::super::WireError;
-use super::super::codec::{Reader, Writer};
+use super::super::codec::{FrameReader, FrameWriter};
 use super::address::to_entity;
 use super::error::{get_stanza_error, put_stanza_error};
 use super::{from_session, get_stanza, handover, kind, operator, put_stanza};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Confirm, Event, Forward, ForwardName, FromSession, LogId, Outcome};
+use stentor_engine::{
+    EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId,
+};
 
 #[derive(Serialize, Deserialize)]
-struct Name<'a> {
+struct WireForwardId<'a> {
     kind: u8,
     sender: &'a str,
     id: u64,
@@ -17,12 +19,12 @@ struct Name<'a> {
 }
 
 const ACCEPTED: u8 = 1;
-const REFUSED: u8 = 2;
+const REJECTED: u8 = 2;
 const GAP: u8 = 3;
 const WAITING: u8 = 4;
 
 #[derive(Serialize, Deserialize)]
-struct Fate<'a> {
+struct WireConfirmation<'a> {
     kind: u8,
     target: &'a str,
     id: u64,
@@ -30,86 +32,86 @@ struct Fate<'a> {
 }
 
 /// The approximate size of the event's payload in bytes.
-pub(super) fn bytes(event: &Event) -> usize {
+pub(super) fn bytes(event: &EntityEvent) -> usize {
     match event {
-        Event::Forward(forward) => forward.stanza.size(),
-        Event::Relay(stanza) => stanza.size(),
-        Event::Session(_, FromSession::Inbound { stanzas, .. }) => {
+        EntityEvent::Forward(forward) => forward.stanza.size(),
+        EntityEvent::Relay(stanza) => stanza.size(),
+        EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) => {
             stanzas.iter().map(|stanza| stanza.size() + 4).sum()
         }
-        Event::Session(_, FromSession::Attach(attach)) => handover::bytes(attach),
+        EntityEvent::Session(_, FromSession::Attach(attach)) => handover::bytes(attach),
         _ => 0,
     }
 }
 
-pub(super) fn put(event: &Event, writer: &mut Writer) -> Result<(), WireError> {
+pub(super) fn put(event: &EntityEvent, writer: &mut FrameWriter) -> Result<(), WireError> {
     match event {
-        Event::Session(key, message) => from_session::put(*key, message, writer),
-        Event::Forward(Forward { name, previous, stanza }) => {
+        EntityEvent::Session(key, message) => from_session::put(*key, message, writer),
+        EntityEvent::Forward(ForwardedStanza { name, previous, stanza }) => {
             let (kind, sender) = name.sender.parts();
-            writer.put(&Name { kind, sender, id: name.id.0, previous: previous.map(|id| id.0) });
+            writer.put(&WireForwardId { kind, sender, id: name.id.0, previous: previous.map(|id| id.0) });
             put_stanza(stanza, writer);
         }
-        Event::Relay(stanza) => put_stanza(stanza, writer),
-        Event::Confirm(confirm) => put_confirm(confirm, writer),
-        Event::Command(ask, command) => operator::put_command(*ask, command, writer),
-        Event::Rows(..)
-        | Event::Derived(..)
-        | Event::Peer(_)
-        | Event::Timer(_)
-        | Event::TakenOver(_)
-        | Event::Gathered
-        | Event::MemberGone { .. } => {
+        EntityEvent::Relay(stanza) => put_stanza(stanza, writer),
+        EntityEvent::Confirm(confirm) => put_confirm(confirm, writer),
+        EntityEvent::Command(ask, command) => operator::put_command(*ask, command, writer),
+        EntityEvent::Rows(..)
+        | EntityEvent::KeysDerived(..)
+        | EntityEvent::Peer(_)
+        | EntityEvent::Timer(_)
+        | EntityEvent::TakenOver(_)
+        | EntityEvent::ReattachComplete
+        | EntityEvent::MemberLost { .. } => {
             return Err(WireError::NotCarried);
         }
     }
     Ok(())
 }
 
-pub(super) fn get(kind: u8, reader: &mut Reader<'_>) -> Result<Event, WireError> {
+pub(super) fn get(kind: u8, reader: &mut FrameReader<'_>) -> Result<EntityEvent, WireError> {
     Ok(match kind {
-        kind::SESSION_EVENT | kind::SESSION_GOES => {
+        kind::SESSION_EVENT | kind::SESSION_DETACH => {
             let (session, message) = from_session::get(reader)?;
-            Event::Session(session, message)
+            EntityEvent::Session(session, message)
         }
         kind::FORWARD => {
-            let Name { kind, sender, id, previous } = reader.get()?;
+            let WireForwardId { kind, sender, id, previous } = reader.get()?;
             let stanza = get_stanza(reader)?;
-            let name = ForwardName { sender: to_entity(kind, sender, stanza.from())?, id: LogId(id) };
-            Event::Forward(Forward { name, previous: previous.map(LogId), stanza })
+            let name = ForwardId { sender: to_entity(kind, sender, stanza.from())?, id: LogId(id) };
+            EntityEvent::Forward(ForwardedStanza { name, previous: previous.map(LogId), stanza })
         }
-        kind::RELAY => Event::Relay(get_stanza(reader)?),
-        kind::CONFIRM => Event::Confirm(get_confirm(reader)?),
+        kind::RELAY => EntityEvent::Relay(get_stanza(reader)?),
+        kind::CONFIRM => EntityEvent::Confirm(get_confirm(reader)?),
         kind::COMMAND => {
             let (ask, command) = operator::get_command(reader)?;
-            Event::Command(ask, command)
+            EntityEvent::Command(ask, command)
         }
         _ => return Err(WireError::Malformed("no kind of event")),
     })
 }
 
-fn put_confirm(Confirm { id, target, outcome }: &Confirm, writer: &mut Writer) {
+fn put_confirm(ForwardConfirmation { id, target, outcome }: &ForwardConfirmation, writer: &mut FrameWriter) {
     let (kind, target) = target.parts();
     let code = match outcome {
-        Outcome::Accepted => ACCEPTED,
-        Outcome::Refused(_) => REFUSED,
-        Outcome::Gap => GAP,
-        Outcome::Waiting => WAITING,
+        ForwardOutcome::Accepted => ACCEPTED,
+        ForwardOutcome::Rejected(_) => REJECTED,
+        ForwardOutcome::Gap => GAP,
+        ForwardOutcome::Deferred => WAITING,
     };
-    writer.put(&Fate { kind, target, id: id.0, outcome: code });
-    if let Outcome::Refused(error) = outcome {
+    writer.put(&WireConfirmation { kind, target, id: id.0, outcome: code });
+    if let ForwardOutcome::Rejected(error) = outcome {
         put_stanza_error(error, writer);
     }
 }
 
-fn get_confirm(reader: &mut Reader<'_>) -> Result<Confirm, WireError> {
-    let Fate { kind, target, id, outcome } = reader.get()?;
+fn get_confirm(reader: &mut FrameReader<'_>) -> Result<ForwardConfirmation, WireError> {
+    let WireConfirmation { kind, target, id, outcome } = reader.get()?;
     let outcome = match outcome {
-        ACCEPTED => Outcome::Accepted,
-        REFUSED => Outcome::Refused(get_stanza_error(reader)?),
-        GAP => Outcome::Gap,
-        WAITING => Outcome::Waiting,
+        ACCEPTED => ForwardOutcome::Accepted,
+        REJECTED => ForwardOutcome::Rejected(get_stanza_error(reader)?),
+        GAP => ForwardOutcome::Gap,
+        WAITING => ForwardOutcome::Deferred,
         _ => return Err(WireError::Malformed("no outcome")),
     };
-    Ok(Confirm { id: LogId(id), target: to_entity(kind, target, None)?, outcome })
+    Ok(ForwardConfirmation { id: LogId(id), target: to_entity(kind, target, None)?, outcome })
 }

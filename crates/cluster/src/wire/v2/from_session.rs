@@ -1,12 +1,12 @@
 //! The encoding of messages from sessions to their users.
 
 use super::super::WireError;
-use super::super::codec::{Reader, Writer};
-use super::address::{self, Peer};
+use super::super::codec::{FrameReader, FrameWriter};
+use super::address::{self, WireIpAddress};
 use super::{get_stanza, handover, put_stanza};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{FromSession, SessionKey, StreamId};
-use stentor_xmpp::Counter;
+use stentor_xmpp::StanzaCounter;
 
 const BIND: u8 = 1;
 const RESUME: u8 = 2;
@@ -21,41 +21,41 @@ const DETACHED: u8 = 10;
 const ATTACH: u8 = 11;
 
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct FromSessionHeader {
     member: u64,
     arbiter: u16,
     serial: u64,
-    what: u8,
+    tag: u8,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Bind<'a> {
+struct WireBind<'a> {
     resource: &'a str,
-    peer: Peer,
+    peer: WireIpAddress,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Resume {
+struct WireResume {
     stream: u128,
     h: u32,
-    peer: Peer,
+    peer: WireIpAddress,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Inbound {
+struct WireInbound {
     attachment: u64,
     first: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Passed {
+struct WirePassedStanza {
     attachment: u64,
     number: u64,
     is_answered: bool,
 }
 
 #[derive(Serialize, Deserialize)]
-struct EnableManagement {
+struct WireEnableManagement {
     attachment: u64,
     stream: u128,
     resume: bool,
@@ -63,124 +63,130 @@ struct EnableManagement {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Request {
+struct WireAckRequest {
     attachment: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Acknowledged {
+struct WireAck {
     attachment: u64,
     h: u32,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Flushed {
+struct WireFlush {
     attachment: u64,
     outbound: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Detached {
+struct WireDetach {
     attachment: u64,
     resumable: bool,
 }
 
-pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut Writer) {
-    let address::Session { member, arbiter, serial } = address::session(session);
-    writer.put(&Head { member, arbiter, serial, what: what(message) });
+pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut FrameWriter) {
+    let address::WireSessionKey { member, arbiter, serial } = address::session(session);
+    writer.put(&FromSessionHeader { member, arbiter, serial, tag: tag(message) });
     match message {
-        FromSession::Bind { resource, peer } => writer.put(&Bind { resource, peer: Peer::of(*peer) }),
-        FromSession::Resume { stream, h, peer } => {
-            writer.put(&Resume { stream: stream.0, h: h.0, peer: Peer::of(*peer) });
+        FromSession::Bind { resource, peer: address } => {
+            writer.put(&WireBind { resource, peer: WireIpAddress::from_address(*address) })
+        }
+        FromSession::Resume { stream, h, peer: address } => {
+            writer.put(&WireResume { stream: stream.0, h: h.0, peer: WireIpAddress::from_address(*address) });
         }
         FromSession::Inbound { attachment, first, stanzas } => {
-            writer.put(&Inbound { attachment: *attachment, first: *first });
+            writer.put(&WireInbound { attachment: *attachment, first: *first });
             writer.list(stanzas, |writer, stanza| put_stanza(stanza, writer));
         }
-        FromSession::Passed { attachment, number, answer } => {
-            writer.put(&Passed { attachment: *attachment, number: *number, is_answered: answer.is_some() });
-            if let Some(answer) = answer {
-                put_stanza(answer, writer);
+        FromSession::HandledLocally { attachment, number, response } => {
+            writer.put(&WirePassedStanza {
+                attachment: *attachment,
+                number: *number,
+                is_answered: response.is_some(),
+            });
+            if let Some(response) = response {
+                put_stanza(response, writer);
             }
         }
         FromSession::EnableManagement { attachment, stream, resume, max } => {
             let (attachment, stream, resume, max) = (*attachment, stream.0, *resume, *max);
-            writer.put(&EnableManagement { attachment, stream, resume, max });
+            writer.put(&WireEnableManagement { attachment, stream, resume, max });
         }
-        FromSession::Request { attachment } => writer.put(&Request { attachment: *attachment }),
+        FromSession::AckRequest { attachment } => writer.put(&WireAckRequest { attachment: *attachment }),
         FromSession::Acknowledged { attachment, h } => {
-            writer.put(&Acknowledged { attachment: *attachment, h: h.0 });
+            writer.put(&WireAck { attachment: *attachment, h: h.0 });
         }
         FromSession::Flushed { attachment, outbound } => {
-            writer.put(&Flushed { attachment: *attachment, outbound: *outbound });
+            writer.put(&WireFlush { attachment: *attachment, outbound: *outbound });
         }
         FromSession::Attach(attach) => handover::put_attach(attach, writer),
-        FromSession::Gone => {}
+        FromSession::Aborted => {}
         FromSession::Detached { attachment, resumable } => {
-            writer.put(&Detached { attachment: *attachment, resumable: *resumable });
+            writer.put(&WireDetach { attachment: *attachment, resumable: *resumable });
         }
     }
 }
 
-fn what(message: &FromSession) -> u8 {
+fn tag(message: &FromSession) -> u8 {
     match message {
         FromSession::Bind { .. } => BIND,
         FromSession::Resume { .. } => RESUME,
         FromSession::Inbound { .. } => INBOUND,
-        FromSession::Passed { .. } => PASSED,
+        FromSession::HandledLocally { .. } => PASSED,
         FromSession::EnableManagement { .. } => ENABLE_MANAGEMENT,
-        FromSession::Request { .. } => REQUEST,
+        FromSession::AckRequest { .. } => REQUEST,
         FromSession::Acknowledged { .. } => ACKNOWLEDGED,
         FromSession::Flushed { .. } => FLUSHED,
         FromSession::Attach(_) => ATTACH,
-        FromSession::Gone => GONE,
+        FromSession::Aborted => GONE,
         FromSession::Detached { .. } => DETACHED,
     }
 }
 
-pub(super) fn get(reader: &mut Reader<'_>) -> Result<(SessionKey, FromSession), WireError> {
-    let Head { member, arbiter, serial, what } = reader.get()?;
-    let message = match what {
+pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSession), WireError> {
+    let FromSessionHeader { member, arbiter, serial, tag } = reader.get()?;
+    let message = match tag {
         BIND => {
-            let Bind { resource, peer } = reader.get()?;
+            let WireBind { resource, peer } = reader.get()?;
             FromSession::Bind { resource: resource.into(), peer: peer.into_address()? }
         }
         RESUME => {
-            let Resume { stream, h, peer } = reader.get()?;
-            FromSession::Resume { stream: StreamId(stream), h: Counter(h), peer: peer.into_address()? }
+            let WireResume { stream, h, peer } = reader.get()?;
+            FromSession::Resume { stream: StreamId(stream), h: StanzaCounter(h), peer: peer.into_address()? }
         }
         INBOUND => {
-            let Inbound { attachment, first } = reader.get()?;
+            let WireInbound { attachment, first } = reader.get()?;
             FromSession::Inbound { attachment, first, stanzas: reader.list(get_stanza)? }
         }
         PASSED => {
-            let Passed { attachment, number, is_answered } = reader.get()?;
-            let answer = is_answered.then(|| get_stanza(reader)).transpose()?;
-            FromSession::Passed { attachment, number, answer }
+            let WirePassedStanza { attachment, number, is_answered } = reader.get()?;
+            let response = is_answered.then(|| get_stanza(reader)).transpose()?;
+            FromSession::HandledLocally { attachment, number, response }
         }
         ENABLE_MANAGEMENT => {
-            let EnableManagement { attachment, stream, resume, max } = reader.get()?;
+            let WireEnableManagement { attachment, stream, resume, max } = reader.get()?;
             FromSession::EnableManagement { attachment, stream: StreamId(stream), resume, max }
         }
         REQUEST => {
-            let Request { attachment } = reader.get()?;
-            FromSession::Request { attachment }
+            let WireAckRequest { attachment } = reader.get()?;
+            FromSession::AckRequest { attachment }
         }
         ACKNOWLEDGED => {
-            let Acknowledged { attachment, h } = reader.get()?;
-            FromSession::Acknowledged { attachment, h: Counter(h) }
+            let WireAck { attachment, h } = reader.get()?;
+            FromSession::Acknowledged { attachment, h: StanzaCounter(h) }
         }
         FLUSHED => {
-            let Flushed { attachment, outbound } = reader.get()?;
+            let WireFlush { attachment, outbound } = reader.get()?;
             FromSession::Flushed { attachment, outbound }
         }
         ATTACH => FromSession::Attach(Box::new(handover::get_attach(reader)?)),
-        GONE => FromSession::Gone,
+        GONE => FromSession::Aborted,
         DETACHED => {
-            let Detached { attachment, resumable } = reader.get()?;
+            let WireDetach { attachment, resumable } = reader.get()?;
             FromSession::Detached { attachment, resumable }
         }
         _ => return Err(WireError::Malformed("nothing that a session says")),
     };
-    Ok((address::Session { member, arbiter, serial }.into(), message))
+    Ok((address::WireSessionKey { member, arbiter, serial }.into(), message))
 }

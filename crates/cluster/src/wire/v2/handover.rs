@@ -1,32 +1,35 @@
 //! The encoding of the state that a session hands over to its user's next owner.
 
 use super::super::WireError;
-use super::super::codec::{Raw, Reader, Writer};
-use super::address::Peer;
+use super::super::codec::{FrameReader, FrameWriter, RawBytes};
+use super::address::WireIpAddress;
 use super::to_session::full;
-use super::{NAMES_BYTES, get_stanza, put_stanza};
+use super::{OVERHEAD_BYTES, get_stanza, put_stanza};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use stentor_engine::{Attach, LogId, Managed, OutboundCopy, Snapshot, StreamId, Unconfirmed};
-use stentor_xmpp::{Counter, Jid, Stanza};
+use stentor_engine::{
+    LogId, OutboundCopy, ResourceSnapshot, SessionHandover, StreamId, StreamManagementSnapshot,
+    UnconfirmedStanza,
+};
+use stentor_xmpp::{Jid, Stanza, StanzaCounter};
 
 const FOR_USER: u8 = 1;
 const PASSED: u8 = 2;
 const PASSED_AND_ANSWERED: u8 = 3;
 
 #[derive(Serialize, Deserialize)]
-struct Shown {
+struct WireSnapshot {
     since: u64,
     has_presence: bool,
     is_interested: bool,
     reached: u64,
-    management: Option<Management>,
+    management: Option<WireSmState>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Management {
+struct WireSmState {
     stream: u128,
     is_resumable: bool,
     max: u32,
@@ -34,132 +37,150 @@ struct Management {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Attaching<'a> {
+struct WireAttach<'a> {
     attachment: u64,
     jid: &'a str,
-    peer: Peer,
+    peer: WireIpAddress,
     confirmed: u64,
     acknowledged: u32,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Copied<'a> {
+struct WireOutboundCopy<'a> {
     entry: Option<u64>,
     #[serde(borrow)]
-    stanza: Raw<'a>,
+    stanza: RawBytes<'a>,
 }
 
 /// The approximate size of the state in bytes.
-pub(super) fn bytes(attach: &Attach) -> usize {
-    let inbound = attach.unconfirmed.iter().map(|copy| match copy {
-        Unconfirmed::Stanza(stanza) | Unconfirmed::Passed(Some(stanza)) => stanza.size() + 8,
-        Unconfirmed::Passed(None) => 1,
+pub(super) fn bytes(handover: &SessionHandover) -> usize {
+    let inbound = handover.unconfirmed.iter().map(|copy| match copy {
+        UnconfirmedStanza::Stanza(stanza) | UnconfirmedStanza::HandledLocally(Some(stanza)) => {
+            stanza.size() + 8
+        }
+        UnconfirmedStanza::HandledLocally(None) => 1,
     });
-    let taken = attach.taken.len() * 9;
-    snapshot_bytes(&attach.snapshot) + copies_bytes(&attach.unacknowledged) + inbound.sum::<usize>() + taken
+    let delivered = handover.delivered.len() * 9;
+    snapshot_bytes(&handover.snapshot)
+        + copies_bytes(&handover.unacknowledged)
+        + inbound.sum::<usize>()
+        + delivered
 }
 
 pub(super) fn copies_bytes(copies: &[OutboundCopy]) -> usize {
     copies.iter().map(|copy| copy.stanza.len() + 16).sum()
 }
 
-pub(super) fn snapshot_bytes(snapshot: &Snapshot) -> usize {
+pub(super) fn snapshot_bytes(snapshot: &ResourceSnapshot) -> usize {
     let directed = snapshot.directed.iter().flat_map(|directed| directed.iter());
-    NAMES_BYTES
+    OVERHEAD_BYTES
         + snapshot.presence.as_ref().map_or(0, Stanza::size)
         + directed.map(|jid| jid.as_str().len() + 2).sum::<usize>()
-        + snapshot.switches.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>()
+        + snapshot.properties.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>()
 }
 
-pub(super) fn put_snapshot(snapshot: &Snapshot, writer: &mut Writer) {
-    let management = snapshot.management.map(|managed| Management {
+pub(super) fn put_snapshot(snapshot: &ResourceSnapshot, writer: &mut FrameWriter) {
+    let sm_state = snapshot.management.map(|managed| WireSmState {
         stream: managed.stream.0,
         is_resumable: managed.is_resumable,
         max: managed.max,
         unmanaged: managed.unmanaged,
     });
-    let (since, is_interested, reached) = (snapshot.since, snapshot.is_interested, snapshot.reached.0);
+    let (since, is_interested, log_position) =
+        (snapshot.since, snapshot.is_interested, snapshot.log_position.0);
     let has_presence = snapshot.presence.is_some();
-    writer.put(&Shown { since, has_presence, is_interested, reached, management });
+    writer.put(&WireSnapshot {
+        since,
+        has_presence,
+        is_interested,
+        reached: log_position,
+        management: sm_state,
+    });
     if let Some(presence) = &snapshot.presence {
         put_stanza(presence, writer);
     }
     let directed: Vec<&Jid> = snapshot.directed.iter().flat_map(|directed| directed.iter()).collect();
     writer.list(&directed, |writer, jid| writer.put(&jid.as_str()));
-    let switches: Vec<(&str, &str)> = snapshot.switches.iter().collect();
-    writer.list(&switches, |writer, switch| writer.put(switch));
+    let properties: Vec<(&str, &str)> = snapshot.properties.iter().collect();
+    writer.list(&properties, |writer, switch| writer.put(switch));
 }
 
-pub(super) fn get_snapshot(reader: &mut Reader<'_>) -> Result<Snapshot, WireError> {
-    let Shown { since, has_presence, is_interested, reached, management } = reader.get()?;
+pub(super) fn get_snapshot(reader: &mut FrameReader<'_>) -> Result<ResourceSnapshot, WireError> {
+    let WireSnapshot { since, has_presence, is_interested, reached: log_position, management: sm_state } =
+        reader.get()?;
     let presence = has_presence.then(|| get_stanza(reader)).transpose()?;
     let directed: Vec<Jid> = reader.list(|reader| {
         Jid::parse(reader.get::<&str>()?).map_err(|_| WireError::Malformed("no address of presence"))
     })?;
     let directed = (!directed.is_empty()).then(|| Arc::new(BTreeSet::from_iter(directed)));
-    let management = management.map(|Management { stream, is_resumable, max, unmanaged }| Managed {
-        stream: StreamId(stream),
-        is_resumable,
-        max,
-        unmanaged,
+    let sm_state = sm_state.map(|WireSmState { stream, is_resumable, max, unmanaged }| {
+        StreamManagementSnapshot { stream: StreamId(stream), is_resumable, max, unmanaged }
     });
-    let switches: Vec<(&str, &str)> = reader.list(|reader| reader.get())?;
-    let (switches, reached) = (switches.into_iter().collect(), LogId(reached));
-    Ok(Snapshot { since, presence, is_interested, directed, management, reached, switches })
+    let properties: Vec<(&str, &str)> = reader.list(|reader| reader.get())?;
+    let (properties, log_position) = (properties.into_iter().collect(), LogId(log_position));
+    Ok(ResourceSnapshot {
+        since,
+        presence,
+        is_interested,
+        directed,
+        management: sm_state,
+        log_position,
+        properties,
+    })
 }
 
-pub(super) fn put_copies(copies: &[OutboundCopy], writer: &mut Writer) {
+pub(super) fn put_copies(copies: &[OutboundCopy], writer: &mut FrameWriter) {
     writer.list(copies, |writer, OutboundCopy { stanza, entry }| {
-        writer.put(&Copied { entry: entry.map(|id| id.0), stanza: Raw(stanza) });
+        writer.put(&WireOutboundCopy { entry: entry.map(|id| id.0), stanza: RawBytes(stanza) });
     });
 }
 
-pub(super) fn get_copies(reader: &mut Reader<'_>) -> Result<Vec<OutboundCopy>, WireError> {
+pub(super) fn get_copies(reader: &mut FrameReader<'_>) -> Result<Vec<OutboundCopy>, WireError> {
     reader.list(|reader| {
-        let Copied { entry, stanza: Raw(stanza) } = reader.get()?;
+        let WireOutboundCopy { entry, stanza: RawBytes(stanza) } = reader.get()?;
         Ok(OutboundCopy { stanza: Bytes::copy_from_slice(stanza), entry: entry.map(LogId) })
     })
 }
 
-pub(super) fn put_attach(attach: &Attach, writer: &mut Writer) {
-    writer.put(&Attaching {
-        attachment: attach.attachment,
-        jid: attach.jid.as_str(),
-        peer: Peer::of(attach.peer),
-        confirmed: attach.confirmed,
-        acknowledged: attach.acknowledged.0,
+pub(super) fn put_attach(handover: &SessionHandover, writer: &mut FrameWriter) {
+    writer.put(&WireAttach {
+        attachment: handover.attachment,
+        jid: handover.jid.as_str(),
+        peer: WireIpAddress::from_address(handover.peer),
+        confirmed: handover.confirmed,
+        acknowledged: handover.acknowledged.0,
     });
-    put_snapshot(&attach.snapshot, writer);
-    writer.list(&attach.unconfirmed, |writer, copy| match copy {
-        Unconfirmed::Stanza(stanza) => {
+    put_snapshot(&handover.snapshot, writer);
+    writer.list(&handover.unconfirmed, |writer, copy| match copy {
+        UnconfirmedStanza::Stanza(stanza) => {
             writer.put(&FOR_USER);
             put_stanza(stanza, writer);
         }
-        Unconfirmed::Passed(None) => writer.put(&PASSED),
-        Unconfirmed::Passed(Some(answer)) => {
+        UnconfirmedStanza::HandledLocally(None) => writer.put(&PASSED),
+        UnconfirmedStanza::HandledLocally(Some(answer)) => {
             writer.put(&PASSED_AND_ANSWERED);
             put_stanza(answer, writer);
         }
     });
-    put_copies(&attach.unacknowledged, writer);
-    writer.list(&attach.taken, |writer, id| writer.put(&id.0));
+    put_copies(&handover.unacknowledged, writer);
+    writer.list(&handover.delivered, |writer, id| writer.put(&id.0));
 }
 
-pub(super) fn get_attach(reader: &mut Reader<'_>) -> Result<Attach, WireError> {
-    let Attaching { attachment, jid, peer, confirmed, acknowledged } = reader.get()?;
-    let (jid, peer, acknowledged) = (full(jid)?, peer.into_address()?, Counter(acknowledged));
+pub(super) fn get_attach(reader: &mut FrameReader<'_>) -> Result<SessionHandover, WireError> {
+    let WireAttach { attachment, jid, peer, confirmed, acknowledged } = reader.get()?;
+    let (jid, peer, acknowledged) = (full(jid)?, peer.into_address()?, StanzaCounter(acknowledged));
     let snapshot = get_snapshot(reader)?;
     let unconfirmed = reader.list(|reader| {
         Ok(match reader.get::<u8>()? {
-            FOR_USER => Unconfirmed::Stanza(get_stanza(reader)?),
-            PASSED => Unconfirmed::Passed(None),
-            PASSED_AND_ANSWERED => Unconfirmed::Passed(Some(get_stanza(reader)?)),
+            FOR_USER => UnconfirmedStanza::Stanza(get_stanza(reader)?),
+            PASSED => UnconfirmedStanza::HandledLocally(None),
+            PASSED_AND_ANSWERED => UnconfirmedStanza::HandledLocally(Some(get_stanza(reader)?)),
             _ => return Err(WireError::Malformed("nothing that is handed over")),
         })
     })?;
     let unacknowledged = get_copies(reader)?;
-    let taken = reader.list(|reader| reader.get().map(LogId))?;
-    Ok(Attach {
+    let delivered = reader.list(|reader| reader.get().map(LogId))?;
+    Ok(SessionHandover {
         attachment,
         jid,
         peer,
@@ -168,6 +189,6 @@ pub(super) fn get_attach(reader: &mut Reader<'_>) -> Result<Attach, WireError> {
         unconfirmed,
         acknowledged,
         unacknowledged,
-        taken,
+        delivered,
     })
 }

@@ -1,6 +1,6 @@
 //! The kinds of version 1. Their two highest bits are the class.
 
-use crate::wire::Class;
+use crate::wire::FrameClass;
 
 // Frames of the link itself.
 pub(super) const HELLO: u8 = 0x01;
@@ -13,7 +13,7 @@ pub(super) const REPLY: u8 = 0x42;
 pub(super) const RETURNED: u8 = 0x43;
 pub(super) const TABLE: u8 = 0x44;
 pub(super) const MEMBERSHIP: u8 = 0x45;
-pub(super) const ANSWER: u8 = 0x46;
+pub(super) const RESPONSE: u8 = 0x46;
 
 // Events, which need room and credit.
 pub(super) const SESSION_EVENT: u8 = 0x81;
@@ -23,17 +23,17 @@ pub(super) const COMMAND: u8 = 0x84;
 pub(super) const SESSION: u8 = 0x85;
 pub(super) const RELAYS: u8 = 0x86;
 pub(super) const OUTBOUNDS: u8 = 0x87;
-pub(super) const QUESTION: u8 = 0x88;
+pub(super) const REQUEST: u8 = 0x88;
 
 // Frames that must stay behind events, without room or credit.
-pub(super) const SESSION_GOES: u8 = 0xc1;
-pub(super) const SESSION_ENDS: u8 = 0xc2;
+pub(super) const SESSION_DETACH: u8 = 0xc1;
+pub(super) const SESSION_END: u8 = 0xc2;
 pub(super) const HANDED_OVER: u8 = 0xc3;
-pub(super) const PASSING: u8 = 0xc4;
-pub(super) const PASSED: u8 = 0xc5;
+pub(super) const MOVE_BARRIER: u8 = 0xc4;
+pub(super) const MOVE_BARRIER_ACK: u8 = 0xc5;
 
-const _: () = assert!(matches!(Class::of(STATUS), Class::Control));
-const _: () = assert!(matches!(Class::of(ANSWER), Class::Answer));
-const _: () = assert!(matches!(Class::of(QUESTION), Class::Event));
-const _: () = assert!(matches!(Class::of(HANDED_OVER), Class::Behind));
-const _: () = assert!(matches!(Class::of(PASSING), Class::Behind));
+const _: () = assert!(matches!(FrameClass::from_kind(STATUS), FrameClass::Control));
+const _: () = assert!(matches!(FrameClass::from_kind(RESPONSE), FrameClass::Response));
+const _: () = assert!(matches!(FrameClass::from_kind(REQUEST), FrameClass::Event));
+const _: () = assert!(matches!(FrameClass::from_kind(HANDED_OVER), FrameClass::Ordered));
+const _: () = assert!(matches!(FrameClass::from_kind(MOVE_BARRIER), FrameClass::Ordered));

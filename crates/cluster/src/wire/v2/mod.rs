@@ -12,136 +12,140 @@ mod kind;
 mod operator;
 mod to_session;
 
-use super::codec::{Raw, Reader, Writer};
-use super::{Carried, Encoded, Version, WireError};
+use super::codec::{FrameReader, FrameWriter, RawBytes};
+use super::{EncodedFrame, FramePayload, WireError, WireVersion};
 use crate::PeerMessage;
-use address::{Source, from_entity, session, to_entity};
+use address::{WireSource, from_entity, session, to_entity};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Epoch, Event, FromSession, Key, ToSession};
+use stentor_engine::{EntityEvent, EntityKey, Epoch, FromSession, ToSession};
 use stentor_xmpp::Stanza;
 
 pub(super) use control::{decode as decode_control, encode as encode_control};
 
 /// A generous size for everything in a frame except its payload: two addresses and some numbers.
-const NAMES_BYTES: usize = 160;
+const OVERHEAD_BYTES: usize = 160;
 
 #[derive(Serialize, Deserialize)]
-struct Target<'a> {
+struct WireTarget<'a> {
     kind: u8,
     text: &'a str,
     epoch: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Letter<'a> {
+struct WireRpcMessage<'a> {
     id: u64,
     #[serde(borrow)]
-    body: Raw<'a>,
+    body: RawBytes<'a>,
 }
 
-pub(super) fn encode(carried: &Carried) -> Result<Encoded, WireError> {
-    let (writer, kind) = match carried {
-        Carried::Event { source, target, epoch, event } => {
+pub(super) fn encode(frame_payload: &FramePayload) -> Result<EncodedFrame, WireError> {
+    let (writer, kind) = match frame_payload {
+        FramePayload::Event { source, target, epoch, event } => {
             let kind = event_kind(event)?;
-            let writer = Writer::new(NAMES_BYTES + event::bytes(event));
+            let writer = FrameWriter::new(OVERHEAD_BYTES + event::bytes(event));
             (put_event(writer, *source, target, *epoch, event)?, kind)
         }
-        Carried::Returned { source, target, epoch, event, version } => {
-            let mut writer = Writer::new(NAMES_BYTES + event::bytes(event));
+        FramePayload::Returned { source, target, epoch, event, version } => {
+            let mut writer = FrameWriter::new(OVERHEAD_BYTES + event::bytes(event));
             writer.put(&(*version, event_kind(event)?));
             (put_event(writer, *source, target, *epoch, event)?, kind::RETURNED)
         }
-        Carried::Relays(relays) => (fanout::put_relays(relays), kind::RELAYS),
-        Carried::Session { source, session: key, message } => {
-            let mut writer = Writer::new(NAMES_BYTES + to_session::bytes(message));
-            writer.put(&Source::entity(*source));
+        FramePayload::RelayFanout(relays) => (fanout::put_relays(relays), kind::RELAYS),
+        FramePayload::Session { source, session: key, message } => {
+            let mut writer = FrameWriter::new(OVERHEAD_BYTES + to_session::bytes(message));
+            writer.put(&WireSource::from_entity(*source));
             writer.put(&session(*key));
             to_session::put(message, &mut writer);
             (writer, session_kind(message))
         }
-        Carried::Outbounds(outbounds) => (fanout::put_outbounds(outbounds), kind::OUTBOUNDS),
-        Carried::Reply { ask, reply } => {
-            let mut writer = Writer::new(NAMES_BYTES);
+        FramePayload::OutboundFanout(outbounds) => (fanout::put_outbounds(outbounds), kind::OUTBOUNDS),
+        FramePayload::Reply { ask, reply } => {
+            let mut writer = FrameWriter::new(OVERHEAD_BYTES);
             operator::put_reply(*ask, reply, &mut writer);
             (writer, kind::REPLY)
         }
-        Carried::Peer(message) => put_peer(message),
-        Carried::Question { id, body } => (put_letter(*id, body), kind::QUESTION),
-        Carried::Answer { id, body } => (put_letter(*id, body), kind::ANSWER),
+        FramePayload::Peer(message) => put_peer(message),
+        FramePayload::Request { id, body } => (put_rpc_message(*id, body), kind::REQUEST),
+        FramePayload::Response { id, body } => (put_rpc_message(*id, body), kind::RESPONSE),
     };
-    writer.finish(Version::V2, kind)
+    writer.finish(WireVersion::V2, kind)
 }
 
-pub(super) fn decode(kind: u8, body: &[u8]) -> Result<Carried, WireError> {
-    let mut reader = Reader::new(body);
-    let carried = get(kind, &mut reader)?;
+pub(super) fn decode(kind: u8, body: &[u8]) -> Result<FramePayload, WireError> {
+    let mut reader = FrameReader::new(body);
+    let frame_payload = get(kind, &mut reader)?;
     reader.finish()?;
-    Ok(carried)
+    Ok(frame_payload)
 }
 
-fn get(kind: u8, reader: &mut Reader<'_>) -> Result<Carried, WireError> {
+fn get(kind: u8, reader: &mut FrameReader<'_>) -> Result<FramePayload, WireError> {
     Ok(match kind {
         kind::SESSION_EVENT
-        | kind::SESSION_GOES
+        | kind::SESSION_DETACH
         | kind::FORWARD
         | kind::RELAY
         | kind::CONFIRM
         | kind::COMMAND => {
             let (source, target, epoch, event) = get_event(kind, reader)?;
-            Carried::Event { source, target, epoch, event }
+            FramePayload::Event { source, target, epoch, event }
         }
         kind::RETURNED => {
             let (version, kind) = reader.get()?;
             let (source, target, epoch, event) = get_event(kind, reader)?;
-            Carried::Returned { source, target, epoch, event, version }
+            FramePayload::Returned { source, target, epoch, event, version }
         }
-        kind::RELAYS => Carried::Relays(fanout::get_relays(reader)?),
-        kind::SESSION | kind::SESSION_ENDS => {
+        kind::RELAYS => FramePayload::RelayFanout(fanout::get_relays(reader)?),
+        kind::SESSION | kind::SESSION_END => {
             let source = from_entity(reader)?;
             let session = address::get_session(reader)?;
             let message = to_session::get(reader)?;
-            is_its_own(kind, session_kind(&message))?;
-            Carried::Session { source, session, message }
+            check_kind(kind, session_kind(&message))?;
+            FramePayload::Session { source, session, message }
         }
-        kind::OUTBOUNDS => Carried::Outbounds(fanout::get_outbounds(reader)?),
+        kind::OUTBOUNDS => FramePayload::OutboundFanout(fanout::get_outbounds(reader)?),
         kind::REPLY => {
             let (ask, reply) = operator::get_reply(reader)?;
-            Carried::Reply { ask, reply }
+            FramePayload::Reply { ask, reply }
         }
-        kind::TABLE => Carried::Peer(PeerMessage::Version(reader.get()?)),
-        kind::HANDED_OVER => Carried::Peer(PeerMessage::HandedOver { version: reader.get()? }),
-        kind::PASSING => Carried::Peer(PeerMessage::Passing(reader.get()?)),
-        kind::PASSED => Carried::Peer(PeerMessage::Passed(reader.get()?)),
+        kind::TABLE => FramePayload::Peer(PeerMessage::Version(reader.get()?)),
+        kind::HANDED_OVER => FramePayload::Peer(PeerMessage::HandedOver { version: reader.get()? }),
+        kind::MOVE_BARRIER => FramePayload::Peer(PeerMessage::MoveBarrier(reader.get()?)),
+        kind::MOVE_BARRIER_ACK => FramePayload::Peer(PeerMessage::MoveBarrierAck(reader.get()?)),
         kind::MEMBERSHIP => {
-            let Raw(bytes) = reader.get()?;
-            Carried::Peer(PeerMessage::Membership(Bytes::copy_from_slice(bytes)))
+            let RawBytes(bytes) = reader.get()?;
+            FramePayload::Peer(PeerMessage::Membership(Bytes::copy_from_slice(bytes)))
         }
-        kind::QUESTION | kind::ANSWER => {
-            let Letter { id, body: Raw(body) } = reader.get()?;
+        kind::REQUEST | kind::RESPONSE => {
+            let WireRpcMessage { id, body: RawBytes(body) } = reader.get()?;
             let body = Bytes::copy_from_slice(body);
-            if kind == kind::QUESTION { Carried::Question { id, body } } else { Carried::Answer { id, body } }
+            if kind == kind::REQUEST {
+                FramePayload::Request { id, body }
+            } else {
+                FramePayload::Response { id, body }
+            }
         }
         unknown => return Err(WireError::UnknownKind(unknown)),
     })
 }
 
 /// The kind of an event's frame.
-fn event_kind(event: &Event) -> Result<u8, WireError> {
+fn event_kind(event: &EntityEvent) -> Result<u8, WireError> {
     Ok(match event {
-        Event::Session(_, FromSession::Gone | FromSession::Detached { .. }) => kind::SESSION_GOES,
-        Event::Session(..) => kind::SESSION_EVENT,
-        Event::Forward(_) => kind::FORWARD,
-        Event::Relay(_) => kind::RELAY,
-        Event::Confirm(_) => kind::CONFIRM,
-        Event::Command(..) => kind::COMMAND,
-        Event::Rows(..)
-        | Event::Derived(..)
-        | Event::Peer(_)
-        | Event::Timer(_)
-        | Event::TakenOver(_)
-        | Event::Gathered
-        | Event::MemberGone { .. } => {
+        EntityEvent::Session(_, FromSession::Aborted | FromSession::Detached { .. }) => kind::SESSION_DETACH,
+        EntityEvent::Session(..) => kind::SESSION_EVENT,
+        EntityEvent::Forward(_) => kind::FORWARD,
+        EntityEvent::Relay(_) => kind::RELAY,
+        EntityEvent::Confirm(_) => kind::CONFIRM,
+        EntityEvent::Command(..) => kind::COMMAND,
+        EntityEvent::Rows(..)
+        | EntityEvent::KeysDerived(..)
+        | EntityEvent::Peer(_)
+        | EntityEvent::Timer(_)
+        | EntityEvent::TakenOver(_)
+        | EntityEvent::ReattachComplete
+        | EntityEvent::MemberLost { .. } => {
             return Err(WireError::NotCarried);
         }
     })
@@ -150,45 +154,48 @@ fn event_kind(event: &Event) -> Result<u8, WireError> {
 /// The kind of a frame for a session.
 fn session_kind(message: &ToSession) -> u8 {
     match message {
-        ToSession::End(_) | ToSession::Reattach => kind::SESSION_ENDS,
+        ToSession::End(_) | ToSession::Reattach => kind::SESSION_END,
         _ => kind::SESSION,
     }
 }
 
 /// Checks that the kind fits the content. The kind decides how a frame is accepted, so its sender cannot choose it.
-fn is_its_own(kind: u8, own: u8) -> Result<(), WireError> {
+fn check_kind(kind: u8, own: u8) -> Result<(), WireError> {
     if kind == own { Ok(()) } else { Err(WireError::Malformed("a body of another kind")) }
 }
 
 fn put_event(
-    mut writer: Writer,
-    source: super::Source,
-    target: &Key,
+    mut writer: FrameWriter,
+    source: super::EventSource,
+    target: &EntityKey,
     epoch: Epoch,
-    event: &Event,
-) -> Result<Writer, WireError> {
-    writer.put(&Source::of(source));
+    event: &EntityEvent,
+) -> Result<FrameWriter, WireError> {
+    writer.put(&WireSource::from_source(source));
     let (kind, text) = target.parts();
-    writer.put(&Target { kind, text, epoch: epoch.0 });
+    writer.put(&WireTarget { kind, text, epoch: epoch.0 });
     event::put(event, &mut writer)?;
     Ok(writer)
 }
 
-fn get_event(kind: u8, reader: &mut Reader<'_>) -> Result<(super::Source, Key, Epoch, Event), WireError> {
-    let source = reader.get::<Source>()?.into_source()?;
-    let target: Target<'_> = reader.get()?;
+fn get_event(
+    kind: u8,
+    reader: &mut FrameReader<'_>,
+) -> Result<(super::EventSource, EntityKey, Epoch, EntityEvent), WireError> {
+    let source = reader.get::<WireSource>()?.into_source()?;
+    let target: WireTarget<'_> = reader.get()?;
     let event = event::get(kind, reader)?;
-    is_its_own(kind, event_kind(&event)?)?;
+    check_kind(kind, event_kind(&event)?)?;
     let near = match &event {
-        Event::Relay(stanza) => stanza.to(),
-        Event::Forward(forward) => forward.stanza.to(),
+        EntityEvent::Relay(stanza) => stanza.to(),
+        EntityEvent::Forward(forward) => forward.stanza.to(),
         _ => None,
     };
     Ok((source, to_entity(target.kind, target.text, near)?, Epoch(target.epoch), event))
 }
 
-fn put_peer(message: &PeerMessage) -> (Writer, u8) {
-    let mut writer = Writer::new(NAMES_BYTES);
+fn put_peer(message: &PeerMessage) -> (FrameWriter, u8) {
+    let mut writer = FrameWriter::new(OVERHEAD_BYTES);
     let kind = match message {
         PeerMessage::Version(version) => {
             writer.put(version);
@@ -198,34 +205,34 @@ fn put_peer(message: &PeerMessage) -> (Writer, u8) {
             writer.put(version);
             kind::HANDED_OVER
         }
-        PeerMessage::Passing(number) => {
+        PeerMessage::MoveBarrier(number) => {
             writer.put(number);
-            kind::PASSING
+            kind::MOVE_BARRIER
         }
-        PeerMessage::Passed(number) => {
+        PeerMessage::MoveBarrierAck(number) => {
             writer.put(number);
-            kind::PASSED
+            kind::MOVE_BARRIER_ACK
         }
         PeerMessage::Membership(bytes) => {
-            writer.put(&Raw(bytes));
+            writer.put(&RawBytes(bytes));
             kind::MEMBERSHIP
         }
     };
     (writer, kind)
 }
 
-fn put_letter(id: u64, body: &[u8]) -> Writer {
-    let mut writer = Writer::new(16 + body.len());
-    writer.put(&Letter { id, body: Raw(body) });
+fn put_rpc_message(id: u64, body: &[u8]) -> FrameWriter {
+    let mut writer = FrameWriter::new(16 + body.len());
+    writer.put(&WireRpcMessage { id, body: RawBytes(body) });
     writer
 }
 
 /// Appends a stanza as its own bytes.
-fn put_stanza(stanza: &Stanza, writer: &mut Writer) {
+fn put_stanza(stanza: &Stanza, writer: &mut FrameWriter) {
     writer.put_written(stanza.size(), |out| stanza.write_to(out));
 }
 
-fn get_stanza(reader: &mut Reader<'_>) -> Result<Stanza, WireError> {
+fn get_stanza(reader: &mut FrameReader<'_>) -> Result<Stanza, WireError> {
     let text: &str = reader.get()?;
     Stanza::parse(text).map_err(|_| WireError::Malformed("no stanza"))
 }

@@ -1,12 +1,12 @@
 //! The encoding of commands from administrators to a user, and of their answers.
 
 use super::super::WireError;
-use super::super::codec::{Raw, Reader, Writer};
-use super::address::Peer;
+use super::super::codec::{FrameReader, FrameWriter, RawBytes};
+use super::address::WireIpAddress;
 use super::{get_stanza, put_stanza};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Ask, Command, Delivery, LogId, Reply, SessionInfo};
+use stentor_engine::{CommandReply, EntityCommand, InboundDelivery, LogId, RequestId, SessionInfo};
 use stentor_xmpp::{BareJid, FullJid};
 
 const CREATE_ACCOUNT: u8 = 1;
@@ -27,190 +27,194 @@ const DONE: u8 = 1;
 const NOT_FOUND: u8 = 2;
 const EXISTS: u8 = 3;
 const FAILED: u8 = 4;
-const SESSIONS_ARE: u8 = 5;
-const ACCOUNT_IS: u8 = 6;
-const ANSWER: u8 = 16;
+const SESSION_LIST: u8 = 5;
+const ACCOUNT_INFO: u8 = 6;
+const RESPONSE: u8 = 16;
 
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct CommandHeader {
     ask: u64,
-    what: u8,
+    tag: u8,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Credentials<'a> {
+struct WireCredentials<'a> {
     #[serde(borrow)]
-    credentials: Raw<'a>,
+    credentials: RawBytes<'a>,
     except: Option<&'a str>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Contact<'a> {
+struct WireContact<'a> {
     jid: &'a str,
     name: &'a str,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kick<'a> {
+struct WireKick<'a> {
     resource: Option<&'a str>,
     text: &'a str,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Place {
+struct WireStreamPosition {
     stream: u64,
     number: u64,
     previous: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Session<'a> {
+struct WireSessionInfo<'a> {
     jid: &'a str,
     is_connected: bool,
     priority: Option<i8>,
     is_managed: bool,
     since: u64,
-    peer: Peer,
+    peer: WireIpAddress,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Account {
+struct WireAccountInfo {
     contacts: u64,
     waiting: u64,
 }
 
-pub(super) fn put_command(Ask(ask): Ask, command: &Command, writer: &mut Writer) {
-    let what = match command {
-        Command::CreateAccount(_) => CREATE_ACCOUNT,
-        Command::SetCredentials(..) => SET_CREDENTIALS,
-        Command::RemoveAccount => REMOVE_ACCOUNT,
-        Command::AddContact { .. } => ADD_CONTACT,
-        Command::Sessions => SESSIONS,
-        Command::Describe => DESCRIBE,
-        Command::Kick(..) => KICK,
-        Command::Settle => SETTLE,
-        Command::Deliver(_) => DELIVER,
-        Command::Called => CALLED,
-        Command::Request(_) => REQUEST,
-        Command::RemoveArchived(_) => REMOVE_ARCHIVED,
-        Command::Expire => EXPIRE,
+pub(super) fn put_command(
+    RequestId(request_id): RequestId,
+    command: &EntityCommand,
+    writer: &mut FrameWriter,
+) {
+    let tag = match command {
+        EntityCommand::CreateAccount(_) => CREATE_ACCOUNT,
+        EntityCommand::SetCredentials(..) => SET_CREDENTIALS,
+        EntityCommand::RemoveAccount => REMOVE_ACCOUNT,
+        EntityCommand::AddContact { .. } => ADD_CONTACT,
+        EntityCommand::ListSessions => SESSIONS,
+        EntityCommand::Describe => DESCRIBE,
+        EntityCommand::Kick(..) => KICK,
+        EntityCommand::Flush => SETTLE,
+        EntityCommand::Deliver(_) => DELIVER,
+        EntityCommand::PeerConnected => CALLED,
+        EntityCommand::Request(_) => REQUEST,
+        EntityCommand::RemoveArchived(_) => REMOVE_ARCHIVED,
+        EntityCommand::Expire => EXPIRE,
     };
-    writer.put(&Head { ask, what });
+    writer.put(&CommandHeader { ask: request_id, tag });
     match command {
-        Command::CreateAccount(credentials) => {
-            writer.put(&Credentials { credentials: Raw(credentials), except: None });
+        EntityCommand::CreateAccount(credentials) => {
+            writer.put(&WireCredentials { credentials: RawBytes(credentials), except: None });
         }
-        Command::SetCredentials(credentials, except) => {
-            writer.put(&Credentials { credentials: Raw(credentials), except: except.as_deref() });
+        EntityCommand::SetCredentials(credentials, except) => {
+            writer.put(&WireCredentials { credentials: RawBytes(credentials), except: except.as_deref() });
         }
-        Command::Request(stanza) => put_stanza(stanza, writer),
-        Command::AddContact { jid, name } => writer.put(&Contact { jid: jid.as_str(), name }),
-        Command::Kick(resource, text) => writer.put(&Kick { resource: resource.as_deref(), text }),
-        Command::Deliver(Delivery { stream, number, previous, stanza }) => {
-            writer.put(&Place { stream: *stream, number: *number, previous: *previous });
+        EntityCommand::Request(stanza) => put_stanza(stanza, writer),
+        EntityCommand::AddContact { jid, name } => writer.put(&WireContact { jid: jid.as_str(), name }),
+        EntityCommand::Kick(resource, text) => writer.put(&WireKick { resource: resource.as_deref(), text }),
+        EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza }) => {
+            writer.put(&WireStreamPosition { stream: *stream, number: *number, previous: *previous });
             put_stanza(stanza, writer);
         }
-        Command::RemoveArchived(ids) => writer.list(ids, |writer, LogId(id)| writer.put(id)),
-        Command::RemoveAccount
-        | Command::Sessions
-        | Command::Describe
-        | Command::Settle
-        | Command::Expire
-        | Command::Called => {}
+        EntityCommand::RemoveArchived(ids) => writer.list(ids, |writer, LogId(id)| writer.put(id)),
+        EntityCommand::RemoveAccount
+        | EntityCommand::ListSessions
+        | EntityCommand::Describe
+        | EntityCommand::Flush
+        | EntityCommand::Expire
+        | EntityCommand::PeerConnected => {}
     }
 }
 
-pub(super) fn get_command(reader: &mut Reader<'_>) -> Result<(Ask, Command), WireError> {
-    let Head { ask, what } = reader.get()?;
-    let command = match what {
+pub(super) fn get_command(reader: &mut FrameReader<'_>) -> Result<(RequestId, EntityCommand), WireError> {
+    let CommandHeader { ask: request_id, tag } = reader.get()?;
+    let command = match tag {
         CREATE_ACCOUNT | SET_CREDENTIALS => {
-            let Credentials { credentials: Raw(credentials), except } = reader.get()?;
+            let WireCredentials { credentials: RawBytes(credentials), except } = reader.get()?;
             let credentials = Bytes::copy_from_slice(credentials);
-            if what == CREATE_ACCOUNT {
-                Command::CreateAccount(credentials)
+            if tag == CREATE_ACCOUNT {
+                EntityCommand::CreateAccount(credentials)
             } else {
-                Command::SetCredentials(credentials, except.map(Box::from))
+                EntityCommand::SetCredentials(credentials, except.map(Box::from))
             }
         }
-        REMOVE_ACCOUNT => Command::RemoveAccount,
+        REMOVE_ACCOUNT => EntityCommand::RemoveAccount,
         ADD_CONTACT => {
-            let Contact { jid, name } = reader.get()?;
+            let WireContact { jid, name } = reader.get()?;
             let jid = BareJid::parse(jid).map_err(|_| WireError::Malformed("no address of a contact"))?;
-            Command::AddContact { jid, name: name.to_owned() }
+            EntityCommand::AddContact { jid, name: name.to_owned() }
         }
-        SESSIONS => Command::Sessions,
-        DESCRIBE => Command::Describe,
+        SESSIONS => EntityCommand::ListSessions,
+        DESCRIBE => EntityCommand::Describe,
         KICK => {
-            let Kick { resource, text } = reader.get()?;
-            Command::Kick(resource.map(Box::from), text.to_owned())
+            let WireKick { resource, text } = reader.get()?;
+            EntityCommand::Kick(resource.map(Box::from), text.to_owned())
         }
-        SETTLE => Command::Settle,
-        EXPIRE => Command::Expire,
-        CALLED => Command::Called,
+        SETTLE => EntityCommand::Flush,
+        EXPIRE => EntityCommand::Expire,
+        CALLED => EntityCommand::PeerConnected,
         DELIVER => {
-            let Place { stream, number, previous } = reader.get()?;
-            Command::Deliver(Delivery { stream, number, previous, stanza: get_stanza(reader)? })
+            let WireStreamPosition { stream, number, previous } = reader.get()?;
+            EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza: get_stanza(reader)? })
         }
-        REQUEST => Command::Request(get_stanza(reader)?),
-        REMOVE_ARCHIVED => Command::RemoveArchived(reader.list(|reader| Ok(LogId(reader.get()?)))?),
+        REQUEST => EntityCommand::Request(get_stanza(reader)?),
+        REMOVE_ARCHIVED => EntityCommand::RemoveArchived(reader.list(|reader| Ok(LogId(reader.get()?)))?),
         _ => return Err(WireError::Malformed("no command")),
     };
-    Ok((Ask(ask), command))
+    Ok((RequestId(request_id), command))
 }
 
-pub(super) fn put_reply(Ask(ask): Ask, reply: &Reply, writer: &mut Writer) {
-    let mut head = |what| writer.put(&Head { ask, what });
+pub(super) fn put_reply(RequestId(request_id): RequestId, reply: &CommandReply, writer: &mut FrameWriter) {
+    let mut command_header = |tag| writer.put(&CommandHeader { ask: request_id, tag });
     match reply {
-        Reply::Done => head(DONE),
-        Reply::NotFound => head(NOT_FOUND),
-        Reply::Exists => head(EXISTS),
-        Reply::Failed => head(FAILED),
-        Reply::Sessions(sessions) => {
-            head(SESSIONS_ARE);
+        CommandReply::Done => command_header(DONE),
+        CommandReply::NotFound => command_header(NOT_FOUND),
+        CommandReply::Exists => command_header(EXISTS),
+        CommandReply::Failed => command_header(FAILED),
+        CommandReply::Sessions(sessions) => {
+            command_header(SESSION_LIST);
             writer.list(sessions, put_session);
         }
-        Reply::Answer(stanza) => {
-            head(ANSWER);
+        CommandReply::Response(stanza) => {
+            command_header(RESPONSE);
             put_stanza(stanza, writer);
         }
-        Reply::Account { contacts, waiting } => {
-            head(ACCOUNT_IS);
-            writer.put(&Account { contacts: *contacts, waiting: *waiting });
+        CommandReply::Account { contacts, waiting } => {
+            command_header(ACCOUNT_INFO);
+            writer.put(&WireAccountInfo { contacts: *contacts, waiting: *waiting });
         }
     }
 }
 
-pub(super) fn get_reply(reader: &mut Reader<'_>) -> Result<(Ask, Reply), WireError> {
-    let Head { ask, what } = reader.get()?;
-    let reply = match what {
-        DONE => Reply::Done,
-        NOT_FOUND => Reply::NotFound,
-        EXISTS => Reply::Exists,
-        FAILED => Reply::Failed,
-        ANSWER => Reply::Answer(get_stanza(reader)?),
-        SESSIONS_ARE => Reply::Sessions(reader.list(get_session)?),
-        ACCOUNT_IS => {
-            let Account { contacts, waiting } = reader.get()?;
-            Reply::Account { contacts, waiting }
+pub(super) fn get_reply(reader: &mut FrameReader<'_>) -> Result<(RequestId, CommandReply), WireError> {
+    let CommandHeader { ask: request_id, tag } = reader.get()?;
+    let reply = match tag {
+        DONE => CommandReply::Done,
+        NOT_FOUND => CommandReply::NotFound,
+        EXISTS => CommandReply::Exists,
+        FAILED => CommandReply::Failed,
+        RESPONSE => CommandReply::Response(get_stanza(reader)?),
+        SESSION_LIST => CommandReply::Sessions(reader.list(get_session)?),
+        ACCOUNT_INFO => {
+            let WireAccountInfo { contacts, waiting } = reader.get()?;
+            CommandReply::Account { contacts, waiting }
         }
         _ => return Err(WireError::Malformed("no reply")),
     };
-    Ok((Ask(ask), reply))
+    Ok((RequestId(request_id), reply))
 }
 
-fn put_session(writer: &mut Writer, session: &SessionInfo) {
-    writer.put(&Session {
+fn put_session(writer: &mut FrameWriter, session: &SessionInfo) {
+    writer.put(&WireSessionInfo {
         jid: session.jid.as_str(),
         is_connected: session.is_connected,
         priority: session.priority,
         is_managed: session.is_managed,
         since: session.since,
-        peer: Peer::of(session.peer),
+        peer: WireIpAddress::from_address(session.peer),
     });
 }
 
-fn get_session(reader: &mut Reader<'_>) -> Result<SessionInfo, WireError> {
-    let Session { jid, is_connected, priority, is_managed, since, peer } = reader.get()?;
+fn get_session(reader: &mut FrameReader<'_>) -> Result<SessionInfo, WireError> {
+    let WireSessionInfo { jid, is_connected, priority, is_managed, since, peer } = reader.get()?;
     let jid = FullJid::parse(jid).map_err(|_| WireError::Malformed("no address of a session"))?;
     let peer = peer.into_address()?;
     Ok(SessionInfo { jid, is_connected, priority, is_managed, since, peer })

@@ -1,16 +1,16 @@
 //! The encoding of messages from users to their sessions.
 
 use super::super::WireError;
-use super::super::codec::{Raw, Reader, Writer};
+use super::super::codec::{FrameReader, FrameWriter, RawBytes};
 use super::error::{get_stanza_error, get_stream_error, put_stanza_error, put_stream_error};
 use super::handover;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{self as engine, LogId, StreamId, ToSession};
-use stentor_xmpp::{Counter, FullJid};
+use stentor_xmpp::{FullJid, StanzaCounter};
 
 const BOUND: u8 = 1;
-const BIND_REFUSED: u8 = 2;
+const BIND_REJECTED: u8 = 2;
 const RESUMED: u8 = 3;
 const RESUME_FAILED: u8 = 4;
 const MANAGEMENT_ENABLED: u8 = 5;
@@ -23,13 +23,13 @@ const ATTACHED: u8 = 11;
 const SNAPSHOT: u8 = 12;
 
 #[derive(Serialize, Deserialize)]
-struct Bound<'a> {
+struct WireBindResult<'a> {
     attachment: u64,
     jid: &'a str,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Resumed<'a> {
+struct WireResumeResult<'a> {
     attachment: u64,
     jid: &'a str,
     handled: u64,
@@ -37,30 +37,30 @@ struct Resumed<'a> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct ResumeFailed {
+struct WireResumeFailure {
     handled: Option<u32>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct ManagementEnabled {
+struct WireEnableResult {
     resumable: Option<u128>,
     max: u32,
 }
 
 /// The common content of `Confirmed`, `Answer` and `Attached`.
 #[derive(Serialize, Deserialize)]
-struct Confirmed {
+struct WireInboundAck {
     attachment: u64,
     inbound: u64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Outbound<'a> {
+struct WireOutbound<'a> {
     attachment: u64,
     entry: Option<u64>,
     waiting: u64,
     #[serde(borrow)]
-    stanza: Raw<'a>,
+    stanza: RawBytes<'a>,
 }
 
 /// The approximate size of the message's payload in bytes.
@@ -68,57 +68,57 @@ pub(super) fn bytes(message: &ToSession) -> usize {
     match message {
         ToSession::Outbound { stanza, .. } => stanza.len(),
         ToSession::Resumed(resumed) => {
-            handover::copies_bytes(&resumed.again) + handover::snapshot_bytes(&resumed.snapshot)
+            handover::copies_bytes(&resumed.resend) + handover::snapshot_bytes(&resumed.snapshot)
         }
         ToSession::Snapshot { snapshot, .. } => handover::snapshot_bytes(snapshot),
         _ => 0,
     }
 }
 
-pub(super) fn put(message: &ToSession, writer: &mut Writer) {
+pub(super) fn put(message: &ToSession, writer: &mut FrameWriter) {
     match message {
         ToSession::Bound { attachment, jid } => {
             writer.put(&BOUND);
-            writer.put(&Bound { attachment: *attachment, jid: jid.as_str() });
+            writer.put(&WireBindResult { attachment: *attachment, jid: jid.as_str() });
         }
-        ToSession::BindRefused(error) => {
-            writer.put(&BIND_REFUSED);
+        ToSession::BindRejected(error) => {
+            writer.put(&BIND_REJECTED);
             put_stanza_error(error, writer);
         }
-        ToSession::Resumed(resumed) => {
-            let engine::Resumed { attachment, jid, handled, acknowledged, .. } = resumed;
+        ToSession::Resumed(result) => {
+            let engine::ResumedStream { attachment, jid, handled, acknowledged, .. } = result;
             writer.put(&RESUMED);
             let (attachment, jid) = (*attachment, jid.as_str());
             let (handled, acknowledged) = (*handled, acknowledged.0);
-            writer.put(&Resumed { attachment, jid, handled, acknowledged });
-            handover::put_snapshot(&resumed.snapshot, writer);
-            handover::put_copies(&resumed.again, writer);
-            writer.list(&resumed.taken, |writer, id| writer.put(&id.0));
+            writer.put(&WireResumeResult { attachment, jid, handled, acknowledged });
+            handover::put_snapshot(&result.snapshot, writer);
+            handover::put_copies(&result.resend, writer);
+            writer.list(&result.delivered, |writer, id| writer.put(&id.0));
         }
         ToSession::ResumeFailed { handled } => {
             writer.put(&RESUME_FAILED);
-            writer.put(&ResumeFailed { handled: handled.map(|h| h.0) });
+            writer.put(&WireResumeFailure { handled: handled.map(|h| h.0) });
         }
         ToSession::ManagementEnabled { resumable, max } => {
             writer.put(&MANAGEMENT_ENABLED);
-            writer.put(&ManagementEnabled { resumable: resumable.map(|stream| stream.0), max: *max });
+            writer.put(&WireEnableResult { resumable: resumable.map(|stream| stream.0), max: *max });
         }
         ToSession::Confirmed { attachment, inbound } => {
             writer.put(&CONFIRMED);
-            writer.put(&Confirmed { attachment: *attachment, inbound: *inbound });
+            writer.put(&WireInboundAck { attachment: *attachment, inbound: *inbound });
         }
-        ToSession::Answer { attachment, inbound } => {
+        ToSession::AckResponse { attachment, inbound } => {
             writer.put(&ANSWER);
-            writer.put(&Confirmed { attachment: *attachment, inbound: *inbound });
+            writer.put(&WireInboundAck { attachment: *attachment, inbound: *inbound });
         }
         ToSession::Outbound { attachment, stanza, entry, waiting } => {
             writer.put(&OUTBOUND);
             let (attachment, entry, waiting) = (*attachment, entry.map(|id| id.0), waiting.0);
-            writer.put(&Outbound { attachment, entry, waiting, stanza: Raw(stanza) });
+            writer.put(&WireOutbound { attachment, entry, waiting, stanza: RawBytes(stanza) });
         }
         ToSession::Attached { attachment, inbound } => {
             writer.put(&ATTACHED);
-            writer.put(&Confirmed { attachment: *attachment, inbound: *inbound });
+            writer.put(&WireInboundAck { attachment: *attachment, inbound: *inbound });
         }
         ToSession::Snapshot { attachment, snapshot } => {
             writer.put(&SNAPSHOT);
@@ -133,50 +133,51 @@ pub(super) fn put(message: &ToSession, writer: &mut Writer) {
     }
 }
 
-pub(super) fn get(reader: &mut Reader<'_>) -> Result<ToSession, WireError> {
+pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<ToSession, WireError> {
     Ok(match reader.get::<u8>()? {
         BOUND => {
-            let Bound { attachment, jid } = reader.get()?;
+            let WireBindResult { attachment, jid } = reader.get()?;
             ToSession::Bound { attachment, jid: full(jid)? }
         }
-        BIND_REFUSED => ToSession::BindRefused(get_stanza_error(reader)?),
+        BIND_REJECTED => ToSession::BindRejected(get_stanza_error(reader)?),
         RESUMED => {
-            let Resumed { attachment, jid, handled, acknowledged } = reader.get()?;
-            let (jid, acknowledged) = (full(jid)?, Counter(acknowledged));
+            let WireResumeResult { attachment, jid, handled, acknowledged } = reader.get()?;
+            let (jid, acknowledged) = (full(jid)?, StanzaCounter(acknowledged));
             let snapshot = Box::new(handover::get_snapshot(reader)?);
             if snapshot.management.is_none() {
                 return Err(WireError::Malformed("a stream is resumed that is not managed"));
             }
-            let (again, taken) =
+            let (resend, delivered) =
                 (handover::get_copies(reader)?, reader.list(|reader| reader.get().map(LogId))?);
-            let resumed = engine::Resumed { attachment, jid, snapshot, handled, acknowledged, again, taken };
-            ToSession::Resumed(resumed)
+            let result =
+                engine::ResumedStream { attachment, jid, snapshot, handled, acknowledged, resend, delivered };
+            ToSession::Resumed(result)
         }
         RESUME_FAILED => {
-            let ResumeFailed { handled } = reader.get()?;
-            ToSession::ResumeFailed { handled: handled.map(Counter) }
+            let WireResumeFailure { handled } = reader.get()?;
+            ToSession::ResumeFailed { handled: handled.map(StanzaCounter) }
         }
         MANAGEMENT_ENABLED => {
-            let ManagementEnabled { resumable, max } = reader.get()?;
+            let WireEnableResult { resumable, max } = reader.get()?;
             ToSession::ManagementEnabled { resumable: resumable.map(StreamId), max }
         }
         CONFIRMED => {
-            let Confirmed { attachment, inbound } = reader.get()?;
+            let WireInboundAck { attachment, inbound } = reader.get()?;
             ToSession::Confirmed { attachment, inbound }
         }
         ANSWER => {
-            let Confirmed { attachment, inbound } = reader.get()?;
-            ToSession::Answer { attachment, inbound }
+            let WireInboundAck { attachment, inbound } = reader.get()?;
+            ToSession::AckResponse { attachment, inbound }
         }
         OUTBOUND => {
             // Copied, because the session keeps the stanza for long. Otherwise all bytes that were read with it would
             // stay in memory.
-            let Outbound { attachment, entry, waiting, stanza: Raw(stanza) } = reader.get()?;
+            let WireOutbound { attachment, entry, waiting, stanza: RawBytes(stanza) } = reader.get()?;
             let (entry, waiting) = (entry.map(LogId), LogId(waiting));
             ToSession::Outbound { attachment, stanza: Bytes::copy_from_slice(stanza), entry, waiting }
         }
         ATTACHED => {
-            let Confirmed { attachment, inbound } = reader.get()?;
+            let WireInboundAck { attachment, inbound } = reader.get()?;
             ToSession::Attached { attachment, inbound }
         }
         SNAPSHOT => {

@@ -5,7 +5,7 @@ use chacha20::ChaCha20Rng;
 use chacha20::rand_core::SeedableRng;
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
-use stentor_cluster::{Gossip, GossipConfig, GossipKeys, GossipOutput, GossipSeal};
+use stentor_cluster::{Gossip, GossipCipher, GossipConfig, GossipKeys, GossipOutput};
 use stentor_engine::MemberId;
 use zeroize::Zeroizing;
 
@@ -24,27 +24,27 @@ fn member() -> Gossip {
 pub(crate) fn gossip(bytes: &[u8]) -> usize {
     let mut gossip = member();
     let mut out = Vec::new();
-    gossip.datagram(Duration::ZERO, bytes, &mut out);
-    assert!(out.is_empty() && gossip.refusals().values().sum::<u64>() == 1);
+    gossip.handle_datagram(Duration::ZERO, bytes, &mut out);
+    assert!(out.is_empty() && gossip.rejections().values().sum::<u64>() == 1);
 
     // Each piece is a plaintext, after one byte with its length.
-    let seal = GossipSeal::new("c", keys());
+    let seal = GossipCipher::new("c", keys());
     let mut chance = ChaCha20Rng::from_seed([2; 32]);
     let mut rest = bytes;
     while let Some((length, behind)) = rest.split_first() {
         let (plaintext, behind) = behind.split_at(behind.len().min(usize::from(*length)));
         let datagram = seal.seal(plaintext, &mut chance).expect("short");
-        gossip.datagram(Duration::from_millis(1), &datagram, &mut out);
+        gossip.handle_datagram(Duration::from_millis(1), &datagram, &mut out);
         rest = behind;
     }
-    let heard = gossip.alive().count();
-    gossip.membership(Duration::from_millis(2), MemberId(2), bytes, &mut out);
+    let alive_count = gossip.alive().count();
+    gossip.handle_membership(Duration::from_millis(2), MemberId(2), bytes, &mut out);
     for second in 1..8 {
-        gossip.time(Duration::from_secs(second), &mut out);
+        gossip.handle_timeout(Duration::from_secs(second), &mut out);
     }
     let sends = out.iter().filter(|output| matches!(output, GossipOutput::Send { .. })).count();
     assert!(sends <= 64 * (bytes.len() + 8), "{sends} datagrams for {} bytes", bytes.len());
-    heard
+    alive_count
 }
 
 #[cfg(test)]

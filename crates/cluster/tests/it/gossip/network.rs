@@ -8,44 +8,44 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use stentor_cluster::{Gossip, GossipConfig, GossipEvent, GossipKeys, GossipOutput, PeerMessage};
-use stentor_engine::{MemberId, MemberInfo, Table};
+use stentor_engine::{MemberId, MemberInfo, RoutingTable};
 use zeroize::Zeroizing;
 
 /// The faults of the network: the percentage of datagrams that each one affects.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Faults {
+pub(crate) struct NetworkFaults {
     pub(crate) lost: u64,
-    pub(crate) twice: u64,
-    pub(crate) late: u64,
-    pub(crate) spoilt: u64,
+    pub(crate) duplicated: u64,
+    pub(crate) delayed: u64,
+    pub(crate) corrupted: u64,
     /// Sent again, much later.
     pub(crate) replayed: u64,
 }
 
-enum Delivery {
+enum NetworkPacket {
     Datagram(SocketAddr, Vec<u8>),
     Link { from: MemberId, to: MemberId, message: PeerMessage },
 }
 
-pub(crate) struct Node {
+pub(crate) struct GossipNode {
     pub(crate) gossip: Gossip,
     pub(crate) address: SocketAddr,
     pub(crate) events: Vec<(Duration, GossipEvent)>,
 }
 
-pub(crate) struct Network {
+pub(crate) struct GossipNetwork {
     pub(crate) now: Duration,
-    pub(crate) nodes: BTreeMap<MemberId, Node>,
-    pub(crate) faults: Faults,
+    pub(crate) nodes: BTreeMap<MemberId, GossipNode>,
+    pub(crate) faults: NetworkFaults,
     /// All datagrams that were sent, if the test records them.
-    pub(crate) tapped: Option<Vec<(SocketAddr, Vec<u8>)>>,
+    pub(crate) captured: Option<Vec<(SocketAddr, Vec<u8>)>>,
     /// Members that have no connection to the others.
     pub(crate) cut_off: BTreeSet<MemberId>,
     pub(crate) bytes: usize,
-    table: Table,
-    chance: u64,
+    table: RoutingTable,
+    rng_state: u64,
     queue: BinaryHeap<Reverse<(Duration, u64)>>,
-    under_way: BTreeMap<u64, Delivery>,
+    in_flight: BTreeMap<u64, NetworkPacket>,
     serial: u64,
 }
 
@@ -65,34 +65,34 @@ fn info(member: u64) -> MemberInfo {
         link: address(member),
         gossip: address(member),
         weight: 1,
-        wire: (1, 1),
-        settings: 0,
+        wire_versions: (1, 1),
+        settings_digest: 0,
         levels: Default::default(),
     }
 }
 
-impl Network {
+impl GossipNetwork {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             now: Duration::from_secs(1_000),
             nodes: BTreeMap::new(),
-            faults: Faults::default(),
-            tapped: None,
+            faults: NetworkFaults::default(),
+            captured: None,
             cut_off: BTreeSet::new(),
             bytes: 0,
-            table: Table::empty(),
-            chance: seed,
+            table: RoutingTable::empty(),
+            rng_state: seed,
             queue: BinaryHeap::new(),
-            under_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             serial: 0,
         }
     }
 
     /// Starts members 1 to `count` within one second. Their table lists all of them.
-    pub(crate) fn of(seed: u64, count: u64) -> Self {
+    pub(crate) fn with_members(seed: u64, count: u64) -> Self {
         let mut network = Self::new(seed);
         for member in 1..=count {
-            network.enter(member);
+            network.add_member(member);
         }
         for member in 1..=count {
             network.start(member, "c1");
@@ -101,8 +101,8 @@ impl Network {
         network
     }
 
-    /// Adds a member to the table. The other members see it once [`Network::tell_table`] is called.
-    pub(crate) fn enter(&mut self, member: u64) {
+    /// Adds a member to the table. The other members see it once [`GossipNetwork::publish_table`] is called.
+    pub(crate) fn add_member(&mut self, member: u64) {
         self.table.join(MemberId(member), info(member));
     }
 
@@ -116,19 +116,22 @@ impl Network {
 
     pub(crate) fn remove(&mut self, member: u64) {
         let removed = vec![MemberId(member)];
-        let change =
-            stentor_engine::TableChange { base: self.table.version(), removed, ..Default::default() };
+        let change = stentor_engine::RoutingTableChange {
+            base_version: self.table.version(),
+            removed,
+            ..Default::default()
+        };
         self.table.apply(&change).unwrap();
     }
 
-    pub(crate) fn tell_table(&mut self) {
+    pub(crate) fn publish_table(&mut self) {
         for node in self.nodes.values_mut() {
-            node.gossip.table(&self.table, self.now);
+            node.gossip.set_table(&self.table, self.now);
         }
     }
 
-    pub(crate) fn tell_table_to(&mut self, member: u64) {
-        self.nodes.get_mut(&MemberId(member)).unwrap().gossip.table(&self.table, self.now);
+    pub(crate) fn publish_table_to(&mut self, member: u64) {
+        self.nodes.get_mut(&MemberId(member)).unwrap().gossip.set_table(&self.table, self.now);
     }
 
     /// The member announces that it leaves, and stops.
@@ -148,11 +151,11 @@ impl Network {
     fn start_at(&mut self, member: u64, address: SocketAddr, cluster: &str) {
         let id = MemberId(member);
         let mut seed = [0; 32];
-        seed[..8].copy_from_slice(&self.draw().to_le_bytes());
+        seed[..8].copy_from_slice(&self.next_random().to_le_bytes());
         let config = GossipConfig { member: id, address, cluster: cluster.into(), keys: keys(&[1]) };
         let mut gossip = Gossip::new(config, seed, self.now);
-        gossip.table(&self.table, self.now);
-        self.nodes.insert(id, Node { gossip, address, events: Vec::new() });
+        gossip.set_table(&self.table, self.now);
+        self.nodes.insert(id, GossipNode { gossip, address, events: Vec::new() });
     }
 
     pub(crate) fn kill(&mut self, member: u64) {
@@ -176,7 +179,7 @@ impl Network {
     }
 
     /// True if every member regards exactly those members as alive that run and are not cut off.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn has_converged(&self) -> bool {
         let there: Vec<_> = self.nodes.keys().filter(|id| !self.cut_off.contains(id)).copied().collect();
         there.iter().all(|id| {
             let others = there.iter().filter(|other| *other != id).copied();
@@ -188,44 +191,44 @@ impl Network {
         self.nodes.iter().flat_map(|(id, node)| node.events.iter().map(|(_, event)| (*id, *event)))
     }
 
-    pub(crate) fn forget_events(&mut self) {
+    pub(crate) fn clear_events(&mut self) {
         self.nodes.values_mut().for_each(|node| node.events.clear());
     }
 
     /// Delivers a datagram that no member has sent.
     pub(crate) fn inject(&mut self, to: SocketAddr, datagram: Vec<u8>) {
-        self.post(Duration::ZERO, Delivery::Datagram(to, datagram));
+        self.post(Duration::ZERO, NetworkPacket::Datagram(to, datagram));
     }
 
     fn step(&mut self, end: Duration) -> bool {
         let delivery = self.queue.peek().map(|Reverse((at, _))| *at);
-        let timer = self.nodes.iter().map(|(id, node)| (node.gossip.due(), *id)).min();
+        let timer = self.nodes.iter().map(|(id, node)| (node.gossip.next_deadline(), *id)).min();
         let next = delivery.into_iter().chain(timer.map(|(at, _)| at)).min();
         let Some(next) = next.filter(|next| *next <= end) else { return false };
         self.now = self.now.max(next);
         if delivery == Some(next) {
             let Reverse((_, serial)) = self.queue.pop().unwrap();
-            let delivery = self.under_way.remove(&serial).unwrap();
+            let delivery = self.in_flight.remove(&serial).unwrap();
             self.deliver(delivery);
         } else if let Some((_, id)) = timer {
-            self.with(id, |gossip, now, out| gossip.time(now, out));
+            self.with(id, |gossip, now, out| gossip.handle_timeout(now, out));
         }
         true
     }
 
-    fn deliver(&mut self, delivery: Delivery) {
-        match delivery {
-            Delivery::Datagram(to, datagram) => {
+    fn deliver(&mut self, network_packet: NetworkPacket) {
+        match network_packet {
+            NetworkPacket::Datagram(to, datagram) => {
                 let target = self.nodes.iter().find(|(_, node)| node.address == to).map(|(id, _)| *id);
                 let Some(id) = target.filter(|id| !self.cut_off.contains(id)) else { return };
-                self.with(id, |gossip, now, out| gossip.datagram(now, &datagram, out));
+                self.with(id, |gossip, now, out| gossip.handle_datagram(now, &datagram, out));
             }
-            Delivery::Link { from, to, message: PeerMessage::Membership(bytes) } => {
+            NetworkPacket::Link { from, to, message: PeerMessage::Membership(bytes) } => {
                 if [from, to].iter().all(|id| self.nodes.contains_key(id) && !self.cut_off.contains(id)) {
-                    self.with(to, |gossip, now, out| gossip.membership(now, from, &bytes, out));
+                    self.with(to, |gossip, now, out| gossip.handle_membership(now, from, &bytes, out));
                 }
             }
-            Delivery::Link { .. } => panic!("gossip tells of nothing else"),
+            NetworkPacket::Link { .. } => panic!("gossip tells of nothing else"),
         }
     }
 
@@ -242,8 +245,8 @@ impl Network {
                         self.send(to, datagram);
                     }
                 }
-                GossipOutput::Tell(to, message) => {
-                    self.post(Duration::from_millis(1), Delivery::Link { from: id, to, message });
+                GossipOutput::SendOnLink(to, message) => {
+                    self.post(Duration::from_millis(1), NetworkPacket::Link { from: id, to, message });
                 }
                 GossipOutput::Event(event) => self.nodes.get_mut(&id).unwrap().events.push((now, event)),
             }
@@ -252,48 +255,48 @@ impl Network {
 
     fn send(&mut self, to: SocketAddr, mut datagram: Vec<u8>) {
         self.bytes += datagram.len() + 28;
-        if let Some(tapped) = &mut self.tapped {
-            tapped.push((to, datagram.clone()));
+        if let Some(captured) = &mut self.captured {
+            captured.push((to, datagram.clone()));
         }
-        let Faults { lost, twice, late, spoilt, replayed } = self.faults;
+        let NetworkFaults { lost, duplicated, delayed, corrupted, replayed } = self.faults;
         if self.happens(lost) {
             return;
         }
-        if self.happens(twice) {
+        if self.happens(duplicated) {
             let delay = self.delay();
-            self.post(delay, Delivery::Datagram(to, datagram.clone()));
+            self.post(delay, NetworkPacket::Datagram(to, datagram.clone()));
         }
         if self.happens(replayed) {
-            let delay = Duration::from_millis(self.draw() % 20_000);
-            self.post(delay, Delivery::Datagram(to, datagram.clone()));
+            let delay = Duration::from_millis(self.next_random() % 20_000);
+            self.post(delay, NetworkPacket::Datagram(to, datagram.clone()));
         }
-        if self.happens(spoilt) {
-            let at = self.draw() as usize % datagram.len();
-            datagram[at] ^= 1 << (self.draw() % 8);
+        if self.happens(corrupted) {
+            let at = self.next_random() as usize % datagram.len();
+            datagram[at] ^= 1 << (self.next_random() % 8);
         }
         let delay =
-            self.delay() + if self.happens(late) { Duration::from_millis(50) } else { Duration::ZERO };
-        self.post(delay, Delivery::Datagram(to, datagram));
+            self.delay() + if self.happens(delayed) { Duration::from_millis(50) } else { Duration::ZERO };
+        self.post(delay, NetworkPacket::Datagram(to, datagram));
     }
 
-    fn post(&mut self, delay: Duration, delivery: Delivery) {
+    fn post(&mut self, delay: Duration, network_packet: NetworkPacket) {
         self.serial += 1;
         self.queue.push(Reverse((self.now + delay, self.serial)));
-        self.under_way.insert(self.serial, delivery);
+        self.in_flight.insert(self.serial, network_packet);
     }
 
     fn delay(&mut self) -> Duration {
-        Duration::from_micros(200 + self.draw() % 800)
+        Duration::from_micros(200 + self.next_random() % 800)
     }
 
     fn happens(&mut self, percent: u64) -> bool {
-        self.draw() % 100 < percent
+        self.next_random() % 100 < percent
     }
 
     /// SplitMix64.
-    fn draw(&mut self) -> u64 {
-        self.chance = self.chance.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.chance;
+    fn next_random(&mut self) -> u64 {
+        self.rng_state = self.rng_state.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mut mixed = self.rng_state;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
         mixed ^ (mixed >> 31)

@@ -1,7 +1,7 @@
 //! Runs the fuzz body over many datagrams that are sealed correctly, so that the code behind the seal is reached.
 
 use super::body::gossip;
-use crate::random::Random;
+use crate::random::TestRng;
 use std::panic::catch_unwind;
 
 const INPUTS: u64 = 100_000;
@@ -13,45 +13,45 @@ fn identity(member: u8) -> Vec<u8> {
     identity
 }
 
-fn plaintext(random: &mut Random, number: u64) -> Vec<u8> {
+fn plaintext(test_rng: &mut TestRng, number: u64) -> Vec<u8> {
     let mut bytes = number.to_be_bytes().to_vec();
-    bytes.extend(random.between(0, 2).to_be_bytes());
-    bytes.extend(identity(random.between(0, 4) as u8));
-    bytes.extend([0, random.between(0, 2) as u8]);
-    bytes.extend(identity(if random.chance(75) { 1 } else { random.between(0, 4) as u8 }));
-    bytes.push(random.between(0, 12) as u8);
-    for _ in 0..random.between(0, 2) {
-        match random.between(0, 2) {
-            0 => bytes.extend(identity(random.between(0, 4) as u8)),
-            1 => bytes.extend([0, random.between(0, 3) as u8]),
-            _ => bytes.push(random.between(0, 255) as u8),
+    bytes.extend(test_rng.between(0, 2).to_be_bytes());
+    bytes.extend(identity(test_rng.between(0, 4) as u8));
+    bytes.extend([0, test_rng.between(0, 2) as u8]);
+    bytes.extend(identity(if test_rng.chance(75) { 1 } else { test_rng.between(0, 4) as u8 }));
+    bytes.push(test_rng.between(0, 12) as u8);
+    for _ in 0..test_rng.between(0, 2) {
+        match test_rng.between(0, 2) {
+            0 => bytes.extend(identity(test_rng.between(0, 4) as u8)),
+            1 => bytes.extend([0, test_rng.between(0, 3) as u8]),
+            _ => bytes.push(test_rng.between(0, 255) as u8),
         }
     }
-    if random.chance(20) {
-        bytes.truncate(random.between(0, bytes.len() as u64) as usize);
+    if test_rng.chance(20) {
+        bytes.truncate(test_rng.between(0, bytes.len() as u64) as usize);
     }
     bytes
 }
 
 #[test]
 fn seeded_inputs() {
-    let mut heard = 0;
+    let mut alive_count = 0;
     for seed in 0..INPUTS {
-        let mut random = Random::new(seed);
+        let mut test_rng = TestRng::new(seed);
         let mut bytes = Vec::new();
-        for number in 1..=random.between(0, 3) {
-            let plaintext = plaintext(&mut random, number);
+        for number in 1..=test_rng.between(0, 3) {
+            let plaintext = plaintext(&mut test_rng, number);
             bytes.push(plaintext.len() as u8);
             bytes.extend(plaintext);
         }
-        if random.chance(10) {
-            bytes.insert(0, random.between(0, 255) as u8);
+        if test_rng.chance(10) {
+            bytes.insert(0, test_rng.between(0, 255) as u8);
         }
         match catch_unwind(|| gossip(&bytes)) {
-            Ok(members) => heard += usize::from(members > 0),
+            Ok(members) => alive_count += usize::from(members > 0),
             Err(_) => panic!("seed {seed}: {bytes:02x?}"),
         }
     }
     // The inputs are useful only if many of them are understood.
-    assert!(heard > 10_000, "{heard}");
+    assert!(alive_count > 10_000, "{alive_count}");
 }

@@ -2,8 +2,8 @@
 //! what it holds, and it never gets stuck.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-mod chance;
 mod fuzz;
 mod pair;
+mod random_operations;
 mod rules;
 mod seeded;

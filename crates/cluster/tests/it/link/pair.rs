@@ -3,28 +3,28 @@
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use stentor_cluster::PeerMessage;
-use stentor_cluster::link::{Full, Link, LinkEvent, LinkSettings, Weight};
-use stentor_cluster::wire::{Carried, Class, Hello, Version, encode};
+use stentor_cluster::link::{CreditCost, Link, LinkEvent, LinkFullError, LinkSettings};
+use stentor_cluster::wire::{FrameClass, FramePayload, LinkHello, WireVersion, encode};
 use stentor_engine::MemberId;
 
 /// One end of a link, with the numbers of the messages that it sent and received. Answers are counted separately from
 /// events and from the messages that wait behind events.
-pub(crate) struct End {
+pub(crate) struct LinkEnd {
     pub link: Link,
     /// Bytes that this end has written and the other has not read yet.
     pipe: VecDeque<u8>,
     /// The greeting of an incoming connection, until it is complete.
     greeting: Option<BytesMut>,
     pub sent: [Vec<u64>; 2],
-    pub got: [Vec<u64>; 2],
-    pub held: Vec<Weight>,
-    pub happened: Vec<LinkEvent>,
+    pub received: [Vec<u64>; 2],
+    pub held: Vec<CreditCost>,
+    pub events: Vec<LinkEvent>,
     pub tables: Vec<u64>,
 }
 
-pub(crate) struct Pair {
+pub(crate) struct LinkPair {
     pub now: u64,
-    pub ends: [End; 2],
+    pub ends: [LinkEnd; 2],
     is_connected: bool,
     /// True if connections can be made.
     pub is_open: bool,
@@ -34,35 +34,35 @@ pub(crate) fn settings(me: u64, peer: u64) -> LinkSettings {
     LinkSettings { cluster: 7, me: MemberId(me), name: "m".into(), peer: MemberId(peer) }
 }
 
-fn end(me: u64, peer: u64) -> End {
-    End {
+fn end(me: u64, peer: u64) -> LinkEnd {
+    LinkEnd {
         link: Link::new(0, settings(me, peer), me),
         pipe: VecDeque::new(),
         greeting: None,
         sent: [Vec::new(), Vec::new()],
-        got: [Vec::new(), Vec::new()],
+        received: [Vec::new(), Vec::new()],
         held: Vec::new(),
-        happened: Vec::new(),
+        events: Vec::new(),
         tables: Vec::new(),
     }
 }
 
-impl Pair {
+impl LinkPair {
     pub(crate) fn new() -> Self {
         Self { now: 0, ends: [end(1, 2), end(2, 1)], is_connected: false, is_open: true }
     }
 
     /// Sends the next number of a class, with this many extra bytes.
-    pub(crate) fn send(&mut self, from: usize, class: Class, bytes: usize) -> Result<(), Full> {
+    pub(crate) fn send(&mut self, from: usize, class: FrameClass, bytes: usize) -> Result<(), LinkFullError> {
         let end = &mut self.ends[from];
-        let sequence = usize::from(class == Class::Answer);
+        let sequence = usize::from(class == FrameClass::Response);
         let id = end.sent[sequence].len() as u64;
-        let carried = match class {
-            Class::Answer => Carried::Answer { id, body: Bytes::from(vec![b'.'; bytes]) },
-            Class::Event => Carried::Question { id, body: Bytes::from(vec![b'.'; bytes]) },
-            _ => Carried::Peer(PeerMessage::HandedOver { version: id }),
+        let frame_payload = match class {
+            FrameClass::Response => FramePayload::Response { id, body: Bytes::from(vec![b'.'; bytes]) },
+            FrameClass::Event => FramePayload::Request { id, body: Bytes::from(vec![b'.'; bytes]) },
+            _ => FramePayload::Peer(PeerMessage::HandedOver { version: id }),
         };
-        end.link.send(encode(Version::V2, &carried).unwrap())?;
+        end.link.send(encode(WireVersion::V2, &frame_payload).unwrap())?;
         end.sent[sequence].push(id);
         Ok(())
     }
@@ -72,7 +72,7 @@ impl Pair {
         for index in 0..2 {
             self.ends[index].link.handle_timeout(self.now);
             while let Some(event) = self.ends[index].link.poll_event() {
-                self.ends[index].happened.push(event);
+                self.ends[index].events.push(event);
                 match event {
                     LinkEvent::Connect => self.connect(index),
                     LinkEvent::Down(_) if self.is_connected => self.cut(),
@@ -89,14 +89,14 @@ impl Pair {
 
     fn connect(&mut self, index: usize) {
         if !self.is_open {
-            return self.ends[index].link.disconnected(self.now);
+            return self.ends[index].link.on_disconnected(self.now);
         }
         self.is_connected = true;
         for end in &mut self.ends {
             end.pipe.clear();
         }
         self.ends[1 - index].greeting = Some(BytesMut::new());
-        self.ends[index].link.connected(self.now);
+        self.ends[index].link.on_connected(self.now);
     }
 
     /// Breaks the connection. The bytes in the pipes are lost.
@@ -105,7 +105,7 @@ impl Pair {
         for end in &mut self.ends {
             end.pipe.clear();
             end.greeting = None;
-            end.link.disconnected(self.now);
+            end.link.on_disconnected(self.now);
         }
     }
 
@@ -117,34 +117,35 @@ impl Pair {
             return;
         }
         let (now, end) = (self.now, &mut self.ends[index]);
-        let Some(mut input) = end.greeting.take() else { return end.link.received(now, piece) };
+        let Some(mut input) = end.greeting.take() else { return end.link.on_received(now, piece) };
         input.extend_from_slice(&piece);
-        match Hello::read(&mut input).unwrap() {
-            Some(hello) => end.link.accepted(now, &hello, input).unwrap(),
+        match LinkHello::read(&mut input).unwrap() {
+            Some(hello) => end.link.on_accepted(now, &hello, input).unwrap(),
             None => end.greeting = Some(input),
         }
     }
 
-    /// Takes the frames that have arrived. Their weight counts until [`Pair::hand_on`] is called.
+    /// Takes the frames that have arrived. Their weight counts until [`LinkPair::release_credit`] is called.
     pub(crate) fn take(&mut self, index: usize) {
         let (now, end) = (self.now, &mut self.ends[index]);
         while let Some(arrived) = end.link.next_frame(now) {
             end.tables.push(arrived.table);
             end.held.push(arrived.weight);
             match arrived.frame.decode().unwrap() {
-                Carried::Answer { id, .. } => end.got[1].push(id),
-                Carried::Question { id, .. } | Carried::Peer(PeerMessage::HandedOver { version: id }) => {
-                    end.got[0].push(id);
+                FramePayload::Response { id, .. } => end.received[1].push(id),
+                FramePayload::Request { id, .. }
+                | FramePayload::Peer(PeerMessage::HandedOver { version: id }) => {
+                    end.received[0].push(id);
                 }
                 other => panic!("{other:?}"),
             }
         }
     }
 
-    pub(crate) fn hand_on(&mut self, index: usize) {
+    pub(crate) fn release_credit(&mut self, index: usize) {
         let end = &mut self.ends[index];
         for weight in end.held.drain(..) {
-            end.link.handed_on(weight);
+            end.link.release_credit(weight);
         }
     }
 
@@ -158,7 +159,7 @@ impl Pair {
                 for index in 0..2 {
                     self.read(index, usize::MAX);
                     self.take(index);
-                    self.hand_on(index);
+                    self.release_credit(index);
                 }
                 if is_quiet {
                     break;
@@ -174,14 +175,14 @@ impl Pair {
 
     /// True if every message has arrived, once and in order.
     pub(crate) fn all_arrived(&self) -> bool {
-        (0..2).all(|index| self.ends[index].sent == self.ends[1 - index].got)
+        (0..2).all(|index| self.ends[index].sent == self.ends[1 - index].received)
     }
 
     /// Checks that the messages that arrived are the first ones that were sent, in the same order.
     pub(crate) fn check(&self) {
         for index in 0..2 {
-            for (sent, got) in self.ends[index].sent.iter().zip(&self.ends[1 - index].got) {
-                assert!(sent.starts_with(got), "{got:?} of {}", sent.len());
+            for (sent, received) in self.ends[index].sent.iter().zip(&self.ends[1 - index].received) {
+                assert!(sent.starts_with(received), "{received:?} of {}", sent.len());
             }
         }
     }

@@ -4,5 +4,5 @@ mod xep_0355_delegation;
 mod xep_0355_discovery;
 mod xep_0356_privileges;
 
-pub(crate) use xep_0355_delegation::Delegations;
-pub(crate) use xep_0356_privileges::Privileges;
+pub(crate) use xep_0355_delegation::DelegationListener;
+pub(crate) use xep_0356_privileges::PrivilegeListener;

@@ -2,16 +2,19 @@
 //! of its host and the accounts there. The administrator chooses the namespaces. `xep_0355_discovery.rs` has the
 //! features of such components. Not here: client mode, and delegation that depends on an attribute of the request.
 
-use super::xep_0355_discovery::Discovery;
-use crate::hosts::privileged::DELEGATED;
+use super::xep_0355_discovery::PendingDiscovery;
+use crate::hosts::privileged::DELEGATED_ID_PREFIX;
 use crate::limit;
-use crate::user::{Answer, Asked, Fact, Feature, Gate, Listener, Reply, Request, Step};
+use crate::user::{
+    AccountFact, AccountListener, FilterStage, FilterStep, HandlerResponse, HandlerResult, IqRequest,
+    IqTarget, ProtocolFeature,
+};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, Kind, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaKind, ns};
 
-const FEATURE: Feature = Feature {
+const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::DELEGATION],
-    ..Feature::named("XEP-0355", "Namespace Delegation", "0.5")
+    ..ProtocolFeature::named("XEP-0355", "Namespace Delegation", "0.5")
 };
 
 /// Stands for requests about the nodes of an account (7.2.4).
@@ -19,86 +22,98 @@ const NODE_INFO: &str = "urn:xmpp:delegation:2:bare:disco#info:*";
 /// Stands for requests for the list of an account's nodes, and of their items (7.2.5).
 const NODE_ITEMS: &str = "urn:xmpp:delegation:2:bare:disco#items:*";
 /// Open questions for the account's own clients. Further requests get `resource-constraint`.
-const OWN_MAX: usize = 64;
+const OWN_REQUESTS_MAX: usize = 64;
 /// The same for everybody else. When somebody enters a room, all occupants ask for his picture at the same time.
-const OTHERS_MAX: usize = 1_024;
+const OTHER_REQUESTS_MAX: usize = 1_024;
 /// Milliseconds after which a request without an answer gets `service-unavailable`.
-const ANSWER_WITHIN: u64 = 60_000;
+const RESPONSE_TIMEOUT: u64 = 60_000;
 
 /// Questions to components that have no answer yet.
 #[derive(Debug, Default)]
-pub(crate) struct Delegations {
+pub(crate) struct DelegationListener {
     last: u64,
-    open: Vec<Open>,
+    pending: Vec<PendingDelegation>,
     /// When the timer runs out, on the monotonic clock.
-    due: Option<u64>,
+    deadline: Option<u64>,
 }
 
 /// An open question to a component.
 #[derive(Debug)]
-struct Open {
+struct PendingDelegation {
     /// The question without its payload.
-    question: Stanza,
-    why: Why,
+    request: Stanza,
+    context: DelegationContext,
 }
 
 /// The reason for a question.
 #[derive(Debug)]
-pub(super) struct Why {
+pub(super) struct DelegationContext {
     /// The request that led to it, without its payload.
     pub(crate) request: Stanza,
     /// When the wait for an answer ends, on the monotonic clock.
-    pub(crate) until: u64,
+    pub(crate) deadline: u64,
     /// Set if the component is asked for its features. Otherwise, it answers the request itself.
-    pub(super) discovery: Option<Discovery>,
+    pub(super) discovery: Option<PendingDiscovery>,
 }
 
-impl Listener for Delegations {
-    const FEATURES: &[Feature] = &[FEATURE];
+impl AccountListener for DelegationListener {
+    const FEATURES: &[ProtocolFeature] = &[FEATURE];
     const OUTLIVES_ACCOUNT: bool = true;
 
     #[inline]
-    fn hear(account: &mut Delegating<'_>, fact: Fact<'_>) {
-        if matches!(fact, Fact::Retiring) && !account.open.is_empty() {
-            account.give_up_delegated();
+    fn on_fact(account: &mut DelegationView<'_>, fact: AccountFact<'_>) {
+        if matches!(fact, AccountFact::Retiring) && !account.pending.is_empty() {
+            account.abort_delegated();
         }
     }
 
     #[inline]
-    fn judge(account: &mut Delegating<'_>, gate: Gate, stanza: &Stanza) -> Step {
+    fn filter_incoming(
+        account: &mut DelegationView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
         // A user who blocks the component still gets its answers in the server's name.
-        if gate == Gate::First { account.take_delegated_answer(stanza) } else { Step::Continue }
+        if filter_stage == FilterStage::First {
+            account.handle_delegated_response(stanza)
+        } else {
+            FilterStep::Continue
+        }
     }
 
-    fn answer(account: &mut Delegating<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+    fn handle_iq(
+        account: &mut DelegationView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
         if account.hosts().delegations.is_empty()
-            || matches!(asked, Asked::Uploads | Asked::Proxy | Asked::Operator)
+            || matches!(iq_target, IqTarget::Uploads | IqTarget::Proxy | IqTarget::Operator)
         {
             return None;
         }
-        match account.delegated(asked, request) {
+        match account.delegate_for(iq_target, request) {
             Some(component) => Some(account.forward_to_component(request, component)),
-            None => account.ask_components(asked, request),
+            None => account.query_components(iq_target, request),
         }
     }
 
-    fn go_on(account: &mut Delegating<'_>, _: u64) {
-        account.end_delegated();
+    fn on_timer(account: &mut DelegationView<'_>, _: u64) {
+        account.expire_delegated();
     }
 
     fn is_idle(&self) -> bool {
-        self.open.is_empty()
+        self.pending.is_empty()
     }
 }
 
 /// An account with its open questions to components.
-pub(super) type Delegating<'a> = crate::user::Account<'a, Delegations>;
+pub(super) type DelegationView<'a> = crate::user::AccountView<'a, DelegationListener>;
 
-impl Delegating<'_> {
+impl DelegationView<'_> {
     /// The component that answers a request in place of the account or the server. `None` for requests that this
     /// component has sent itself (4.3.1).
-    pub(crate) fn delegated(&self, asked: Asked, request: &Request<'_>) -> Option<Jid> {
-        let is_to_account = asked != Asked::Server;
+    pub(crate) fn delegate_for(&self, iq_target: IqTarget, request: &IqRequest<'_>) -> Option<Jid> {
+        let is_to_account = iq_target != IqTarget::Server;
         let namespace = match request.payload.namespace() {
             ns::DISCO_INFO if is_to_account && request.payload.attribute("node").is_some() => NODE_INFO,
             ns::DISCO_ITEMS if is_to_account => NODE_ITEMS,
@@ -106,115 +121,124 @@ impl Delegating<'_> {
         };
         let mut delegations = self.hosts().delegations_of(request.to_domain);
         let delegation = delegations.find(|it| *it.namespace == *namespace)?;
-        let sender = self.hosts().asking_domain(request.stanza)?;
+        let sender = self.hosts().requester_domain(request.stanza)?;
         let is_its_own = delegation.domains.iter().any(|domain| **domain == *sender);
         Jid::parse(&delegation.component).ok().filter(|_| !is_its_own)
     }
 
     /// 4.3: forwards a request to the component that answers it.
-    pub(crate) fn forward_to_component(&mut self, request: &Request<'_>, component: Jid) -> Answer {
-        if !self.standing().exists && self.jid().local().is_some() {
-            return Err(Condition::ServiceUnavailable.into());
+    pub(crate) fn forward_to_component(&mut self, request: &IqRequest<'_>, component: Jid) -> HandlerResult {
+        if !self.status().exists && self.jid().local().is_some() {
+            return Err(StanzaCondition::ServiceUnavailable.into());
         }
         let text = String::from_utf8_lossy(&request.stanza.to_bytes()).into_owned();
-        let inner = Element::parse(&text, ns::CLIENT).map_err(|_| Condition::BadRequest)?;
+        let inner = Element::parse(&text, ns::CLIENT).map_err(|_| StanzaCondition::BadRequest)?;
         let delegation = ElementBuilder::new("delegation", ns::DELEGATION);
         let delegation = delegation.open("forwarded", ns::FORWARD).child(inner.root()).build();
-        let why = Why::new(request, ANSWER_WITHIN, None);
-        self.question(IqType::Set, component, &delegation, why)
+        let context = DelegationContext::new(request, RESPONSE_TIMEOUT, None);
+        self.send_request(IqType::Set, component, &delegation, context)
     }
 
     /// Sends a question to a component, from the host that somebody has asked.
-    pub(super) fn question(&mut self, kind: IqType, component: Jid, payload: &Element, why: Why) -> Answer {
+    pub(super) fn send_request(
+        &mut self,
+        kind: IqType,
+        component: Jid,
+        payload: &Element,
+        context: DelegationContext,
+    ) -> HandlerResult {
         let is_own = |request: &Stanza| request.from().is_some_and(|from| from.bare() == self.jid().as_str());
-        let asks = is_own(&why.request);
-        let open = self.open.iter().filter(|open| is_own(&open.why.request) == asks).count();
-        let most = if asks { OWN_MAX } else { OTHERS_MAX };
-        if open >= most {
+        let asks = is_own(&context.request);
+        let pending = self.pending.iter().filter(|pending| is_own(&pending.context.request) == asks).count();
+        let most = if asks { OWN_REQUESTS_MAX } else { OTHER_REQUESTS_MAX };
+        if pending >= most {
             return Err(limit::full("requests that wait for a component", most));
         }
         self.last += 1;
-        let id = format!("{DELEGATED}{}-{}-{}", self.now.unix, self.last, self.jid());
-        let mut question = Stanza::iq(kind, &id);
-        let asked = why.request.to().or(why.request.from());
-        question.set_from(asked.map(|asked| asked.to_bare().to_domain().to_jid()));
-        question.set_to(Some(component));
-        self.open.push(Open { question: question.clone(), why });
-        question.push(payload);
-        if let Some(target) = question.to().and_then(|to| self.hosts().entity_of(to)) {
-            self.out.relay(target, question);
+        let id = format!("{DELEGATED_ID_PREFIX}{}-{}-{}", self.now.unix, self.last, self.jid());
+        let mut send_request = Stanza::iq(kind, &id);
+        let asked = context.request.to().or(context.request.from());
+        send_request.set_from(asked.map(|asked| asked.to_bare().to_domain().to_jid()));
+        send_request.set_to(Some(component));
+        self.pending.push(PendingDelegation { request: send_request.clone(), context });
+        send_request.push(payload);
+        if let Some(target) = send_request.to().and_then(|to| self.hosts().entity_of(to)) {
+            self.out.relay(target, send_request);
         }
-        self.schedule_delegated();
-        Ok(Reply::Itself)
+        self.schedule_timeout();
+        Ok(HandlerResponse::Deferred)
     }
 
     /// Takes a component's answer to such a question. An answer to no open question is ignored.
-    pub(crate) fn take_delegated_answer(&mut self, answer: &Stanza) -> Step {
-        let is_answer = answer.kind() == Kind::Iq && !matches!(answer.iq_type(), IqType::Get | IqType::Set);
-        if !is_answer || self.hosts().delegating(answer).is_none_or(|account| account.jid() != self.jid()) {
-            return Step::Continue;
+    pub(crate) fn handle_delegated_response(&mut self, answer: &Stanza) -> FilterStep {
+        let is_answer =
+            answer.kind() == StanzaKind::Iq && !matches!(answer.iq_type(), IqType::Get | IqType::Set);
+        if !is_answer
+            || self.hosts().delegation_requester(answer).is_none_or(|account| account.jid() != self.jid())
+        {
+            return FilterStep::Continue;
         }
-        let is_it = |Open { question, .. }: &Open| {
-            answer.id() == question.id() && answer.from() == question.to() && answer.to() == question.from()
+        let is_it = |PendingDelegation { request, .. }: &PendingDelegation| {
+            answer.id() == request.id() && answer.from() == request.to() && answer.to() == request.from()
         };
-        if let Some(at) = self.open.iter().position(is_it) {
-            let open = self.open.swap_remove(at);
-            self.conclude(open.why, Some(answer));
+        if let Some(at) = self.pending.iter().position(is_it) {
+            let delegation = self.pending.swap_remove(at);
+            self.complete_request(delegation.context, Some(answer));
         }
-        Step::TAKEN
+        FilterStep::CONSUMED
     }
 
     /// Ends the questions to which no answer has come in time.
-    fn end_delegated(&mut self) {
-        self.due = None;
+    fn expire_delegated(&mut self) {
+        self.deadline = None;
         let time = self.now.monotonic;
-        let late = self.open.extract_if(.., |open| open.why.until <= time);
-        for open in late.collect::<Vec<_>>() {
-            self.conclude(open.why, None);
+        let late = self.pending.extract_if(.., |pending| pending.context.deadline <= time);
+        for pending in late.collect::<Vec<_>>() {
+            self.complete_request(pending.context, None);
         }
-        self.schedule_delegated();
+        self.schedule_timeout();
     }
 
     /// Ends all questions, since the account is about to move to another member. That one would not know them.
-    pub(crate) fn give_up_delegated(&mut self) {
-        for mut open in std::mem::take(&mut self.open) {
-            open.why.until = self.now.monotonic;
-            self.conclude(open.why, None);
+    pub(crate) fn abort_delegated(&mut self) {
+        for mut pending in std::mem::take(&mut self.pending) {
+            pending.context.deadline = self.now.monotonic;
+            self.complete_request(pending.context, None);
         }
     }
 
-    fn schedule_delegated(&mut self) {
-        let Some(next) = self.open.iter().map(|open| open.why.until).min() else {
+    fn schedule_timeout(&mut self) {
+        let Some(next) = self.pending.iter().map(|pending| pending.context.deadline).min() else {
             return;
         };
-        if self.due.is_none_or(|due| due > next) {
-            self.due = Some(next);
+        if self.deadline.is_none_or(|deadline| deadline > next) {
+            self.deadline = Some(next);
             self.out.set_timer(next.saturating_sub(self.now.monotonic), 0);
         }
     }
 
     /// Answers a request after the component has answered, or has not.
-    fn conclude(&mut self, mut why: Why, answer: Option<&Stanza>) {
-        if let Some(discovery) = why.discovery.take() {
-            return self.discovered(why, discovery, answer);
+    fn complete_request(&mut self, mut context: DelegationContext, answer: Option<&Stanza>) {
+        if let Some(discovery) = context.discovery.take() {
+            return self.on_disco_response(context, discovery, answer);
         }
-        let reply = answer.and_then(|answer| checked(answer, &why.request));
-        self.answer_later(&why.request, reply.ok_or(Condition::ServiceUnavailable.into()));
+        let reply = answer.and_then(|answer| validate_response(answer, &context.request));
+        self.respond_later(&context.request, reply.ok_or(StanzaCondition::ServiceUnavailable.into()));
     }
 }
 
-impl Why {
+impl DelegationContext {
     /// The reason for a question, which is this request.
-    pub(crate) fn new(request: &Request<'_>, within: u64, discovery: Option<Discovery>) -> Self {
+    pub(crate) fn new(request: &IqRequest<'_>, timeout: u64, discovery: Option<PendingDiscovery>) -> Self {
         let mut asked = request.stanza.clone();
         asked.remove(|_| true);
-        Self { request: asked, until: request.now.monotonic + within, discovery }
+        Self { request: asked, deadline: request.now.monotonic + timeout, discovery }
     }
 }
 
 /// 4.3: the reply that a component has sent for this request. `None` if it is an error, or if its id or an address is
 /// wrong.
-fn checked(answer: &Stanza, request: &Stanza) -> Option<Reply> {
+fn validate_response(answer: &Stanza, request: &Stanza) -> Option<HandlerResponse> {
     if answer.iq_type() != IqType::Result {
         return None;
     }
@@ -230,8 +254,8 @@ fn checked(answer: &Stanza, request: &Stanza) -> Option<Reply> {
     let mut payload = inner.children();
     match (payload.next(), payload.next()) {
         _ if !is_right => None,
-        (None, _) => Some(Reply::Done),
-        (Some(payload), None) => Some(Reply::With(payload.to_element())),
+        (None, _) => Some(HandlerResponse::Empty),
+        (Some(payload), None) => Some(HandlerResponse::Payload(payload.to_element())),
         // RFC 6120 8.2.3: a result has at most one payload.
         _ => None,
     }

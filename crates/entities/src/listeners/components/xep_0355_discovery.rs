@@ -2,78 +2,93 @@
 //! delegated namespaces, and not the server's own. The server asks the component each time. So every member of a
 //! cluster gives the same answer, also after the component has changed.
 
-use super::xep_0355_delegation::{Delegating, Why};
-use crate::user::{Answer, Asked, Reply, Request};
-use stentor_xml::{Element, ElementBuilder, Node};
+use super::xep_0355_delegation::{DelegationContext, DelegationView};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
 /// Milliseconds for all components together. Then the features of the others are missing. Clients wait for this answer
 /// when they log in.
-const ANSWER_WITHIN: u64 = 5_000;
+const RESPONSE_TIMEOUT: u64 = 5_000;
 
 /// A request for features, while components are asked for theirs.
 #[derive(Debug)]
-pub(crate) struct Discovery {
+pub(crate) struct PendingDiscovery {
     /// The answer so far.
     info: Element,
     /// The components that are still to be asked, each with the node that has its features.
-    left: Vec<(Jid, String)>,
+    remaining: Vec<(Jid, String)>,
 }
 
-impl Delegating<'_> {
+impl DelegationView<'_> {
     /// Adds the features of components to the answer about the server or an account.
-    pub(super) fn ask_components(&mut self, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+    pub(super) fn query_components(
+        &mut self,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
         if request.payload.namespace() != ns::DISCO_INFO || request.payload.attribute("node").is_some() {
             return None;
         }
-        let separator = if asked == Asked::Server { "::" } else { ":bare:" };
+        let separator = if iq_target == IqTarget::Server { "::" } else { ":bare:" };
         let delegations = self.hosts().delegations_of(request.to_domain);
         // The names of this specification stand for requests, and have no features.
         let delegations = delegations.filter(|it| !it.namespace.starts_with(ns::DELEGATION));
-        let left = delegations.filter_map(|delegation| {
+        let remaining = delegations.filter_map(|delegation| {
             let node = format!("{}{separator}{}", ns::DELEGATION, delegation.namespace);
             Some((Jid::parse(&delegation.component).ok()?, node))
         });
-        let left: Vec<_> = left.collect();
-        Some(match self.pass(asked, request) {
-            Ok(Reply::With(info)) => {
-                self.ask_next(Why::new(request, ANSWER_WITHIN, None), Discovery { info, left })
-            }
+        let remaining: Vec<_> = remaining.collect();
+        Some(match self.call_next(iq_target, request) {
+            Ok(HandlerResponse::Payload(info)) => self.query_next_component(
+                DelegationContext::new(request, RESPONSE_TIMEOUT, None),
+                PendingDiscovery { info, remaining },
+            ),
             other => other,
         })
     }
 
     /// Asks the next component, or returns the whole answer.
-    fn ask_next(&mut self, mut why: Why, mut discovery: Discovery) -> Answer {
-        let next = discovery.left.pop().filter(|_| why.until > self.now.monotonic);
-        let Some((component, node)) = next else { return Ok(Reply::With(discovery.info)) };
+    fn query_next_component(
+        &mut self,
+        mut context: DelegationContext,
+        mut discovery: PendingDiscovery,
+    ) -> HandlerResult {
+        let next = discovery.remaining.pop().filter(|_| context.deadline > self.now.monotonic);
+        let Some((component, node)) = next else { return Ok(HandlerResponse::Payload(discovery.info)) };
         let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", node).build();
-        why.discovery = Some(discovery);
-        self.question(IqType::Get, component, &query, why)
+        context.discovery = Some(discovery);
+        self.send_request(IqType::Get, component, &query, context)
     }
 
     /// Continues after a component has answered, or has not.
-    pub(super) fn discovered(&mut self, why: Why, mut discovery: Discovery, answer: Option<&Stanza>) {
+    pub(super) fn on_disco_response(
+        &mut self,
+        context: DelegationContext,
+        mut discovery: PendingDiscovery,
+        answer: Option<&Stanza>,
+    ) {
         let answer = answer.filter(|answer| answer.iq_type() == IqType::Result);
         if let Some(theirs) = answer.and_then(|answer| answer.child("query", ns::DISCO_INFO)) {
-            discovery.info = nested(&discovery.info, &theirs);
+            discovery.info = merge_disco_info(&discovery.info, &theirs);
         }
-        let request = why.request.clone();
-        match self.ask_next(why, discovery) {
-            Ok(Reply::Itself) => {}
-            answer => self.answer_later(&request, answer),
+        let request = context.request.clone();
+        match self.query_next_component(context, discovery) {
+            Ok(HandlerResponse::Deferred) => {}
+            answer => self.respond_later(&request, answer),
         }
     }
 }
 
 /// The information with the identities, features and forms (7.2.3) of a component that are not yet in it.
-fn nested(info: &Element, theirs: &Element) -> Element {
-    let names =
-        |node: Node<'_>| ["category", "type", "var"].map(|name| node.attribute(name).map(str::to_owned));
-    let is_known = |new: &Node<'_>| {
+fn merge_disco_info(info: &Element, theirs: &Element) -> Element {
+    let names = |element_ref: ElementRef<'_>| {
+        ["category", "type", "var"].map(|name| element_ref.attribute(name).map(str::to_owned))
+    };
+    let is_known = |new: &ElementRef<'_>| {
         info.children().any(|old| old.is(new.name(), ns::DISCO_INFO) && names(old) == names(*new))
     };
-    let is_nested = |child: &Node<'_>| {
+    let is_nested = |child: &ElementRef<'_>| {
         let is_info = child.is("identity", ns::DISCO_INFO) || child.is("feature", ns::DISCO_INFO);
         child.is("x", ns::DATA_FORMS) || is_info && !is_known(child)
     };

@@ -3,11 +3,11 @@
 //! A message is read if the person has answered behind it, or has marked it or a later one (XEP-0333, XEP-0490).
 //! Receipts, reactions and corrections are no messages, and a retracted one is gone.
 
-use super::records::Chat;
-use crate::archive::Ids;
-use crate::mail::entry::{Entry, Way};
-use crate::protocol::conversations::Folder;
-use crate::stanza::notable::notable_message;
+use super::records::ChatRecord;
+use crate::archive::ArchiveIdCipher;
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::protocol::conversations::ChatFolder;
+use crate::stanza::notification_filter::message_notification_kind;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, LogRow};
 use stentor_xml::Element;
@@ -18,29 +18,29 @@ const UNREAD_MAX: u64 = 999;
 /// Entries that are read for one chat. Reactions and receipts stand between its messages.
 const ENTRIES_MAX: usize = 10_000;
 /// XEP-0308.
-const CORRECT: &str = "urn:xmpp:message-correct:0";
+const CORRECTION_NS: &str = "urn:xmpp:message-correct:0";
 
 /// The message that a marker says was read (XEP-0333).
-pub(super) fn displayed(message: &Stanza) -> Option<String> {
-    id_in(message, "displayed", ns::MARKERS)
+pub(super) fn displayed_marker_id(message: &Stanza) -> Option<String> {
+    child_id(message, "displayed", ns::MARKERS)
 }
 
 /// The same for an item of the account's node (XEP-0490).
-pub(super) fn synchronised(displayed: &Element) -> Option<String> {
-    Some(displayed.child("stanza-id", ns::STANZA_IDS)?.attribute("id")?.to_owned())
+pub(super) fn synced_marker_id(displayed_marker_id: &Element) -> Option<String> {
+    Some(displayed_marker_id.child("stanza-id", ns::STANZA_IDS)?.attribute("id")?.to_owned())
 }
 
-fn id_in(message: &Stanza, name: &str, namespace: &str) -> Option<String> {
+fn child_id(message: &Stanza, name: &str, namespace: &str) -> Option<String> {
     Some(message.child(name, namespace)?.attribute("id")?.to_owned())
 }
 
 /// A count that is under way.
-pub(super) struct Count {
-    chat: Chat,
+pub(super) struct UnreadCounter {
+    chat: ChatRecord,
     /// The last message before this count.
     previous: u64,
     /// The ids in read marks, and the entries that those of the archive name.
-    marks: BTreeSet<String>,
+    markers: BTreeSet<String>,
     marked: BTreeSet<LogId>,
     /// Ids with their authors, and the entry that corrects each. `None` is a retraction.
     changed: BTreeMap<(Option<BareJid>, String), Option<LogId>>,
@@ -49,14 +49,19 @@ pub(super) struct Count {
     entries: usize,
 }
 
-impl Count {
-    pub(super) fn new(chat: Chat, marks: BTreeSet<String>, ids: &Ids, own: &BareJid) -> Self {
-        let marked = marks.iter().filter_map(|id| ids.parse(id)).collect();
-        let (previous, chat) = (chat.last, Chat { last: 0, behind: 0, ..chat });
+impl UnreadCounter {
+    pub(super) fn new(
+        chat: ChatRecord,
+        markers: BTreeSet<String>,
+        cipher: &ArchiveIdCipher,
+        own: &BareJid,
+    ) -> Self {
+        let marked = markers.iter().filter_map(|id| cipher.decode(id)).collect();
+        let (previous, chat) = (chat.last, ChatRecord { last: 0, behind: 0, ..chat });
         Self {
             chat,
             previous,
-            marks,
+            markers,
             marked,
             changed: BTreeMap::new(),
             own: own.clone(),
@@ -66,42 +71,43 @@ impl Count {
     }
 
     /// Takes the next older entry. Returns true if the count needs no further one.
-    pub(super) fn take(&mut self, row: &LogRow) -> bool {
+    pub(super) fn process_row(&mut self, row: &LogRow) -> bool {
         self.entries += 1;
-        if let Some(entry) =
-            Entry::parse(&row.value).ok().filter(|it| it.is_archived || matches!(it.way, Way::Said(_)))
+        if let Some(entry) = LogEntry::parse(&row.value)
+            .ok()
+            .filter(|it| it.is_archived || matches!(it.direction, EntryDirection::Groupchat(_)))
         {
-            self.count(row.id, &entry);
+            self.count_entry(row.id, &entry);
         }
         self.chat.last != 0 && self.is_read || self.chat.behind >= UNREAD_MAX || self.entries >= ENTRIES_MAX
     }
 
-    fn count(&mut self, id: LogId, entry: &Entry) {
+    fn count_entry(&mut self, id: LogId, entry: &LogEntry) {
         let message = &entry.stanza;
         // The other side of a chat needs no name.
-        let author = match &entry.way {
-            Way::Said(by) => Some(by.clone()),
+        let author = match &entry.direction {
+            EntryDirection::Groupchat(by) => Some(by.clone()),
             _ if matches!(message.message_type(), MessageType::Error | MessageType::Groupchat) => return,
-            Way::In(_) => None,
-            Way::Out(_) | Way::Own(..) => Some(self.own.clone()),
+            EntryDirection::In(_) => None,
+            EntryDirection::Out(_) | EntryDirection::ToSelf(..) => Some(self.own.clone()),
         };
         let is_own = author.as_ref() == Some(&self.own);
-        let names = [message.id().map(str::to_owned), id_in(message, "origin-id", ns::STANZA_IDS)];
+        let names = [message.id().map(str::to_owned), child_id(message, "origin-id", ns::STANZA_IDS)];
         let names = || names.iter().flatten();
         let is_marked = self.marked.contains(&id)
-            || entry.alias.as_deref().is_some_and(|alias| self.marks.contains(alias))
-            || !is_own && names().any(|name| self.marks.contains(name));
+            || entry.alias.as_deref().is_some_and(|alias| self.markers.contains(alias))
+            || !is_own && names().any(|name| self.markers.contains(name));
         if is_marked || id.0 <= self.chat.read {
-            self.read_up_to(id);
+            self.mark_read_up_to(id);
         }
-        self.marks.extend(displayed(message).filter(|_| is_own));
-        if let Some(retracted) = id_in(message, "retract", ns::RETRACT) {
+        self.markers.extend(displayed_marker_id(message).filter(|_| is_own));
+        if let Some(retracted) = child_id(message, "retract", ns::RETRACT) {
             self.changed.insert((author, retracted), None);
-        } else if let Some(corrected) = id_in(message, "replace", CORRECT) {
+        } else if let Some(corrected) = child_id(message, "replace", CORRECTION_NS) {
             self.changed.entry((author, corrected)).or_insert(Some(id));
-        } else if notable_message(message).is_some() {
+        } else if message_notification_kind(message).is_some() {
             if is_own {
-                self.read_up_to(id);
+                self.mark_read_up_to(id);
             }
             let change = names().find_map(|name| self.changed.get(&(author.clone(), name.clone())));
             let Some(shown) = change.copied().unwrap_or(Some(id)) else { return };
@@ -112,7 +118,7 @@ impl Count {
         }
     }
 
-    fn read_up_to(&mut self, id: LogId) {
+    fn mark_read_up_to(&mut self, id: LogId) {
         self.is_read = true;
         if id.0 > self.chat.read {
             (self.chat.read, self.chat.is_flagged) = (id.0, false);
@@ -120,12 +126,12 @@ impl Count {
     }
 
     /// The chat, unless it has no message any more. A new message brings it back from the archived ones.
-    pub(super) fn finish(mut self, room: Option<&BareJid>) -> Option<Chat> {
+    pub(super) fn finish(mut self, room: Option<&BareJid>) -> Option<ChatRecord> {
         if let Some(room) = room.filter(|_| self.chat.last != 0) {
-            self.chat.last = super::rooms::place_of(room, self.chat.last);
+            self.chat.last = super::rooms::sort_position(room, self.chat.last);
         }
-        if self.chat.last > self.previous && self.chat.folder == Folder::Archive {
-            self.chat.folder = Folder::Inbox;
+        if self.chat.last > self.previous && self.chat.folder == ChatFolder::Archive {
+            self.chat.folder = ChatFolder::Inbox;
         }
         Some(self.chat).filter(|chat| chat.last != 0)
     }

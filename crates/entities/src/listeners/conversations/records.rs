@@ -1,29 +1,29 @@
 //! What the list stores. A chat and the totals are written together, so a crash counts nothing twice.
 
-use super::Chats;
-use crate::protocol::conversations::Folder;
+use super::ConversationView;
+use crate::protocol::conversations::ChatFolder;
 use crate::stored;
 use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, Query, Rows};
-use stentor_xmpp::Condition;
+use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_xmpp::StanzaCondition;
 
-/// The record of [`Summary`] in the collection `state`.
+/// The record of [`ChatListSummary`] in the collection `state`.
 pub(super) const SUMMARY: &str = "chats";
-/// Each [`Chat`] under its address, and again under its last message.
+/// Each [`ChatRecord`] under its address, and again under its last message.
 const BY_ADDRESS: Collection = Collection("chats");
 const BY_LAST: Collection = Collection("latest");
 
 /// The state of a list.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Summary {
+pub(super) struct ChatListSummary {
     /// The log is summed up as far as this entry.
     pub cursor: u64,
     pub chats: u64,
     pub unread_chats: u64,
     pub unread_messages: u64,
-    pub marks: Vec<Mark>,
+    pub marks: Vec<ReadMarker>,
     /// The subscribed rooms that have to be counted, each named as its chat.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rooms: BTreeSet<Box<str>>,
@@ -31,14 +31,14 @@ pub(super) struct Summary {
 
 /// A read mark that is not counted yet. It names a message by the sender's id, or by that of the archive.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct ReadMarker {
     pub with: Box<str>,
     pub id: Box<str>,
 }
 
 /// The messages with one address. Messages are named by their entries in the log.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Chat {
+pub(super) struct ChatRecord {
     /// The address. That of a subscribed room ends with a slash, and its entries are those of the room's log.
     pub with: Box<str>,
     /// The last message, its time in milliseconds since 1970 UTC, and its last correction or else itself.
@@ -51,23 +51,23 @@ pub(super) struct Chat {
     pub behind: u64,
     /// True if the person has made it unread by hand.
     pub is_flagged: bool,
-    pub folder: Folder,
+    pub folder: ChatFolder,
     /// In milliseconds since 1970 UTC.
     pub muted_until: u64,
 }
 
-impl Chat {
+impl ChatRecord {
     /// The other address.
     pub(super) fn address(&self) -> &str {
-        super::rooms::room_of(&self.with).unwrap_or(&self.with)
+        super::rooms::room_for_chat(&self.with).unwrap_or(&self.with)
     }
 
     /// Its name in the order of last messages. Entries of two logs can have one number.
-    fn place(&self) -> String {
+    fn sort_key(&self) -> String {
         format!(
             "{:016x}{}",
             self.last,
-            super::rooms::room_of(&self.with).map_or(String::new(), |it| format!(" {it}"))
+            super::rooms::room_for_chat(&self.with).map_or(String::new(), |it| format!(" {it}"))
         )
     }
 
@@ -80,55 +80,59 @@ impl Chat {
     }
 
     /// Asks for the chat with this address.
-    pub(super) fn query(with: &str) -> Query {
-        Query::RecordsNamed { collection: BY_ADDRESS, keys: vec![with.into()] }
+    pub(super) fn query(with: &str) -> StoreQuery {
+        StoreQuery::RecordsByKey { collection: BY_ADDRESS, keys: vec![with.into()] }
     }
 
     /// Asks for chats whose last message lies between two entries.
-    pub(super) fn between((after, before): (u64, u64), is_backward: bool, limit: u32) -> Query {
+    pub(super) fn query_between((after, before): (u64, u64), is_backward: bool, limit: u32) -> StoreQuery {
         let (after, before) = (Some(format!("{after:016x}~").into()), Some(format!("{before:016x}").into()));
-        Query::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
+        StoreQuery::RecordsBetween { collection: BY_LAST, after, before, is_backward, limit }
     }
 
     /// The chats in the answer to either question.
-    pub(super) fn all_in(rows: Option<&Rows>) -> Vec<Self> {
-        let Some(Rows::Records(records)) = rows else { return Vec::new() };
-        records.iter().filter_map(|record| stored::read(&record.value)).collect()
+    pub(super) fn from_rows(query_result: Option<&QueryResult>) -> Vec<Self> {
+        let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
+        records.iter().filter_map(|record| stored::decode(&record.value)).collect()
     }
 }
 
-impl Chats<'_> {
+impl ConversationView<'_> {
     /// The summary, during a request.
     ///
     /// # Errors
     /// The account was removed while the request waited for the store.
-    pub(super) fn summary(&mut self) -> Result<&mut Summary, Condition> {
-        self.summary.as_mut().ok_or(Condition::ServiceUnavailable)
+    pub(super) fn summary(&mut self) -> Result<&mut ChatListSummary, StanzaCondition> {
+        self.summary.as_mut().ok_or(StanzaCondition::ServiceUnavailable)
     }
 
     pub(super) fn put_summary(&mut self) {
-        if let Some(value) = self.summary.as_ref().map(stored::write) {
+        if let Some(value) = self.summary.as_ref().map(stored::encode) {
             self.out.put(STATE, SUMMARY, value);
         }
     }
 
     /// Replaces a chat. `None` stands for one that is not in the list.
-    pub(super) fn put_chat(&mut self, old: Option<&Chat>, new: Option<&Chat>) -> Result<(), Condition> {
+    pub(super) fn put_chat(
+        &mut self,
+        old: Option<&ChatRecord>,
+        new: Option<&ChatRecord>,
+    ) -> Result<(), StanzaCondition> {
         let summary = self.summary()?;
-        let change = |total: &mut u64, part: fn(&Chat) -> u64| {
+        let change = |total: &mut u64, part: fn(&ChatRecord) -> u64| {
             *total = (*total + new.map_or(0, part)).saturating_sub(old.map_or(0, part));
         };
         change(&mut summary.chats, |_| 1);
         change(&mut summary.unread_chats, |chat| chat.unread().min(1));
-        change(&mut summary.unread_messages, Chat::unread);
+        change(&mut summary.unread_messages, ChatRecord::unread);
         if let Some(old) = old.filter(|old| new.is_none_or(|new| new.last != old.last)) {
-            self.out.delete(BY_LAST, old.place());
+            self.out.delete(BY_LAST, old.sort_key());
         }
         match (old, new) {
             (Some(old), None) => self.out.delete(BY_ADDRESS, &*old.with),
             (_, Some(new)) if old != Some(new) => {
-                self.out.put(BY_ADDRESS, &*new.with, stored::write(new));
-                self.out.put(BY_LAST, new.place(), stored::write(new));
+                self.out.put(BY_ADDRESS, &*new.with, stored::encode(new));
+                self.out.put(BY_LAST, new.sort_key(), stored::encode(new));
             }
             _ => {}
         }

@@ -1,46 +1,53 @@
 //! The account's side of [groups](crate::groups): it puts their members on its roster, and their rooms among its
 //! bookmarks.
 
-use crate::groups::{self, account_query, created_in};
-use crate::protocol::accounts::{Addresses, ListGroups};
-use crate::protocol::groups::{Membership, Removed, Update, Updated};
-use crate::protocol::nodes::Bookmark;
-use crate::protocol::{Internal, json};
+use crate::groups::{self, account_created_at, account_query};
+use crate::protocol::accounts::{AddressList, ListAccountGroups};
+use crate::protocol::groups::{GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck};
+use crate::protocol::nodes::SetBookmark;
+use crate::protocol::{InternalElement, json};
 use crate::stored;
 use crate::user::collection::STATE;
-use crate::user::{Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover};
-use crate::user::{Reply, Request, Sharing, Step, after, ask, in_turn, with};
+use crate::user::{
+    AccountFact, AccountListener, AccountView, FilterStage, HandlerResult, IqTarget, ListenerRecoverFn,
+    RequestOrigin,
+};
+use crate::user::{
+    FilterStep, HandlerResponse, IqRequest, SharedContacts, and_then, exclusive, query_then, respond_with,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Planted, Rows};
-use stentor_xmpp::{Kind, Stanza};
+use stentor_engine::{InjectedBugs, QueryResult};
+use stentor_xmpp::{Stanza, StanzaKind};
 
-/// The name of the record of [`Joined`], in the collection `state`.
-const JOINED: &str = "groups";
+/// The name of the record of [`AccountGroups`], in the collection `state`.
+const GROUPS_RECORD: &str = "groups";
 /// Groups of one account. A further one does not take it as a member.
 const GROUPS_MAX: usize = 1_000;
 
 /// The groups of an account.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Joined {
+pub(crate) struct AccountGroups {
     v: u8,
     /// The version of the last update.
     version: u64,
-    groups: BTreeMap<String, Membership>,
+    groups: BTreeMap<String, GroupMembership>,
 }
 
-type Member<'a> = Account<'a, Joined>;
+type AccountGroupsView<'a> = AccountView<'a, AccountGroups>;
 
-impl Listener for Joined {
-    const RECORDS: &[(&str, Recover<Self>)] =
-        &[(JOINED, |joined, record| *joined = stored::read(record).unwrap_or_default())];
+impl AccountListener for AccountGroups {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(GROUPS_RECORD, |joined, record| *joined = stored::decode(record).unwrap_or_default())];
 
     #[inline]
-    fn hear(account: &mut Member<'_>, fact: Fact<'_>) {
-        if let Fact::Leaving { .. } = fact {
+    fn on_fact(account: &mut AccountGroupsView<'_>, fact: AccountFact<'_>) {
+        if let AccountFact::Removing { .. } = fact {
             let key = groups::key(account.jid());
-            let reports =
-                account.groups.iter().map(|(id, it)| Removed { id: id.clone(), created: it.created });
+            let reports = account
+                .groups
+                .iter()
+                .map(|(id, it)| GroupMemberRemoval { id: id.clone(), created: it.created });
             let reports: Vec<_> =
                 reports.map(|it| (key.clone(), it.to_message(account.jid(), key.jid()))).collect();
             account.post(reports);
@@ -49,16 +56,23 @@ impl Listener for Joined {
 
     /// A user who blocks the server's domain is still in its groups.
     #[inline]
-    fn judge(account: &mut Member<'_>, gate: Gate, stanza: &Stanza) -> Step {
-        if gate != Gate::First || stanza.kind() != Kind::Iq || !Update::is_in(stanza) {
-            return Step::Continue;
+    fn filter_incoming(
+        account: &mut AccountGroupsView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        if filter_stage != FilterStage::First
+            || stanza.kind() != StanzaKind::Iq
+            || !GroupUpdate::is_in(stanza)
+        {
+            return FilterStep::Continue;
         }
-        if account.standing().exists {
-            account.serve(Origin::Server, Asked::Operator, stanza);
-        } else if let Some(update) = Update::within(stanza) {
+        if account.status().exists {
+            account.handle_iq(RequestOrigin::Server, IqTarget::Operator, stanza);
+        } else if let Some(update) = GroupUpdate::from_stanza(stanza) {
             account.confirm(update, None);
         }
-        Step::TAKEN
+        FilterStep::CONSUMED
     }
 
     fn groups(&self) -> Vec<&str> {
@@ -66,21 +80,34 @@ impl Listener for Joined {
     }
 
     /// An update takes its turn, since it changes bookmarks.
-    fn answer(account: &mut Member<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
-        if asked == Asked::Operator && request.decode::<ListGroups>().is_ok() {
+    fn handle_iq(
+        account: &mut AccountGroupsView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        if iq_target == IqTarget::Operator && request.decode::<ListAccountGroups>().is_ok() {
             let address = |id| format!("{id}@{}", account.jid().domain());
-            return Some(with(&Addresses { addresses: account.groups.keys().map(address).collect() }));
+            return Some(respond_with(&AddressList {
+                addresses: account.groups.keys().map(address).collect(),
+            }));
         }
-        let update = (asked == Asked::Operator).then(|| request.decode().ok())??;
-        Some(in_turn(|_: &mut Member<'_>, _| {
-            ask(account_query(), |account, request, rows| check(account, request, update, &rows))
+        let update = (iq_target == IqTarget::Operator).then(|| request.decode().ok())??;
+        Some(exclusive(|_: &mut AccountGroupsView<'_>, _| {
+            query_then(account_query(), |account, request, rows| {
+                check_update(account, request, update, &rows)
+            })
         }))
     }
 }
 
-fn check(account: &mut Member<'_>, request: &Request<'_>, update: Update, rows: &[Rows]) -> Answer {
+fn check_update(
+    account: &mut AccountGroupsView<'_>,
+    request: &IqRequest<'_>,
+    update: GroupUpdate,
+    query_result: &[QueryResult],
+) -> HandlerResult {
     if update.version < account.version {
-        return Ok(Reply::Itself);
+        return Ok(HandlerResponse::Deferred);
     }
     let (before, next) = (account.groups.get(&update.id).cloned(), update.membership.as_ref());
     let is_full = next.is_some() && before.is_none() && account.groups.len() >= GROUPS_MAX;
@@ -89,68 +116,69 @@ fn check(account: &mut Member<'_>, request: &Request<'_>, update: Update, rows: 
             format!("An account can be in {GROUPS_MAX} groups, so {} has left {}.", account.jid(), update.id);
         account.out.limit_reached(text);
     }
-    if is_full || next.is_some_and(|next| Some(next.created) != created_in(rows)) {
+    if is_full || next.is_some_and(|next| Some(next.created) != account_created_at(query_result)) {
         account.confirm(update, None);
-        return Ok(Reply::Itself);
+        return Ok(HandlerResponse::Deferred);
     }
     // The bookmarks come first. If the user is lost before the rest is stored, the update is repeated.
-    let room = |membership: Option<&Membership>| membership.and_then(|it| it.room.clone());
+    let room = |membership: Option<&GroupMembership>| membership.and_then(|it| it.room.clone());
     let left = room(before.as_ref()).filter(|left| Some(left) != room(next).as_ref());
-    let removal = account.bookmark(request, left.map(|room| Bookmark { room, name: None, old_name: None }));
-    after(account, request, removal, move |account, request, _| {
-        let addition = account.bookmark(request, addition(before.as_ref(), &update));
-        after(account, request, addition, |account, _, refusal| {
-            if let Some(text) = refusal.map(|error| error.text.unwrap_or_default()) {
-                account.tell_of_limit(&format!("The room of your group could not be bookmarked. {text}"));
+    let removal =
+        account.bookmark(request, left.map(|room| SetBookmark { room, name: None, old_name: None }));
+    and_then(account, request, removal, move |account, request, _| {
+        let addition = account.bookmark(request, bookmark_change(before.as_ref(), &update));
+        and_then(account, request, addition, |account, _, rejection| {
+            if let Some(text) = rejection.map(|error| error.text.unwrap_or_default()) {
+                account.notify_limit(&format!("The room of your group could not be bookmarked. {text}"));
             }
             account.apply(update);
-            Ok(Reply::Itself)
+            Ok(HandlerResponse::Deferred)
         })
     })
 }
 
 /// Adds or renames the bookmark of the group's room, if that is due. One that the user has removed does not come back.
-fn addition(before: Option<&Membership>, update: &Update) -> Option<Bookmark> {
-    let Some(Membership { name, room: Some(room), .. }) = &update.membership else { return None };
+fn bookmark_change(before: Option<&GroupMembership>, update: &GroupUpdate) -> Option<SetBookmark> {
+    let Some(GroupMembership { name, room: Some(room), .. }) = &update.membership else { return None };
     let old_name =
         before.filter(|before| before.room.as_ref() == Some(room)).map(|before| before.name.clone());
     let is_due = old_name.as_ref() != Some(name) && (before.is_some() || !update.is_imported);
-    is_due.then(|| Bookmark { room: room.clone(), name: Some(name.clone()), old_name })
+    is_due.then(|| SetBookmark { room: room.clone(), name: Some(name.clone()), old_name })
 }
 
-impl Member<'_> {
+impl AccountGroupsView<'_> {
     /// Passes a change to whoever has the bookmarks, as a part of this request.
-    fn bookmark(&mut self, request: &Request<'_>, change: Option<Bookmark>) -> Answer {
-        change.map_or(Ok(Reply::Done), |it| {
-            self.pass(Asked::Operator, &Request { payload: it.to_element(), ..*request })
+    fn bookmark(&mut self, request: &IqRequest<'_>, change: Option<SetBookmark>) -> HandlerResult {
+        change.map_or(Ok(HandlerResponse::Empty), |it| {
+            self.call_next(IqTarget::Operator, &IqRequest { payload: it.to_element(), ..*request })
         })
     }
 
-    fn confirm(&mut self, Update { id, version, .. }: Update, missing: Option<usize>) {
+    fn confirm(&mut self, GroupUpdate { id, version, .. }: GroupUpdate, missing: Option<usize>) {
         let (local, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(self.jid()));
-        let answer = Updated { id, version, local, missing }.to_order(key.jid());
+        let answer = GroupUpdateAck { id, version, local, missing }.to_command(key.jid());
         self.out.relay(key, answer);
     }
 
-    fn apply(&mut self, update: Update) {
+    fn apply(&mut self, update: GroupUpdate) {
         let label = update.membership.as_ref().map_or("", |membership| &membership.name);
-        let keeps =
-            update.membership.is_none() && self.hosts().planted.is_on(Planted::KEEP_CONTACTS_OF_A_GROUP);
-        let sharing = Sharing { id: &update.id, label, contacts: &update.contacts };
-        let missing = if keeps { 0 } else { self.share_contacts(sharing) };
+        let keeps = update.membership.is_none()
+            && self.hosts().injected_bugs.is_enabled(InjectedBugs::KEEP_CONTACTS_OF_A_GROUP);
+        let contacts = SharedContacts { id: &update.id, label, contacts: &update.contacts };
+        let missing = if keeps { 0 } else { self.share_contacts(contacts) };
         (self.v, self.version) = (1, update.version);
         match &update.membership {
             Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),
             None => self.groups.remove(&update.id),
         };
         let record = json(&**self);
-        self.out.put(STATE, JOINED, record);
+        self.out.put(STATE, GROUPS_RECORD, record);
         if missing > 0 {
             let (jid, most) = (self.jid(), self.hosts().limits.roster_items_max);
             let text = format!(
                 "The roster of {jid} can have {most} contacts, so it lacks {missing} of the group {label}."
             );
-            self.tell_of_limit(&text);
+            self.notify_limit(&text);
         }
         self.confirm(update, Some(missing));
     }

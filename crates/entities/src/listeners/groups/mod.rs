@@ -3,5 +3,5 @@
 mod account;
 mod room;
 
-pub(crate) use account::Joined;
-pub(crate) use room::Claimed;
+pub(crate) use account::AccountGroups;
+pub(crate) use room::GroupRoomListener;

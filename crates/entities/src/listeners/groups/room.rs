@@ -2,29 +2,29 @@
 //! operator names one.
 
 use crate::groups::{self, ROOM_RECORD, RoomClaim};
-use crate::protocol::groups::{RoomLoss, RoomUpdate, RoomUpdated};
-use crate::protocol::{Internal, json};
+use crate::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
+use crate::protocol::{InternalElement, json};
 use crate::room::collection::ROOM;
-use crate::room::{Affiliation, Fact, InRoom, Listener};
+use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
 use crate::stored;
-use crate::user::Recover;
+use crate::user::ListenerRecoverFn;
 use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Stanza};
 
 /// The claim of a group, if the room belongs to one.
 #[derive(Default)]
-pub(crate) struct Claimed(Option<RoomClaim>);
+pub(crate) struct GroupRoomListener(Option<RoomClaim>);
 
-impl Listener for Claimed {
-    const RECORDS: &[(&str, Recover<Self>)] =
-        &[(ROOM_RECORD, |claim, record| claim.0 = stored::read(record))];
+impl RoomListener for GroupRoomListener {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(ROOM_RECORD, |claim, record| claim.0 = stored::decode(record))];
     /// The claim ends only after the group was told.
     const OUTLIVES_ROOM: bool = true;
 
-    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
         match fact {
-            Fact::Unaffiliated(person) => room.report_loss(Some(person)),
-            Fact::Changed if !room.stage().exists() && room.0.is_some() => {
+            RoomFact::Unaffiliated(user) => room.report_loss(Some(user)),
+            RoomFact::Changed if !room.lifecycle().exists() && room.0.is_some() => {
                 room.report_loss(None);
                 room.0 = None;
             }
@@ -32,31 +32,31 @@ impl Listener for Claimed {
         }
     }
 
-    fn take(room: &mut InRoom<'_, Self>, stanza: &Stanza) -> bool {
-        RoomUpdate::within(stanza).map(|update| room.follow_group(update)).is_some()
+    fn intercept(room: &mut RoomView<'_, Self>, stanza: &Stanza) -> bool {
+        GroupRoomUpdate::from_stanza(stanza).map(|update| room.apply_group_update(update)).is_some()
     }
 
-    fn governs(&self) -> bool {
+    fn manages_membership(&self) -> bool {
         self.0.is_some()
     }
 }
 
-impl InRoom<'_, Claimed> {
+impl RoomView<'_, GroupRoomListener> {
     /// Asks the group to say again whether this person is a member, or to make the whole room again.
-    fn report_loss(&mut self, person: Option<&BareJid>) {
+    fn report_loss(&mut self, user: Option<&BareJid>) {
         let Some(host) = self.0.as_ref().and_then(|claim| BareJid::parse(&claim.host).ok()) else { return };
-        let local = person.and_then(BareJid::local).map(str::to_owned);
-        let is_stranger = person.is_some_and(|person| local.is_none() || person.domain() != host.domain());
+        let local = user.and_then(BareJid::local).map(str::to_owned);
+        let is_stranger = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
         if is_stranger || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
             return;
         }
         let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
-        let report = RoomLoss { id, local }.to_message(self.jid(), key.jid());
+        let report = GroupRoomLoss { id, local }.to_message(self.jid(), key.jid());
         self.post([(key, report)]);
     }
 
     /// Applies and confirms an update of the group, unless a later one was applied.
-    fn follow_group(&mut self, update: RoomUpdate) {
+    fn apply_group_update(&mut self, update: GroupRoomUpdate) {
         let Ok(host) = BareJid::parse(&update.host) else { return };
         if update.is_wanted && self.0.is_none() {
             self.join_group(&update);
@@ -67,7 +67,7 @@ impl InRoom<'_, Claimed> {
                 return;
             }
             // The room of an earlier group takes nobody in. The members of that group may still have to leave.
-            let is_own = claim.is_of(update.created);
+            let is_own = claim.belongs_to(update.created);
             (claim.version, since) = (update.version, is_own.then_some(claim.since));
             let is_renamed = is_own && std::mem::replace(&mut claim.name, update.name.clone()) != update.name;
             let record = json(claim);
@@ -76,19 +76,20 @@ impl InRoom<'_, Claimed> {
                 self.configure(|config| config.name.clone_from(&update.name));
             }
             for (local, is_member) in &update.people {
-                let Ok(person) = BareJid::new(Some(local), &update.host) else { continue };
-                self.follow_member(&person, *is_member && is_own);
+                let Ok(user) = BareJid::new(Some(local), &update.host) else { continue };
+                self.sync_member(&user, *is_member && is_own);
             }
         }
         let (id, key) = (self.jid().local().unwrap_or_default().to_owned(), groups::key(&host));
-        let people = update.people.into_iter().map(|(local, _)| local).collect();
-        let answer = RoomUpdated { id, version: update.version, people, since }.to_order(key.jid());
+        let users = update.people.into_iter().map(|(local, _)| local).collect();
+        let answer =
+            GroupRoomUpdateAck { id, version: update.version, people: users, since }.to_command(key.jid());
         self.out.relay(key, answer);
     }
 
     /// Creates the room. One that exists is taken only if it was imported, as the group was.
-    fn join_group(&mut self, update: &RoomUpdate) {
-        if !self.stage().exists() {
+    fn join_group(&mut self, update: &GroupRoomUpdate) {
+        if !self.lifecycle().exists() {
             self.configure(|config| {
                 config.name.clone_from(&update.name);
                 // Clients encrypt in a room that has only members, and shows their addresses.
@@ -103,15 +104,15 @@ impl InRoom<'_, Claimed> {
     }
 
     /// A person who leaves the group also loses a higher affiliation. A ban stays. Members get a bookmark, and no invitation.
-    fn follow_member(&mut self, person: &BareJid, is_member: bool) {
-        match (is_member, self.affiliations().get(person).map(|it| it.affiliation)) {
+    fn sync_member(&mut self, user: &BareJid, is_member: bool) {
+        match (is_member, self.affiliations().get(user).map(|it| it.affiliation)) {
             (true, None) => {
-                if let Err(error) = self.add_member(person) {
+                if let Err(error) = self.add_member(user) {
                     self.out.limit_reached(error.text.unwrap_or_default());
                 }
             }
-            (true, Some(_)) | (false, None | Some(Affiliation::Outcast)) => {}
-            (false, Some(_)) => self.remove_member(person),
+            (true, Some(_)) | (false, None | Some(RoomAffiliation::Outcast)) => {}
+            (false, Some(_)) => self.remove_member(user),
         }
     }
 }

@@ -1,27 +1,30 @@
 //! Where the nodes of an account take part: the facts, stanzas, requests and timers, each with its file.
 
-use super::answers::{Answers, ROUNDS};
-use super::followed::FOLLOWED;
-use super::rights::{RIGHTS, Rights};
-use super::xep_0398_avatars::{self as avatars, AVATAR, METADATA};
-use super::{DOUBTED_CLIENTS, Nodes, Pep, ROUND, USAGE, last, relation, transfer, upkeep};
+use super::followed::FOLLOWED_RECORD;
+use super::publish_tracker::{PublishTracker, ROUNDS_RECORD};
+use super::rights::{NodeGrants, RIGHTS_RECORD};
+use super::xep_0398_avatars::{self as avatars, AVATAR_RECORD, METADATA_NODE};
+use super::{
+    PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance,
+    relation, transfer,
+};
 use super::{xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep};
 use super::{xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed};
-use crate::protocol::Internal;
-use crate::protocol::nodes::{AskRelation, Bookmark, LastItems, Upkeep};
-use crate::pubsub::model::item::{Item, NODES};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::{GetRosterRelation, LastItemsRequest, PepMaintenance, SetBookmark};
+use crate::pubsub::model::item::{ItemRecord, NODES};
 use crate::stored;
-use crate::transfer::{Stage, Taken};
+use crate::transfer::{ExportStage, ImportResult};
 use crate::user::{
-    Answer, Asked, Fact, Feature, Gate, Listener, OPERATION_NODES, Recover, Request, STANDARD_NODES, Step,
-    in_turn,
+    AccountFact, AccountListener, FilterStage, FilterStep, HandlerResult, IqRequest, IqTarget,
+    ListenerRecoverFn, OPERATION_NODES, ProtocolFeature, STANDARD_NODES, exclusive,
 };
 use stentor_engine::Collection;
-use stentor_transfer::Piece;
-use stentor_xmpp::{IqType, Kind, PresenceType, Stanza, ns};
+use stentor_transfer::TransferRecord;
+use stentor_xmpp::{IqType, PresenceType, Stanza, StanzaKind, ns};
 
-impl Listener for Pep {
-    const FEATURES: &[Feature] = &[
+impl AccountListener for PepListener {
+    const FEATURES: &[ProtocolFeature] = &[
         private::FEATURE,
         vcard::FEATURE,
         pep::FEATURE,
@@ -30,116 +33,128 @@ impl Listener for Pep {
         bookmarks::FEATURE,
         displayed::FEATURE,
     ];
-    const RECORDS: &[(&str, Recover<Self>)] = &[
-        (USAGE, |pep, record| pep.usage = stored::read(record).unwrap_or_default()),
-        (FOLLOWED, |pep, record| *pep.followed = stored::read(record).unwrap_or_default()),
-        (ROUNDS, |pep, record| pep.answers = Answers::recover(record)),
-        (RIGHTS, |pep, record| pep.rights = Rights::recover(record)),
-        (AVATAR, |pep, record| pep.avatar = avatars::read_avatar(record)),
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (USAGE_RECORD, |pep, record| pep.usage = stored::decode(record).unwrap_or_default()),
+        (FOLLOWED_RECORD, |pep, record| *pep.followed = stored::decode(record).unwrap_or_default()),
+        (ROUNDS_RECORD, |pep, record| pep.publish_tracker = PublishTracker::recover(record)),
+        (RIGHTS_RECORD, |pep, record| pep.rights = NodeGrants::recover(record)),
+        (AVATAR_RECORD, |pep, record| pep.avatar = avatars::read_avatar(record)),
     ];
-    const EXPORTED: &[Stage] =
+    const EXPORTED: &[ExportStage] =
         &[private::EXPORTED, vcard::EXPORTED, transfer::EXPORTED_NODES, transfer::EXPORTED_ITEMS];
 
     #[inline]
-    fn hear(account: &mut Nodes<'_>, fact: Fact<'_>) {
+    fn on_fact(account: &mut PepView<'_>, fact: AccountFact<'_>) {
         match fact {
-            Fact::Leaving { knows_services } => account.leave_nodes(knows_services),
-            Fact::ClientDetached { client, is_closed } => account.with_answers(|answers, clients, out| {
-                clients.get(client).into_iter().for_each(|it| answers.stops_asking(it, is_closed, out));
-            }),
-            Fact::Shown(presence) if presence.presence_type() == PresenceType::Available => {
-                account.show_to_nodes(presence)
+            AccountFact::Removing { knows_services } => account.leave_nodes(knows_services),
+            AccountFact::ClientDetached { client, is_closed } => {
+                account.with_publish_tracker(|answers, clients, out| {
+                    clients.get(client).into_iter().for_each(|it| answers.on_disconnect(it, is_closed, out));
+                })
             }
-            Fact::PresenceSent(client) => _ = account.learn_interests(client),
-            Fact::Unavailable => account.forget_contacts(),
-            Fact::ContactsAsked => account.watch_contacts(),
-            Fact::PresenceReceived(presence) => account.learn_from_contact(presence),
-            Fact::DomainReturned(domain) => account.doubt_contacts(domain),
-            Fact::RosterChanging(contact) => account.relation_changes(contact),
+            AccountFact::PresenceBroadcast(presence)
+                if presence.presence_type() == PresenceType::Available =>
+            {
+                account.send_presence_to_nodes(presence)
+            }
+            AccountFact::PresenceSent(client) => _ = account.discover_interests(client),
+            AccountFact::Unavailable => account.forget_contacts(),
+            AccountFact::ProbingContacts => account.watch_contacts(),
+            AccountFact::PresenceReceived(presence) => account.on_contact_presence(presence),
+            AccountFact::DomainReachable(domain) => account.mark_contacts_suspect(domain),
+            AccountFact::RosterChanging(contact) => account.before_relation_change(contact),
             // XEP-0163 4.3.4: new subscribers get the last items too.
-            Fact::Subscribed(contact) => account.sees_contact(contact),
-            Fact::Approved(contact) => account.welcome_contact(contact),
-            Fact::Answered(Some(client), answer) => _ = account.client_answered(client, answer),
-            Fact::Answered(None, answer) => account.contact_answered(answer),
-            Fact::NodesReplaced(records) => account.clear_nodes(records),
-            Fact::PortionEnds => account.store_imported_node(),
-            Fact::EventEnds { .. } => account.tell_nodes(),
-            Fact::Retiring if !account.is_idle() => {
-                account.with_answers(|answers, _, out| answers.store(out))
+            AccountFact::Subscribed(contact) => account.on_subscribed_to_contact(contact),
+            AccountFact::Approved(contact) => account.send_last_to_contact(contact),
+            AccountFact::IqResponse(Some(client), answer) => _ = account.on_caps_response(client, answer),
+            AccountFact::IqResponse(None, answer) => account.on_contact_caps_response(answer),
+            AccountFact::NodesReplaced(records) => account.clear_nodes(records),
+            AccountFact::ImportBatchEnd => account.store_imported_node(),
+            AccountFact::EventEnd { .. } => account.notify_nodes(),
+            AccountFact::Retiring if !account.is_idle() => {
+                account.with_publish_tracker(|answers, _, out| answers.store(out))
             }
             _ => {}
         }
     }
 
     #[inline]
-    fn judge(account: &mut Nodes<'_>, gate: Gate, stanza: &Stanza) -> Step {
-        match (gate, stanza.kind()) {
+    fn filter_incoming(account: &mut PepView<'_>, filter_stage: FilterStage, stanza: &Stanza) -> FilterStep {
+        match (filter_stage, stanza.kind()) {
             // The rights of a blocked account also end with it.
-            (Gate::First, Kind::Message) => account.take_rights_message(stanza),
-            (Gate::Admitted, _) => match account.pass_contacts_event(stanza) {
-                Step::Continue => account.take_node_message(stanza),
+            (FilterStage::First, StanzaKind::Message) => account.handle_rights_message(stanza),
+            (FilterStage::Admitted, _) => match account.forward_contact_event(stanza) {
+                FilterStep::Continue => account.handle_node_message(stanza),
                 done => done,
             },
-            (Gate::Last, Kind::Iq) => {
-                account.count_node_answer(stanza);
-                Step::Continue
+            (FilterStage::Last, StanzaKind::Iq) => {
+                account.record_node_response(stanza);
+                FilterStep::Continue
             }
-            _ => Step::Continue,
+            _ => FilterStep::Continue,
         }
     }
 
-    fn amend(account: &mut Nodes<'_>, client: usize, stanza: &mut Stanza) {
+    fn rewrite_outgoing(account: &mut PepView<'_>, client: usize, stanza: &mut Stanza) {
         match (stanza.kind(), account.avatar.as_deref()) {
-            (Kind::Message, _) => account.take_displayed(stanza),
-            (Kind::Iq, _) => account.asks_node(client, stanza),
-            (Kind::Presence, Some(hash)) if !avatars::has_no_picture(stanza) => {
-                avatars::name_avatar(hash, stanza)
+            (StanzaKind::Message, _) => account.extract_displayed_marker(stanza),
+            (StanzaKind::Iq, _) => account.amend_node_request(client, stanza),
+            (StanzaKind::Presence, Some(hash)) if !avatars::has_no_avatar(stanza) => {
+                avatars::add_avatar_hash(hash, stanza)
             }
-            (Kind::Presence, _) => {}
+            (StanzaKind::Presence, _) => {}
         }
     }
 
-    fn answer(account: &mut Nodes<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
-        use Asked::{Account, Operator, OwnAccount};
+    fn handle_iq(
+        account: &mut PepView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        use IqTarget::{Account, Operator, OwnAccount};
         let is_of_commands = |node: &str| {
             [ns::COMMANDS, STANDARD_NODES, OPERATION_NODES].iter().any(|it| node.starts_with(it))
         };
-        Some(match (asked, request.payload.namespace()) {
+        Some(match (iq_target, request.payload.namespace()) {
             (OwnAccount, ns::DISCO_INFO | ns::DISCO_ITEMS)
                 if request.payload.attribute("node").is_some_and(is_of_commands) =>
             {
                 return None;
             }
-            (OwnAccount, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::by_owner(account, request),
-            (Account, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::by_others(account, request),
+            (OwnAccount, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::handle_owner_request(account, request),
+            (Account, ns::PUBSUB | ns::PUBSUB_OWNER) => pep::handle_other_request(account, request),
             (OwnAccount | Account, ns::DISCO_INFO) => {
                 account.node_info(request, request.payload.attribute("node")?)
             }
             (OwnAccount | Account, ns::DISCO_ITEMS) if account.sees_presence(request.from) => {
                 account.disco_items(request)
             }
-            (OwnAccount, ns::PRIVATE) => private::private(request),
-            (OwnAccount, ns::VCARD) if request.kind == IqType::Set => in_turn(vcard::set),
-            (OwnAccount | Account, ns::VCARD) => vcard::get(account, request),
-            (Account, LastItems::NAMESPACE) => last::last_items(account, request),
-            (Account, AskRelation::NAMESPACE) => relation::relation(account, request),
-            (OwnAccount, Upkeep::NAMESPACE) => in_turn(upkeep::upkeep),
-            (Operator, Bookmark::NAMESPACE) => bookmarks::change_for_server(request.decode().ok()?),
+            (OwnAccount, ns::PRIVATE) => private::handle_request(request),
+            (OwnAccount, ns::VCARD) if request.kind == IqType::Set => exclusive(vcard::handle_set),
+            (OwnAccount | Account, ns::VCARD) => vcard::handle_get(account, request),
+            (Account, LastItemsRequest::NAMESPACE) => last_items::handle_last_items(account, request),
+            (Account, GetRosterRelation::NAMESPACE) => relation::relation(account, request),
+            (OwnAccount, PepMaintenance::NAMESPACE) => exclusive(maintenance::run_maintenance),
+            (Operator, SetBookmark::NAMESPACE) => bookmarks::change_for_server(request.decode().ok()?),
             _ => return None,
         })
     }
 
-    fn go_on(account: &mut Nodes<'_>, timer: u64) {
+    fn on_timer(account: &mut PepView<'_>, timer: u64) {
         let now = account.now;
         match timer {
-            ROUND => account.with_answers(|answers, _, out| answers.tick(now, out)),
-            DOUBTED_CLIENTS => account.end_doubts(),
-            _ => account.tend_nodes(),
+            ROUND_TIMER => account.with_publish_tracker(|answers, _, out| answers.tick(now, out)),
+            SUSPECT_CLIENTS_TIMER => account.expire_suspect_clients(),
+            _ => account.start_maintenance(),
         }
     }
 
-    fn import(account: &mut Nodes<'_>, piece: &Piece, notes: &mut Vec<String>) -> Option<Taken> {
-        account.import_personal(piece, notes).map(|is_own| is_own.then_some(())).transpose()
+    fn import(
+        account: &mut PepView<'_>,
+        record: &TransferRecord,
+        notes: &mut Vec<String>,
+    ) -> Option<ImportResult> {
+        account.import_personal(record, notes).map(|is_own| is_own.then_some(())).transpose()
     }
 
     fn stores(&self, collection: Collection) -> bool {
@@ -147,16 +162,16 @@ impl Listener for Pep {
     }
 
     fn is_idle(&self) -> bool {
-        self.answers.as_ref().is_none_or(|answers| answers.is_idle())
+        self.publish_tracker.as_ref().is_none_or(|publish_tracker| publish_tracker.is_idle())
     }
 }
 
-impl Nodes<'_> {
+impl PepView<'_> {
     /// The last item of a node has changed. Two nodes also have another form.
-    pub(super) fn item_changed(&mut self, node: &str, item: Option<&Item>) {
+    pub(super) fn on_item_changed(&mut self, node: &str, item: Option<&ItemRecord>) {
         match node {
-            vcard4::NODE => vcard::replace(item.and_then(Item::payload).is_some(), &mut self.out),
-            METADATA => avatars::note_avatar(self, item.and_then(Item::payload).as_ref()),
+            vcard4::NODE => vcard::set_replaced(item.and_then(ItemRecord::payload).is_some(), &mut self.out),
+            METADATA_NODE => avatars::record_avatar(self, item.and_then(ItemRecord::payload).as_ref()),
             _ => {}
         }
     }

@@ -10,36 +10,36 @@
 //!
 //! [`ContactClients`]: super::xep_0115_contacts::ContactClients
 
-use super::Nodes;
-use super::xep_0115_interests::{Capabilities, capabilities, wants};
-use crate::protocol::{Internal, nodes::Subscribed};
-use crate::pubsub::model::{Node, event};
-use crate::user::Step;
+use super::PepView;
+use super::xep_0115_interests::{ClientCapabilities, capabilities, wants};
+use crate::protocol::{InternalElement, nodes::SubscribedAddresses};
+use crate::pubsub::model::{NodeRecord, event};
+use crate::user::FilterStep;
 use std::collections::HashMap;
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 /// The recipients of a notification among the clients of one account.
 #[derive(Clone, Copy, Debug)]
-struct Takers<'a> {
+struct EventRecipients<'a> {
     /// Addresses of the account that have subscribed to the node.
     subscribed: &'a [Jid],
     /// True if interested clients have the item already, because they got it when they came online.
     is_last: bool,
 }
 
-impl Nodes<'_> {
+impl PepView<'_> {
     /// Notifies the user's own clients, contacts and subscribers of an event at a node, if they may read the node and
     /// are interested.
-    pub(super) fn notify(&mut self, name: &str, node: &Node, event: &Element) {
+    pub(super) fn notify(&mut self, name: &str, node: &NodeRecord, event: &Element) {
         let subscribed: Vec<Jid> = node.subscribers().filter_map(|jid| Jid::parse(jid).ok()).collect();
         let mut by_person = HashMap::<&str, Vec<Jid>>::new();
         subscribed.iter().for_each(|jid| by_person.entry(jid.bare()).or_default().push(jid.clone()));
         let of = |who: &BareJid| by_person.get(who.as_str()).map_or(&[][..], Vec::as_slice);
         let stanza = self.notification(event);
         let own = of(self.jid());
-        self.hand_to_clients(name, &stanza, Takers { subscribed: own, is_last: false });
+        self.dispatch_to_clients(name, &stanza, EventRecipients { subscribed: own, is_last: false });
         let admitted = self.roster().subscribers().filter(|who| self.check_reader(node, who).is_ok());
         for contact in &admitted.cloned().collect::<Vec<_>>() {
             let own = of(contact);
@@ -66,21 +66,21 @@ impl Nodes<'_> {
     /// Sends a notification to the bare JID of a contact. If the contact is on this server, it names the contact's
     /// addresses that have subscribed.
     fn send_to_contact(&mut self, stanza: &Stanza, contact: &BareJid, subscribed: &[Jid], is_last: bool) {
-        let is_here = || matches!(self.hosts().entity_of(&contact.to_jid()), Some(Key::User(_)));
+        let is_here = || matches!(self.hosts().entity_of(&contact.to_jid()), Some(EntityKey::User(_)));
         if subscribed.is_empty() || !is_here() {
             return self.send_copy(stanza, contact.to_jid());
         }
         let mut stanza = stanza.clone();
-        stanza.push(&Subscribed { is_last, addresses: subscribed.to_vec() }.to_element());
+        stanza.push(&SubscribedAddresses { is_last, addresses: subscribed.to_vec() }.to_element());
         self.send_copy(&stanza, contact.to_jid());
     }
 
     /// Sends the last item of a node to a new subscriber, unless the client has it already because it asked for
     /// notifications (4.3.4).
-    pub(super) fn welcome_subscriber(&mut self, who: &Jid, name: &str, stanza: &Stanza) {
+    pub(super) fn send_last_to_subscriber(&mut self, who: &Jid, name: &str, stanza: &Stanza) {
         let (contact, subscribed) = (who.to_bare(), std::slice::from_ref(who));
         if contact == *self.jid() {
-            return self.hand_to_clients(name, stanza, Takers { subscribed, is_last: true });
+            return self.dispatch_to_clients(name, stanza, EventRecipients { subscribed, is_last: true });
         }
         if !self.sees_presence(who) {
             return self.send_copy(stanza, who.clone());
@@ -91,7 +91,7 @@ impl Nodes<'_> {
                     self.send_copy(stanza, who.clone());
                 }
             }
-            None if matches!(self.hosts().entity_of(who), Some(Key::User(_))) => {
+            None if matches!(self.hosts().entity_of(who), Some(EntityKey::User(_))) => {
                 self.send_to_contact(stanza, &contact, subscribed, true);
             }
             None => self.send_copy(stanza, who.clone()),
@@ -100,20 +100,20 @@ impl Nodes<'_> {
 
     fn notification(&mut self, event: &Element) -> Stanza {
         let mut stanza = Stanza::message(MessageType::Headline).with_from(self.jid());
-        self.events += 1;
-        stanza.set_id(Some(&format!("{:x}-{:x}", self.now.unix, self.events)));
+        self.event_count += 1;
+        stanza.set_id(Some(&format!("{:x}-{:x}", self.now.unix, self.event_count)));
         stanza.push(event);
         stanza
     }
 
     /// Notifies the user's own clients that are interested in the node.
-    pub(crate) fn tell_own_clients(&mut self, name: &str, event: &Element) {
+    pub(crate) fn notify_own_clients(&mut self, name: &str, event: &Element) {
         let stanza = self.notification(event);
-        self.hand_to_clients(name, &stanza, Takers { subscribed: &[], is_last: false });
+        self.dispatch_to_clients(name, &stanza, EventRecipients { subscribed: &[], is_last: false });
     }
 
     /// Notifies all available clients of the user.
-    pub(super) fn tell_owner(&mut self, event: &Element) {
+    pub(super) fn notify_owner(&mut self, event: &Element) {
         let stanza = self.notification(event);
         self.send_copy(&stanza, self.jid().to_jid());
     }
@@ -121,7 +121,7 @@ impl Nodes<'_> {
     /// True if one of the user's own clients is interested in the node, or is being asked for its interests.
     pub(super) fn any_client_may_want(&mut self, node: &str) -> bool {
         self.any_client_wants(node)
-            || self.clients().iter().filter_map(capabilities).any(Capabilities::is_asked)
+            || self.clients().iter().filter_map(capabilities).any(ClientCapabilities::is_request_pending)
     }
 
     /// True if one of the user's own clients is interested in the node.
@@ -130,13 +130,13 @@ impl Nodes<'_> {
     }
 
     /// Passes a notification from a contact's node to the clients that want it.
-    pub(crate) fn pass_contacts_event(&mut self, stanza: &Stanza) -> Step {
+    pub(crate) fn forward_contact_event(&mut self, stanza: &Stanza) -> FilterStep {
         let is_of_bare = |jid: Option<&Jid>| jid.is_some_and(Jid::is_bare);
         if stanza.message_type() != MessageType::Headline
             || !is_of_bare(stanza.to())
             || !is_of_bare(stanza.from())
         {
-            return Step::Continue;
+            return FilterStep::Continue;
         }
         // A notification from somebody else is for a client that has subscribed to the node itself. There can be very
         // many of them, so they are not read here.
@@ -144,25 +144,26 @@ impl Nodes<'_> {
             self.roster().get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to())
         };
         if !stanza.has_child("event", ns::PUBSUB_EVENT) || !stanza.from().is_some_and(is_contact) {
-            return Step::Continue;
+            return FilterStep::Continue;
         }
         let event = stanza.child("event", ns::PUBSUB_EVENT);
-        let Some(node) = event.as_ref().and_then(event::node_of) else { return Step::Continue };
-        let Some(Subscribed { is_last, addresses }) = Subscribed::within(stanza) else {
-            self.hand_to_clients(node, stanza, Takers { subscribed: &[], is_last: false });
-            return Step::TAKEN;
+        let Some(node) = event.as_ref().and_then(event::node_name) else { return FilterStep::Continue };
+        let Some(SubscribedAddresses { is_last, addresses }) = SubscribedAddresses::from_stanza(stanza)
+        else {
+            self.dispatch_to_clients(node, stanza, EventRecipients { subscribed: &[], is_last: false });
+            return FilterStep::CONSUMED;
         };
-        let takers = Takers { subscribed: &addresses, is_last };
+        let recipients = EventRecipients { subscribed: &addresses, is_last };
         let mut stanza = stanza.clone();
-        Subscribed::remove_from(&mut stanza);
-        self.hand_to_clients(node, &stanza, takers);
-        Step::TAKEN
+        SubscribedAddresses::remove_from(&mut stanza);
+        self.dispatch_to_clients(node, &stanza, recipients);
+        FilterStep::CONSUMED
     }
 
     /// Sends a notification to each available client that is interested in this node, and to those that have
     /// subscribed. If the account has subscribed with its bare JID, and no client is interested, all of them get it.
-    fn hand_to_clients(&mut self, node: &str, stanza: &Stanza, takers: Takers<'_>) {
-        let Takers { subscribed, is_last } = takers;
+    fn dispatch_to_clients(&mut self, node: &str, stanza: &Stanza, recipients: EventRecipients<'_>) {
+        let EventRecipients { subscribed, is_last } = recipients;
         let is_for_account = subscribed.iter().any(Jid::is_bare) && !self.any_client_wants(node);
         for index in 0..self.clients().len() {
             let is_interested = self.interests(index).is_some_and(|interests| wants(&interests, node));
@@ -173,7 +174,8 @@ impl Nodes<'_> {
             } else if is_named() {
                 Some(resource.jid.clone().into())
             } else {
-                Some(resource.jid.to_bare().to_jid()).filter(|_| is_for_account && resource.takes_messages())
+                Some(resource.jid.to_bare().to_jid())
+                    .filter(|_| is_for_account && resource.accepts_messages())
             };
             if to.is_some() {
                 let mut stanza = stanza.clone();

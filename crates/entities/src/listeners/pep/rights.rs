@@ -7,26 +7,26 @@
 //! A removed account sends mail to the service of its own host, and to these services and accounts. The write that erases
 //! the account also stores this mail.
 
-use super::Nodes;
-use crate::protocol::Internal;
-use crate::protocol::nodes::{Granted, Removed};
-use crate::pubsub::model::{Node, Refusal};
+use super::PepView;
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::{GrantNotice, NodeUserRemoval};
+use crate::pubsub::model::{NodeRecord, PubSubError};
 use crate::stored;
-use crate::user::Step;
+use crate::user::FilterStep;
 use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, Jid, Stanza, is_guest};
 
 /// The name of the record, in the collection `state`.
-pub(super) const RIGHTS: &str = "rights";
+pub(super) const RIGHTS_RECORD: &str = "rights";
 /// Accounts that are remembered because they have given this one a right.
 const GRANTORS_MAX: usize = 5_000;
 
 /// Where an account has rights, and who has lost rights at its nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Rights {
+pub(super) struct NodeGrants {
     v: u8,
     /// The accounts at whose nodes this one may have rights.
     grantors: BTreeSet<Box<str>>,
@@ -37,10 +37,10 @@ pub(super) struct Rights {
     revoked: BTreeSet<Box<str>>,
 }
 
-impl Rights {
+impl NodeGrants {
     /// Restores the record.
     pub(super) fn recover(value: &[u8]) -> Option<Box<Self>> {
-        stored::read(value)
+        stored::decode(value)
     }
 
     /// True if the records of nodes may still name a removed account.
@@ -55,18 +55,18 @@ impl Rights {
 }
 
 /// The bare JIDs with an affiliation or a subscription at a node.
-pub(super) fn holders(node: &Node) -> impl Iterator<Item = BareJid> {
+pub(super) fn grant_holders(node: &NodeRecord) -> impl Iterator<Item = BareJid> {
     let all = node.affiliations().map(|(who, _)| who).chain(node.subscribers());
     all.filter_map(|who| Jid::parse(who).ok()).map(|who| who.to_bare())
 }
 
-impl Nodes<'_> {
-    fn change_rights(&mut self, change: impl FnOnce(&mut Rights) -> bool) {
+impl PepView<'_> {
+    fn change_rights(&mut self, change: impl FnOnce(&mut NodeGrants) -> bool) {
         let (pep, _, out) = self.split();
-        let rights = pep.rights.get_or_insert_default();
-        if change(rights) {
-            rights.v = 1;
-            out.put(STATE, RIGHTS, stored::write(rights));
+        let node_grants = pep.rights.get_or_insert_default();
+        if change(node_grants) {
+            node_grants.v = 1;
+            out.put(STATE, RIGHTS_RECORD, stored::encode(node_grants));
         }
     }
 
@@ -81,76 +81,84 @@ impl Nodes<'_> {
     }
 
     /// The message that tells another account of this server that it has a right here. `None` for anybody else.
-    fn grant_to(&self, who: &BareJid) -> Option<(Key, Stanza)> {
-        let is_other_account = |key: &Key| matches!(key, Key::User(_)) && key.jid() != self.jid();
+    fn grant_message(&self, who: &BareJid) -> Option<(EntityKey, Stanza)> {
+        let is_other_account = |key: &EntityKey| matches!(key, EntityKey::User(_)) && key.jid() != self.jid();
         let account = self.hosts().entity_of(&who.to_jid()).filter(is_other_account)?;
-        Some((account, Granted {}.to_message(self.jid(), who)))
+        Some((account, GrantNotice {}.to_message(self.jid(), who)))
     }
 
     /// Checks that there is room to tell people of new rights.
-    pub(super) fn check_outbox(&self) -> Result<(), Refusal> {
+    pub(super) fn check_outbox(&self) -> Result<(), PubSubError> {
         let limits = &self.hosts().limits;
-        let is_behind = self.mail().is_full(limits, &Key::User(self.jid().clone()));
-        if is_behind { Err(Refusal::Behind(limits.outbox_max, limits.outbox_bytes_max)) } else { Ok(()) }
+        let is_behind = self.delivery().is_full(limits, &EntityKey::User(self.jid().clone()));
+        if is_behind {
+            Err(PubSubError::Backlogged(limits.outbox_max, limits.outbox_bytes_max))
+        } else {
+            Ok(())
+        }
     }
 
     /// Tells these people's accounts that they have a right here.
-    pub(super) fn announce_rights(&mut self, people: &BTreeSet<BareJid>) {
-        let grants: Vec<_> = people.iter().filter_map(|who| self.grant_to(who)).collect();
+    pub(super) fn announce_rights(&mut self, users: &BTreeSet<BareJid>) {
+        let grants: Vec<_> = users.iter().filter_map(|who| self.grant_message(who)).collect();
         self.post(grants);
     }
 
     /// Tells an account again of an affiliation that it uses. It may not have existed when the owner gave it.
-    pub(super) fn remind_of_right(&mut self, node: &Node, who: &BareJid) {
-        if let Some((account, stanza)) = node.affiliation(who.as_str()).and_then(|_| self.grant_to(who)) {
+    pub(super) fn resend_grant(&mut self, node: &NodeRecord, who: &BareJid) {
+        if let Some((account, stanza)) = node.affiliation(who.as_str()).and_then(|_| self.grant_message(who))
+        {
             self.out.relay(account, stanza);
         }
     }
 
     /// Takes a message in which another account or a node says that it has given this one a right, or that it was removed.
-    pub(crate) fn take_rights_message(&mut self, stanza: &Stanza) -> Step {
+    pub(crate) fn handle_rights_message(&mut self, stanza: &Stanza) -> FilterStep {
         let Some(from) = stanza.from().filter(|from| from.is_bare() && from.local().is_some()) else {
-            return Step::Continue;
+            return FilterStep::Continue;
         };
-        if Removed::is_in(stanza) {
+        if NodeUserRemoval::is_in(stanza) {
             if self.has_nodes() {
                 self.change_rights(|rights| {
                     rights.revoked.insert(from.as_str().into());
                     true
                 });
-                self.tend_nodes();
+                self.start_maintenance();
             }
-            return Step::TAKEN;
+            return FilterStep::CONSUMED;
         }
-        if !Granted::is_in(stanza) {
-            return Step::Continue;
+        if !GrantNotice::is_in(stanza) {
+            return FilterStep::Continue;
         }
-        if self.hosts().has_nodes(from.domain()) {
+        if self.hosts().is_pubsub_service(from.domain()) {
             // This is stored also without an account. An owner may give a right to somebody who is yet to register.
             self.change_rights(|rights| rights.services.insert(from.domain().into()));
         } else if self.rights.as_ref().is_some_and(|rights| rights.grantors.len() >= GRANTORS_MAX) {
-            self.tell_of_limit(&format!(
+            self.notify_limit(&format!(
                 "Your rights at the nodes of only {GRANTORS_MAX} accounts end with your account."
             ));
-        } else if self.standing().exists {
+        } else if self.status().exists {
             self.change_rights(|rights| rights.grantors.insert(from.as_str().into()));
         }
-        Step::TAKEN
+        FilterStep::CONSUMED
     }
 
     /// The account was removed. Notifies all that may have given it a right.
     pub(super) fn leave_nodes(&mut self, knows_services: bool) {
         let mut rights = self.rights.take().unwrap_or_default();
         // The nodes of stored hosts have always told the account.
-        let assumed = self.hosts().domains.listed().filter(|_| !knows_services);
+        let assumed = self.hosts().domains.configured().filter(|_| !knows_services);
         let hosts = assumed.map(|it| &*it.host.domain).chain([self.jid().domain()]);
-        rights.services.extend(hosts.filter_map(|host| self.hosts().nodes_of(host)).map(Into::into));
+        rights.services.extend(hosts.filter_map(|host| self.hosts().pubsub_domain(host)).map(Into::into));
         // Guests have no relations with the nodes of services. A domain that is not served any more gets no mail.
         let services =
-            rights.services.iter().filter(|it| !is_guest(self.jid()) && self.hosts().has_nodes(it));
+            rights.services.iter().filter(|it| !is_guest(self.jid()) && self.hosts().is_pubsub_service(it));
         let notice = |to: &str| {
             let to = BareJid::parse(to).ok()?;
-            Some((self.hosts().entity_of(&to.to_jid())?, Removed { jid: None }.to_message(self.jid(), &to)))
+            Some((
+                self.hosts().entity_of(&to.to_jid())?,
+                NodeUserRemoval { jid: None }.to_message(self.jid(), &to),
+            ))
         };
         let notices: Vec<_> = services.chain(&rights.grantors).filter_map(|to| notice(to)).collect();
         self.post(notices);

@@ -1,30 +1,30 @@
 //! Subscriptions to a node (XEP-0060 6.1, 6.2). They are for people who do not see the owner's presence, and for clients
 //! that do not say in their capabilities what they want. Others get notifications without one (XEP-0163 4.1).
 
-use super::{Nodes, name_of, with_node};
-use crate::pubsub::model::{Refusal, event, item};
-use crate::user::{Answer, Reply, Request, ask};
+use super::{PepView, node_name, with_node};
+use crate::pubsub::model::{PubSubError, event, item};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then};
 use std::collections::BTreeSet;
-use stentor_engine::Rows;
-use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_engine::QueryResult;
+use stentor_xml::{ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::Jid;
 use stentor_xmpp::ns::PUBSUB;
 
 /// `<subscribe/>` and `<unsubscribe/>`.
-pub(crate) fn subscribe(request: &Request<'_>, verb: Xml<'_>) -> Answer {
-    let name: Box<str> = name_of(verb)?.into();
+pub(crate) fn subscribe(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult {
+    let name: Box<str> = node_name(verb)?.into();
     let is_new = verb.name() == "subscribe";
-    let who = verb.attribute("jid").and_then(|jid| Jid::parse(jid).ok()).ok_or(Refusal::InvalidJid)?;
+    let who = verb.attribute("jid").and_then(|jid| Jid::parse(jid).ok()).ok_or(PubSubError::InvalidJid)?;
     // 6.1.3.1, 6.2.3.3: a person can only subscribe and unsubscribe himself.
     if who.to_bare() != request.from.to_bare() {
-        return Err(if is_new { Refusal::InvalidJid } else { Refusal::Forbidden }.into());
+        return Err(if is_new { PubSubError::InvalidJid } else { PubSubError::Forbidden }.into());
     }
     with_node(&name.clone(), move |account, request, mut node| {
         let is_changed = is_new != node.subscribers().any(|subscriber| subscriber == who.as_str());
         if is_new {
-            account.admits(&node, request.from)?;
-            if !node.config.takes_subscribers() {
-                return Err(Refusal::Unsupported("subscribe").into());
+            account.check_access(&node, request.from)?;
+            if !node.config.allows_subscriptions() {
+                return Err(PubSubError::Unsupported("subscribe").into());
             }
             node.subscribe(who.as_str())?;
             if is_changed {
@@ -32,28 +32,33 @@ pub(crate) fn subscribe(request: &Request<'_>, verb: Xml<'_>) -> Answer {
                 account.announce_rights(&BTreeSet::from([who.to_bare()]));
             }
         } else {
-            node.unsubscribe(who.as_str()).map_err(|refusal| account.refused(request.from, refusal))?;
+            node.unsubscribe(who.as_str())
+                .map_err(|rejection| account.rejection_error(request.from, rejection))?;
         }
         account.put_node(&name, Some(node.bytes), &node);
         let state = if is_new { "subscribed" } else { "none" };
         if is_changed && node.config.notifies_owners() && who.to_bare() != *account.jid() {
-            account.tell_owner(&event::subscription(&name, who.as_str(), state));
+            account.notify_owner(&event::subscription(&name, who.as_str(), state));
         }
-        let answer = ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
-        let answer = answer.attr("jid", who.as_str()).attr("subscription", state).build();
+        let handler_result =
+            ElementBuilder::new("pubsub", PUBSUB).open("subscription", PUBSUB).attr("node", &*name);
+        let handler_result = handler_result.attr("jid", who.as_str()).attr("subscription", state).build();
         // XEP-0163 4.3.4: a new subscriber gets the last item.
         let is_told = is_new && node.config.sends_last_on_subscription();
-        let Some(last) = node.last.clone().filter(|_| is_told) else { return Ok(Reply::With(answer)) };
-        let queries = vec![item::query(&name, &last)];
-        let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
-            let item =
-                item::read(rows.first()).filter(|item| !node.config.has_expired(item, request.now.unix));
-            if let Some(item) = item {
-                let stanza = account.of_last(&name, &node, &last, &item);
-                account.welcome_subscriber(&who, &name, &stanza);
-            }
-            Ok(Reply::With(answer))
+        let Some(last) = node.last.clone().filter(|_| is_told) else {
+            return Ok(HandlerResponse::Payload(handler_result));
         };
-        ask(queries, next)
+        let queries = vec![item::query(&name, &last)];
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                let item = item::parse_item(query_result.first())
+                    .filter(|item| !node.config.has_expired(item, request.now.unix));
+                if let Some(item) = item {
+                    let stanza = account.last_item_notification(&name, &node, &last, &item);
+                    account.send_last_to_subscriber(&who, &name, &stanza);
+                }
+                Ok(HandlerResponse::Payload(handler_result))
+            };
+        query_then(queries, next)
     })
 }

@@ -1,75 +1,82 @@
 //! The import and export of an account's nodes, private storage and vCard. Nobody is notified.
 
-use super::Nodes;
+use super::PepView;
 use super::xep_0049_private_storage as private;
-use super::{NODES_MAX, Usage, defaults, rights, xep_0054_vcard as vcard, xep_0398_avatars as avatars};
+use super::{
+    NODES_MAX, PepUsage, default_config, rights, xep_0054_vcard as vcard, xep_0398_avatars as avatars,
+};
 use crate::pubsub::model::item::{self, ITEMS, NODES};
-use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
-use crate::pubsub::model::{Affiliation, Config, Home, NAME_MAX, Node};
-use crate::transfer::{Stage, invalid_address};
+use crate::pubsub::model::transfer::{describe_error, exported_item, parse_affiliation};
+use crate::pubsub::model::{NAME_MAX, NodeAffiliation, NodeConfig, NodeHost, NodeRecord};
+use crate::transfer::{ExportStage, invalid_address};
 use stentor_engine::Collection;
-use stentor_transfer::Piece;
+use stentor_transfer::TransferRecord;
 use stentor_xmpp::Jid;
 
 /// The nodes without their items.
-pub(crate) const EXPORTED_NODES: Stage =
-    Stage::Records(NODES, |record| Some(Node::parse(&record.value)?.exported(&record.key)));
+pub(crate) const EXPORTED_NODES: ExportStage =
+    ExportStage::Records(NODES, |record| Some(NodeRecord::parse(&record.value)?.export(&record.key)));
 /// The items of all nodes.
-pub(crate) const EXPORTED_ITEMS: Stage = Stage::Records(ITEMS, |record| exported_item(Home::Account, record));
+pub(crate) const EXPORTED_ITEMS: ExportStage =
+    ExportStage::Records(ITEMS, |record| exported_item(NodeHost::Account, record));
 /// The collections that an import fills.
-const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::CARDS];
+const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::VCARDS];
 
-impl Nodes<'_> {
+impl PepView<'_> {
     /// Deletes all records of these collections. Each is named with its collection.
     pub(super) fn clear_nodes(&mut self, records: &[(String, String)]) {
         for collection in IMPORTED_COLLECTIONS {
             let own = records.iter().filter(|(name, _)| name == collection.0);
             own.for_each(|(_, key)| self.out.delete(collection, &**key));
         }
-        self.use_nodes(Usage::default());
-        avatars::note_avatar(self, None);
+        self.set_usage(PepUsage::default());
+        avatars::record_avatar(self, None);
     }
 
     /// Stores an imported piece of a node, of private storage, or of the vCard. Returns false for other pieces.
-    pub(crate) fn import_personal(&mut self, piece: &Piece, notes: &mut Vec<String>) -> Result<bool, String> {
-        match piece {
-            Piece::Private(xml) => private::import(xml, &mut self.out)?,
-            Piece::Card(xml) => vcard::import(xml, &mut self.out)?,
-            Piece::CardIsReplaced => vcard::replace(true, &mut self.out),
-            Piece::Settings { node, fields } => {
-                self.imported_node(node)?.config = Config::imported(Home::Account, fields, notes);
+    pub(crate) fn import_personal(
+        &mut self,
+        record: &TransferRecord,
+        notes: &mut Vec<String>,
+    ) -> Result<bool, String> {
+        match record {
+            TransferRecord::Private(xml) => private::import(xml, &mut self.out)?,
+            TransferRecord::Card(xml) => vcard::import(xml, &mut self.out)?,
+            TransferRecord::CardIsReplaced => vcard::set_replaced(true, &mut self.out),
+            TransferRecord::Settings { node, fields } => {
+                self.imported_node(node)?.config = NodeConfig::from_import(NodeHost::Account, fields, notes);
             }
-            Piece::Affiliation { node, jid, affiliation, .. } => {
-                let affiliation = match read_affiliation(jid, affiliation)? {
+            TransferRecord::Affiliation { node, jid, affiliation, .. } => {
+                let affiliation = match parse_affiliation(jid, affiliation)? {
                     (who, _) if who == *self.jid() => return Ok(true),
-                    (who, Some(Affiliation::Owner | Affiliation::Publisher)) => {
+                    (who, Some(NodeAffiliation::Owner | NodeAffiliation::Publisher)) => {
                         notes.push(
                             "only an account itself publishes to its nodes, so this becomes a member"
                                 .to_owned(),
                         );
-                        (who, Some(Affiliation::Member))
+                        (who, Some(NodeAffiliation::Member))
                     }
                     other => other,
                 };
                 self.imported_node(node)?
-                    .affiliate(affiliation.0.as_str(), affiliation.1)
-                    .map_err(in_words)?;
+                    .set_affiliation(affiliation.0.as_str(), affiliation.1)
+                    .map_err(describe_error)?;
             }
-            Piece::Subscription { is_pending: true, .. } => {
+            TransferRecord::Subscription { is_pending: true, .. } => {
                 return Err("nobody approves subscriptions to the nodes of an account".to_owned());
             }
-            Piece::Subscription { node, jid, .. } => {
+            TransferRecord::Subscription { node, jid, .. } => {
                 let jid = Jid::parse(jid).map_err(invalid_address)?;
-                self.imported_node(node)?.subscribe(jid.as_str()).map_err(in_words)?;
+                self.imported_node(node)?.subscribe(jid.as_str()).map_err(describe_error)?;
             }
-            Piece::Item(given) => {
+            TransferRecord::Item(given) => {
                 let (at, node) = (self.now, self.imported_node(&given.node)?);
                 let (item, expiry) = (node.import_item(at, given)?, node.config.expiry());
                 self.out.put(ITEMS, item::key(&given.node, &given.id), item.to_json());
                 if let Some(expiry) = expiry {
-                    self.expire_at(item.at + expiry);
+                    self.schedule_expiry(item.at + expiry);
                 }
-                self.item_changed(&given.node, Some(&item));
+                self.on_item_changed(&given.node, Some(&item));
             }
             _ => return Ok(false),
         }
@@ -77,7 +84,7 @@ impl Nodes<'_> {
     }
 
     /// The node with this name. The pieces of a node follow each other, so another name ends the node before.
-    fn imported_node(&mut self, name: &str) -> Result<&mut Node, String> {
+    fn imported_node(&mut self, name: &str) -> Result<&mut NodeRecord, String> {
         if self.imported().node.as_deref().is_none_or(|(last, ..)| last != name) {
             self.store_imported_node();
             if !(1..=NAME_MAX).contains(&name.len()) || name.contains(|c| c < ' ') {
@@ -87,7 +94,8 @@ impl Nodes<'_> {
             } else if self.usage.nodes >= NODES_MAX {
                 return Err(format!("an account can have {NODES_MAX} nodes"));
             }
-            self.imported().node = Some(Box::new((name.to_owned(), Node::new(defaults(name)), None)));
+            self.imported().node =
+                Some(Box::new((name.to_owned(), NodeRecord::new(default_config(name)), None)));
         }
         let last = self.imported().node.as_deref_mut();
         last.map(|(_, node, _)| node).ok_or_else(String::new)
@@ -99,9 +107,9 @@ impl Nodes<'_> {
             return;
         };
         self.put_node(&name, before, &node);
-        if rights::holders(&node).next().is_some() {
+        if rights::grant_holders(&node).next().is_some() {
             // The upkeep tells these people's accounts of their rights, once all accounts exist.
-            self.use_nodes(Usage { is_announced: false, ..self.usage });
+            self.set_usage(PepUsage { is_announced: false, ..self.usage });
         }
         let bytes = node.bytes;
         self.imported().node = Some(Box::new((name, node, Some(bytes))));

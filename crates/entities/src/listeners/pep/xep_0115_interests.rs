@@ -8,13 +8,13 @@
 //! and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first presence. Other
 //! servers also send them later, and clients that load their modules one by one rely on it.
 
-use super::Nodes;
-use crate::hosts::Interests;
+use super::PepView;
+use crate::hosts::NotifyInterests;
 use crate::pubsub::model::event;
 use crate::user::Resource;
-use crate::xep_0115_caps::{Form, Identity, Info, verification_string};
+use crate::xep_0115_caps::{DiscoForm, DiscoIdentity, DiscoInfo, verification_string};
 use std::collections::BTreeSet;
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
 /// Bytes of the interests of one client, and what each takes besides its name. This is room for about 250 nodes.
@@ -27,97 +27,100 @@ const HELD_BYTES_MAX: usize = 256 * 1024;
 
 /// The known capabilities of a client.
 #[derive(Debug, Default)]
-pub(super) struct Capabilities {
+pub(super) struct ClientCapabilities {
     /// The hash in the client's presence.
     hash: Box<str>,
     /// True if the hash is SHA-1, so that an answer can be checked against it.
-    is_checkable: bool,
+    is_verifiable: bool,
     /// Its interests. While it is asked, these are its earlier ones, if they were known.
-    interests: Option<Interests>,
-    question: Option<Box<Question>>,
+    interests: Option<NotifyInterests>,
+    request: Option<Box<PendingCapsRequest>>,
 }
 
 /// An open question to a client.
 #[derive(Debug, Default)]
-struct Question {
+struct PendingCapsRequest {
     id: Box<str>,
     /// Notifications that the client may turn out to want, with the names of their nodes.
     held: Vec<(Box<str>, Stanza)>,
     has_overflowed: bool,
 }
 
-impl Capabilities {
+impl ClientCapabilities {
     /// True if the client has not answered yet.
-    pub(super) fn is_asked(&self) -> bool {
-        self.question.is_some()
+    pub(super) fn is_request_pending(&self) -> bool {
+        self.request.is_some()
     }
 
     /// Keeps a notification that the client did not get, if it has not answered yet.
     pub(super) fn hold(&mut self, node: &str, stanza: &Stanza) {
-        let Some(question) = &mut self.question else { return };
-        question.held.push((node.into(), stanza.clone()));
-        let sizes = question.held.iter().map(|(_, stanza)| stanza.size());
+        let Some(request) = &mut self.request else { return };
+        request.held.push((node.into(), stanza.clone()));
+        let sizes = request.held.iter().map(|(_, stanza)| stanza.size());
         if (sizes.len() > HELD_MAX || sizes.clone().sum::<usize>() > HELD_BYTES_MAX)
             && let Some((largest, _)) = sizes.enumerate().rev().max_by_key(|(_, size)| *size)
         {
-            question.held.remove(largest);
-            question.has_overflowed = true;
+            request.held.remove(largest);
+            request.has_overflowed = true;
         }
     }
 }
 
 /// What is known of a client, if anything is.
-pub(super) fn capabilities(client: &Resource) -> Option<&Capabilities> {
-    client.notes.states.get()
+pub(super) fn capabilities(client: &Resource) -> Option<&ClientCapabilities> {
+    client.listener_data.states.get()
 }
 
-impl Nodes<'_> {
-    pub(super) fn capabilities(&mut self, index: usize) -> Option<&mut Capabilities> {
-        self.notes(index)?.states.get_mut()
+impl PepView<'_> {
+    pub(super) fn capabilities(&mut self, index: usize) -> Option<&mut ClientCapabilities> {
+        self.client_data(index)?.states.get_mut()
     }
 
     /// Finds out in which nodes the client at `index` is interested, if its presence has a hash that was not seen
     /// before.
-    pub(super) fn learn_interests(&mut self, index: usize) -> Option<()> {
+    pub(super) fn discover_interests(&mut self, index: usize) -> Option<()> {
         let resource = self.clients().get(index)?;
         let caps = resource.presence.as_ref().and_then(|presence| presence.stanza.child("c", ns::CAPS));
         let Some((hash, node)) =
             caps.as_ref().and_then(|c| Some((c.attribute("ver")?, c.attribute("node")?)))
         else {
-            let notes = self.notes(index)?;
-            notes.is_greeted = false;
-            notes.states.remove::<Capabilities>();
+            let listener_data = self.client_data(index)?;
+            listener_data.is_greeted = false;
+            listener_data.states.remove::<ClientCapabilities>();
             return None;
         };
         if let Some(same) = capabilities(resource).filter(|known| *known.hash == *hash) {
             // The client may have been unavailable meanwhile.
-            let interests =
-                same.interests.clone().filter(|_| !same.is_asked() && !resource.notes.is_greeted)?;
-            return self.adopt_interests(index, interests);
+            let interests = same
+                .interests
+                .clone()
+                .filter(|_| !same.is_request_pending() && !resource.listener_data.is_greeted)?;
+            return self.set_interests(index, interests);
         }
-        let (client, is_checkable) =
+        let (client, is_verifiable) =
             (resource.jid.to_jid(), caps.as_ref().and_then(|c| c.attribute("hash")) == Some("sha-1"));
-        let capabilities: &mut Capabilities = self.notes(index)?.states.entry();
-        (capabilities.hash, capabilities.is_checkable) = (hash.into(), is_checkable);
-        if let Some(known) = self.hosts().known_hashes.get(hash).filter(|_| is_checkable) {
-            return self.adopt_interests(index, known);
+        let capabilities: &mut ClientCapabilities = self.client_data(index)?.states.entry();
+        (capabilities.hash, capabilities.is_verifiable) = (hash.into(), is_verifiable);
+        if let Some(known) = self.hosts().caps_cache.get(hash).filter(|_| is_verifiable) {
+            return self.set_interests(index, known);
         }
         let id = self.next_iq_id(index)?;
         // 6.2, example 5.
         let query = ElementBuilder::new("query", ns::DISCO_INFO).attr("node", format!("{node}#{hash}"));
         let request = Stanza::iq(IqType::Get, &id).with(&query.build()).with_from(self.jid()).with_to(client);
         self.deliver(index, &request);
-        self.capabilities(index)?.question.get_or_insert_default().id = id.into();
+        self.capabilities(index)?.request.get_or_insert_default().id = id.into();
         Some(())
     }
 
     /// The interests of a client are known now. It gets what it has missed.
-    fn adopt_interests(&mut self, index: usize, interests: Interests) -> Option<()> {
+    fn set_interests(&mut self, index: usize, interests: NotifyInterests) -> Option<()> {
         let capabilities = self.capabilities(index)?;
         let before = capabilities.interests.replace(interests.clone());
-        let Question { held, has_overflowed, .. } = *capabilities.question.take().unwrap_or_default();
+        let PendingCapsRequest { held, has_overflowed, .. } =
+            *capabilities.request.take().unwrap_or_default();
         let client = self.clients().get(index).filter(|it| it.presence.is_some())?.jid.to_jid();
-        let needs_all = !std::mem::replace(&mut self.notes(index)?.is_greeted, true) || has_overflowed;
+        let needs_all = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true) || has_overflowed;
         let mut had = Vec::new();
         for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
             stanza.set_to(Some(client.clone()));
@@ -130,46 +133,46 @@ impl Nodes<'_> {
         // Without earlier interests, the client has got its last items from the previous user.
         let is_new = |node: &&str| needs_all || before.as_ref().is_some_and(|before| !wants(before, node));
         let added: Vec<&str> = interests.iter().map(AsRef::as_ref).filter(is_new).collect();
-        self.ask_all_for_last_items(index, &added, &had);
+        self.request_all_last_items(index, &added, &had);
         Some(())
     }
 
     /// Handles a client's answer to a request of the server.
-    pub(super) fn client_answered(&mut self, index: usize, answer: &Stanza) -> Option<()> {
+    pub(super) fn on_caps_response(&mut self, index: usize, answer: &Stanza) -> Option<()> {
         let resource = self.clients().get(index)?;
         let known = capabilities(resource)
-            .filter(|it| it.question.as_ref().is_some_and(|it| answer.id() == Some(&it.id)))?;
+            .filter(|it| it.request.as_ref().is_some_and(|it| answer.id() == Some(&it.id)))?;
         let info = answer.child("query", ns::DISCO_INFO).filter(|_| answer.iq_type() == IqType::Result);
-        let (interests, is_whole) = info.as_ref().map_or((Interests::default(), true), interests_of);
+        let (interests, is_whole) = info.as_ref().map_or((NotifyInterests::default(), true), parse_interests);
         if !is_whole {
             let text = format!(
                 "The client {} asks for notifications of too many nodes. Only {INTERESTS_BYTES_MAX} bytes of names count.",
                 resource.jid
             );
-            self.tell_of_limit(&text);
-        } else if known.is_checkable && info.as_ref().and_then(hash_of).as_deref() == Some(&known.hash) {
-            self.hosts().known_hashes.put(&known.hash, interests.clone());
+            self.notify_limit(&text);
+        } else if known.is_verifiable && info.as_ref().and_then(caps_hash).as_deref() == Some(&known.hash) {
+            self.hosts().caps_cache.put(&known.hash, interests.clone());
         }
-        self.adopt_interests(index, interests)
+        self.set_interests(index, interests)
     }
 
     /// The nodes in which the client is interested, if they are known. If this user has not asked since it was
     /// loaded, it asks.
-    pub(super) fn interests(&mut self, index: usize) -> Option<Interests> {
+    pub(super) fn interests(&mut self, index: usize) -> Option<NotifyInterests> {
         if self.capabilities(index).is_none() {
-            self.learn_interests(index);
+            self.discover_interests(index);
         }
         self.capabilities(index)?.interests.clone()
     }
 }
 
 /// True if the node is among these interests.
-pub(super) fn wants(interests: &Interests, node: &str) -> bool {
+pub(super) fn wants(interests: &NotifyInterests, node: &str) -> bool {
     interests.binary_search_by(|interest| (**interest).cmp(node)).is_ok()
 }
 
 /// The nodes with a feature that ends in `+notify`, and whether there was room for all of them.
-pub(super) fn interests_of(info: &Element) -> (Interests, bool) {
+pub(super) fn parse_interests(info: &Element) -> (NotifyInterests, bool) {
     let features = info.children().filter(|child| child.is("feature", ns::DISCO_INFO));
     let nodes = features.filter_map(|feature| feature.attribute("var")?.strip_suffix("+notify"));
     let mut bytes = 0;
@@ -182,17 +185,17 @@ pub(super) fn interests_of(info: &Element) -> (Interests, bool) {
 }
 
 /// The hash of an answer; `None` if the answer is ill-formed (5.4, 3).
-pub(super) fn hash_of(info: &Element) -> Option<String> {
-    let mut read = Info::default();
+pub(super) fn caps_hash(info: &Element) -> Option<String> {
+    let mut read = DiscoInfo::default();
     let texts: Vec<_> =
-        info.children().filter(|child| child.is("x", ns::DATA_FORMS)).map(form_texts).collect();
+        info.children().filter(|child| child.is("x", ns::DATA_FORMS)).map(parse_caps_form).collect();
     for child in info.children() {
         let attribute = |name| child.attribute(name).unwrap_or_default();
         match child.name() {
             "identity" => {
                 let lang = child.attribute_in(ns::XML, "lang").unwrap_or_default();
                 let (category, kind, name) = (attribute("category"), attribute("type"), attribute("name"));
-                let identity = Identity { category, kind, lang, name };
+                let identity = DiscoIdentity { category, kind, lang, name };
                 if read.identities.contains(&identity) {
                     return None;
                 }
@@ -208,20 +211,21 @@ pub(super) fn hash_of(info: &Element) -> Option<String> {
         }
         let fields =
             fields.iter().map(|(name, values)| (name.as_str(), values.iter().map(String::as_str).collect()));
-        read.forms.push(Form { form_type, fields: fields.collect() });
+        read.forms.push(DiscoForm { form_type, fields: fields.collect() });
     }
     Some(verification_string(read))
 }
 
-type Texts = (String, Vec<(String, Vec<String>)>);
+type CapsForm = (String, Vec<(String, Vec<String>)>);
 
 /// The `FORM_TYPE` of a form, and its other fields. `None` if the form has no hidden `FORM_TYPE`. A form without one
 /// is ignored (5.4, 3.6).
-fn form_texts(form: Node<'_>) -> Option<Texts> {
-    let values =
-        |field: Node<'_>| field.children().filter(|value| value.name() == "value").map(Node::text).collect();
+fn parse_caps_form(form: ElementRef<'_>) -> Option<CapsForm> {
+    let values = |field: ElementRef<'_>| {
+        field.children().filter(|value| value.name() == "value").map(ElementRef::text).collect()
+    };
     let fields = || form.children().filter(|field| field.name() == "field");
-    let is_form_type = |field: &Node<'_>| field.attribute("var") == Some("FORM_TYPE");
+    let is_form_type = |field: &ElementRef<'_>| field.attribute("var") == Some("FORM_TYPE");
     let form_type =
         fields().find(|field| is_form_type(field) && field.attribute("type") == Some("hidden"))?;
     let form_type = Vec::into_iter(values(form_type)).next()?;
@@ -251,7 +255,7 @@ mod tests {
     /// 5.3 and 5.4.
     #[test]
     fn capabilities_hash_matches_the_specification() {
-        let hash = |xml: &str| hash_of(&Element::parse(xml, "").unwrap());
+        let hash = |xml: &str| caps_hash(&Element::parse(xml, "").unwrap());
         assert_eq!(hash(INFO).as_deref(), Some("q07IKJEyjvHSyhy//CH0CxmKi8w="));
         let twice = INFO.replace("<x ", "<feature var='http://jabber.org/protocol/muc'/><x ");
         assert_eq!(hash(&twice), None);

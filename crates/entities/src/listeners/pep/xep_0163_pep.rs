@@ -6,11 +6,11 @@
 //! nodes, publishers other than the owner, subscription options, and the address of the client that published (4.3.1,
 //! 3).
 
-use super::{Nodes, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
-use crate::pubsub::model::{Refusal, verb_of};
-use crate::user::{Answer, Feature, Reply, Request, in_turn};
-use stentor_xml::Node;
-use stentor_xmpp::{Condition, IqType, ns};
+use super::{PepView, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
+use crate::pubsub::model::{PubSubError, action_element};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, exclusive};
+use stentor_xml::ElementRef;
+use stentor_xmpp::{IqType, StanzaCondition, ns};
 
 /// The features of XEP-0060 (10).
 const FEATURES: &[&str] = &[
@@ -51,77 +51,79 @@ const FEATURES: &[&str] = &[
 ];
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_identities: &[("pubsub", "pep")],
     account_features: FEATURES,
     // 6.1 names only the account. Other servers also have them here, and some libraries look nowhere else.
     server_features: FEATURES,
     namespaces: &[ns::PUBSUB, ns::PUBSUB_OWNER],
-    ..Feature::named("XEP-0163", "Personal Eventing Protocol", "1.2.2")
+    ..ProtocolFeature::named("XEP-0163", "Personal Eventing Protocol", "1.2.2")
 };
 
 /// Handles a request from one of the user's own clients.
-pub(super) fn by_owner(account: &mut Nodes<'_>, request: &Request<'_>) -> Answer {
-    account.tend_nodes();
+pub(super) fn handle_owner_request(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
+    account.start_maintenance();
     if request.kind == IqType::Get {
-        return answer(account, request);
+        return handle_request(account, request);
     }
-    in_turn(answer)
+    exclusive(handle_request)
 }
 
 /// Handles a request from somebody else, who can only read and subscribe.
-pub(super) fn by_others(account: &mut Nodes<'_>, request: &Request<'_>) -> Answer {
-    if !account.standing().exists {
-        return Err(Condition::ServiceUnavailable.into());
+pub(super) fn handle_other_request(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
+    if !account.status().exists {
+        return Err(StanzaCondition::ServiceUnavailable.into());
     }
-    account.tend_nodes();
+    account.start_maintenance();
     let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
-    match (request.kind, verb_of(&request.payload).map_or("", Node::name)) {
-        (IqType::Get, "items") if !is_owners => answer(account, request),
-        (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => in_turn(answer),
-        _ if !account.sees_presence(request.from) => Err(Condition::ServiceUnavailable.into()),
+    match (request.kind, action_element(&request.payload).map_or("", ElementRef::name)) {
+        (IqType::Get, "items") if !is_owners => handle_request(account, request),
+        (IqType::Set, "subscribe" | "unsubscribe") if !is_owners => exclusive(handle_request),
+        _ if !account.sees_presence(request.from) => Err(StanzaCondition::ServiceUnavailable.into()),
         // Nobody can use these: an account's nodes do not have them.
         (_, "options" | "default" | "subscriptions" | "affiliations") if !is_owners => {
-            answer(account, request)
+            handle_request(account, request)
         }
-        _ => Err(Refusal::Forbidden.into()),
+        _ => Err(PubSubError::Forbidden.into()),
     }
 }
 
 /// True if the request is for the node that has all bookmarks in one list.
-fn is_old_bookmarks(verb: Node<'_>) -> bool {
+fn is_legacy_bookmarks(verb: ElementRef<'_>) -> bool {
     verb.attribute("node") == Some(ns::OLD_BOOKMARKS)
 }
 
-fn publish_old_bookmarks(verb: Node<'_>) -> Answer {
+fn publish_legacy_bookmarks(verb: ElementRef<'_>) -> HandlerResult {
     let list = verb.children().next().and_then(|item| item.children().next());
-    let list = list.filter(|list| xep_0402_bookmarks::is_list(*list)).ok_or(Refusal::InvalidPayload)?;
-    xep_0402_bookmarks::take_list(list.to_element(), |_, _, _| Ok(Reply::Done))
+    let list = list.filter(|list| xep_0402_bookmarks::is_list(*list)).ok_or(PubSubError::InvalidPayload)?;
+    xep_0402_bookmarks::store_list(list.to_element(), |_, _, _| Ok(HandlerResponse::Empty))
 }
 
-fn answer(account: &mut Nodes<'_>, request: &Request<'_>) -> Answer {
-    let verb = verb_of(&request.payload).ok_or(Condition::BadRequest)?;
+fn handle_request(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
+    let verb = action_element(&request.payload).ok_or(StanzaCondition::BadRequest)?;
     let is_own = request.from.to_bare() == *account.jid();
     let is_owners = request.payload.namespace() == ns::PUBSUB_OWNER;
     match (request.kind, is_owners, verb.name()) {
-        (IqType::Get, false, "items") if is_old_bookmarks(verb) && is_own => xep_0402_bookmarks::as_items(),
+        (IqType::Get, false, "items") if is_legacy_bookmarks(verb) && is_own => {
+            xep_0402_bookmarks::as_items()
+        }
         (IqType::Get, false, "items") if verb.attribute("node") == Some(xep_0292_vcard4::NODE) => {
             xep_0292_vcard4::items(verb)
         }
         (IqType::Get, false, "items") => read::items(verb),
-        (IqType::Set, false, "publish") if is_old_bookmarks(verb) => publish_old_bookmarks(verb),
+        (IqType::Set, false, "publish") if is_legacy_bookmarks(verb) => publish_legacy_bookmarks(verb),
         (IqType::Set, false, "publish") => publish::publish(request, verb),
         (IqType::Set, false, "retract") => publish::retract(verb),
         (IqType::Set, false, "create") => owner::create(request, verb),
         (IqType::Set, false, "subscribe" | "unsubscribe") => subscribe::subscribe(request, verb),
         (_, true, "configure") => owner::configure(verb),
-        (IqType::Get, true, "default") => owner::default(account),
-        (IqType::Set, true, "delete" | "purge") => owner::empty(verb),
+        (IqType::Get, true, "default") => owner::handle_default(account),
+        (IqType::Set, true, "delete" | "purge") => owner::delete_or_purge(verb),
         (_, true, "affiliations") => owner::affiliations(request, verb),
-        (_, false, "subscriptions") => Err(Refusal::Unsupported("retrieve-subscriptions").into()),
-        (_, false, "affiliations") => Err(Refusal::Unsupported("retrieve-affiliations").into()),
-        (_, false, "options" | "default") => Err(Refusal::Unsupported("subscription-options").into()),
-        (_, true, "subscriptions") => Err(Refusal::Unsupported("manage-subscriptions").into()),
-        _ => Err(Condition::BadRequest.into()),
+        (_, false, "subscriptions") => Err(PubSubError::Unsupported("retrieve-subscriptions").into()),
+        (_, false, "affiliations") => Err(PubSubError::Unsupported("retrieve-affiliations").into()),
+        (_, false, "options" | "default") => Err(PubSubError::Unsupported("subscription-options").into()),
+        (_, true, "subscriptions") => Err(PubSubError::Unsupported("manage-subscriptions").into()),
+        _ => Err(StanzaCondition::BadRequest.into()),
     }
 }

@@ -4,43 +4,43 @@
 //!
 //! Not here: pictures, which are in nodes of their own (XEP-0084). Sounds, keys and logos are not converted.
 
-use super::publish::Publication;
-use super::{Nodes, xep_0054_vcard as old};
+use super::publish::PublishRequest;
+use super::{PepView, xep_0054_vcard as old};
 use crate::listeners::pep;
 use crate::pubsub::model::item;
-use crate::user::{Answer, Feature, Reply, Request, ask};
-use stentor_engine::{Query, Rows};
-use stentor_xml::{Element, ElementBuilder, Node};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, query_then};
+use stentor_engine::{QueryResult, StoreQuery};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::ns::{PUBSUB, VCARD};
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature::named("XEP-0292", "vCard4 Over XMPP", "0.12.0");
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature::named("XEP-0292", "vCard4 Over XMPP", "0.12.0");
 
 /// The node with the card.
 pub(super) const NODE: &str = "urn:xmpp:vcard4";
 /// The id of the item that is made from the old form.
-const ID: &str = "current";
+const ITEM_ID: &str = "current";
 const VCARD4: &str = "urn:ietf:params:xml:ns:vcard-4.0";
 
-type Values = &'static [(&'static str, &'static str, &'static str)];
+type ValueMappings = &'static [(&'static str, &'static str, &'static str)];
 
 /// An element of both forms.
-struct Row {
+struct VCardMapping {
     /// Its name in vcard-temp, and in vCard4.
     names: (&'static str, &'static str),
     /// Its values: their names in both forms, and the beginning of a URI in vCard4. In vcard-temp, a value without a
     /// name is the text of the element itself.
-    values: Values,
+    values: ValueMappings,
     /// True if it can have a kind, such as `home`.
     has_types: bool,
 }
 
-const fn row(old: &'static str, new: &'static str, values: Values) -> Row {
-    Row { names: (old, new), values, has_types: false }
+const fn row(old: &'static str, new: &'static str, value_mappings: ValueMappings) -> VCardMapping {
+    VCardMapping { names: (old, new), values: value_mappings, has_types: false }
 }
 
 /// The first row with a name counts.
-const ROWS: &[Row] = &[
+const MAPPINGS: &[VCardMapping] = &[
     row("FN", "fn", &[("", "text", "")]),
     row(
         "N",
@@ -55,7 +55,7 @@ const ROWS: &[Row] = &[
     ),
     row("NICKNAME", "nickname", &[("", "text", "")]),
     row("BDAY", "bday", &[("", "date", "")]),
-    Row {
+    VCardMapping {
         names: ("ADR", "adr"),
         values: &[
             ("POBOX", "pobox", ""),
@@ -68,8 +68,8 @@ const ROWS: &[Row] = &[
         ],
         has_types: true,
     },
-    Row { names: ("TEL", "tel"), values: &[("NUMBER", "uri", "tel:")], has_types: true },
-    Row { names: ("EMAIL", "email"), values: &[("USERID", "text", "")], has_types: true },
+    VCardMapping { names: ("TEL", "tel"), values: &[("NUMBER", "uri", "tel:")], has_types: true },
+    VCardMapping { names: ("EMAIL", "email"), values: &[("USERID", "text", "")], has_types: true },
     row("JABBERID", "impp", &[("", "uri", "xmpp:")]),
     row("TZ", "tz", &[("", "text", "")]),
     row("TITLE", "title", &[("", "text", "")]),
@@ -84,79 +84,80 @@ const ROWS: &[Row] = &[
 const TYPES: &[&str] = &["HOME", "WORK", "TEXT", "VOICE", "FAX", "CELL", "VIDEO", "PAGER"];
 
 /// Asks for the last item of the node, if `node` has one.
-pub(super) fn query_last(node: Option<&crate::pubsub::model::Node>) -> Vec<Query> {
+pub(super) fn query_last(node: Option<&crate::pubsub::model::NodeRecord>) -> Vec<StoreQuery> {
     node.filter(|node| node.count > 0).map(|node| item::query_all(NODE, node.count)).into_iter().collect()
 }
 
 /// The answer to [`query_last`].
-pub(super) fn read_last(rows: Vec<Rows>) -> Option<Element> {
-    item::read_all(NODE, rows.into_iter().next()).pop()?.1.payload()
+pub(super) fn read_last(query_result: Vec<QueryResult>) -> Option<Element> {
+    item::parse_items(NODE, query_result.into_iter().next()).pop()?.1.payload()
 }
 
 /// The item with a card that a client wrote in the old form. `before` is the last item.
-pub(crate) fn publication(card: &Element, before: Option<&Element>) -> Publication {
-    let xml = item::text_of(to_new(card, before).root());
-    Publication { node: NODE.into(), id: Some(ID.into()), xml, options: None }
+pub(crate) fn publication(card: &Element, before: Option<&Element>) -> PublishRequest {
+    let xml = item::serialize_payload(to_vcard4(card, before).root());
+    PublishRequest { node: NODE.into(), id: Some(ITEM_ID.into()), xml, options: None }
 }
 
 /// Answers a request for the items of the node. A card that was written in the old form can be read by everybody. So if
 /// there is no node, or the sender may not read it, the item is made from that.
-pub(crate) fn items(verb: Node<'_>) -> Answer {
+pub(crate) fn items(verb: ElementRef<'_>) -> HandlerResult {
     let verb = verb.to_element();
-    let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
-        let is_readable =
-            pep::read(rows.first()).is_some_and(|node| account.admits(&node, request.from).is_ok());
-        let card = old::read(rows.get(1)).filter(|_| !is_readable && !old::is_replaced(rows.get(2)));
+    let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let is_readable = pep::parse_node(query_result.first())
+            .is_some_and(|element_ref| account.check_access(&element_ref, request.from).is_ok());
+        let card = old::parse_vcard(query_result.get(1))
+            .filter(|_| !is_readable && !old::is_replaced(query_result.get(2)));
         let mut ids = verb.children().filter_map(|item| item.attribute("id")).peekable();
         match card {
-            Some(card) if ids.peek().is_none() || ids.any(|id| id == ID) => {
+            Some(card) if ids.peek().is_none() || ids.any(|id| id == ITEM_ID) => {
                 let list = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", NODE);
-                let item = list.open("item", PUBSUB).attr("id", ID).child(to_new(&card, None).root());
-                Ok(Reply::With(item.build()))
+                let item = list.open("item", PUBSUB).attr("id", ITEM_ID).child(to_vcard4(&card, None).root());
+                Ok(HandlerResponse::Payload(item.build()))
             }
             _ => pep::read::items(verb.root()),
         }
     };
     let [card, is_replaced] = old::queries();
-    ask(vec![pep::query(NODE), card, is_replaced], next)
+    query_then(vec![pep::query(NODE), card, is_replaced], next)
 }
 
 /// The card as vCard4. What only `before` can express stays: the card as it was stored in the new form.
-fn to_new(card: &Element, before: Option<&Element>) -> Element {
-    let mut all = merged(card, before, of_new, of_old);
+fn to_vcard4(card: &Element, before: Option<&Element>) -> Element {
+    let mut all = merge_elements(card, before, element_to_vcard4, element_to_vcard_temp);
     if all.iter().all(|element| element.root().name() != "fn") {
         // RFC 6350 6.2.1: every card has this.
         all.insert(0, ElementBuilder::new("fn", VCARD4).open("text", VCARD4).close().build());
     }
-    card_of("vcard", VCARD4, &all)
+    build_card("vcard", VCARD4, &all)
 }
 
 /// The card as vcard-temp. What only `before` can express stays: the card as it was stored in the old form.
-pub(super) fn to_old(card: &Element, before: Option<&Element>) -> Element {
-    card_of("vCard", VCARD, &merged(card, before, of_old, of_new))
+pub(super) fn to_vcard_temp(card: &Element, before: Option<&Element>) -> Element {
+    build_card("vCard", VCARD, &merge_elements(card, before, element_to_vcard_temp, element_to_vcard4))
 }
 
-fn card_of(name: &str, namespace: &str, elements: &[Element]) -> Element {
+fn build_card(name: &str, namespace: &str, elements: &[Element]) -> Element {
     let card = ElementBuilder::new(name, namespace);
     elements.iter().map(Element::root).fold(card, ElementBuilder::child).build()
 }
 
 /// Converts the elements of a card that was written in another form than `before`. An element of `before` stays if the
 /// other form has nothing for it, or still has the same. Only new and changed elements are converted.
-fn merged(
+fn merge_elements(
     card: &Element,
     before: Option<&Element>,
-    convert: fn(Node<'_>) -> Option<Element>,
-    back: fn(Node<'_>) -> Option<Element>,
+    convert: fn(ElementRef<'_>) -> Option<Element>,
+    back: fn(ElementRef<'_>) -> Option<Element>,
 ) -> Vec<Element> {
-    let mut written: Vec<Node<'_>> = card.children().collect();
+    let mut written: Vec<ElementRef<'_>> = card.children().collect();
     let mut all = Vec::new();
     for old in before.into_iter().flat_map(Element::children) {
-        let shown = back(old).map(|shown| item::text_of(shown.root()));
+        let shown = back(old).map(|shown| item::serialize_payload(shown.root()));
         // Written elements are compared as the conversion would write them. So other spaces are no difference.
-        let same = |other: &Node<'_>| {
+        let same = |other: &ElementRef<'_>| {
             let again = convert(*other).and_then(|other| back(other.root()));
-            again.map(|again| item::text_of(again.root())) == shown
+            again.map(|again| item::serialize_payload(again.root())) == shown
         };
         match shown.as_ref().map(|_| written.iter().position(same)) {
             None => all.push(old.to_element()),
@@ -172,11 +173,11 @@ fn merged(
 }
 
 /// An element of vcard-temp as vCard4. `None` if vCard4 has nothing for it here.
-fn of_new(old: Node<'_>) -> Option<Element> {
-    let row = ROWS.iter().find(|row| row.names.0 == old.name())?;
+fn element_to_vcard4(old: ElementRef<'_>) -> Option<Element> {
+    let row = MAPPINGS.iter().find(|row| row.names.0 == old.name())?;
     let text = |name: &str| match name {
         "" => Some(old.text()),
-        name => old.child(name, VCARD).map(Node::text),
+        name => old.child(name, VCARD).map(ElementRef::text),
     };
     let values = row.values.iter().filter_map(|(name, new, start)| Some((new, start, text(name)?)));
     let mut values = values.filter(|(.., text)| !text.trim().is_empty()).peekable();
@@ -205,13 +206,13 @@ fn of_new(old: Node<'_>) -> Option<Element> {
 }
 
 /// An element of vCard4 as vcard-temp. `None` if vcard-temp has nothing for it.
-fn of_old(new: Node<'_>) -> Option<Element> {
-    let row = ROWS.iter().find(|row| row.names.1 == new.name())?;
+fn element_to_vcard_temp(new: ElementRef<'_>) -> Option<Element> {
+    let row = MAPPINGS.iter().find(|row| row.names.1 == new.name())?;
     let is_only = row.values.len() == 1;
     // A single value can have several types: a birthday is a date or a text.
     let text = |name: &str| {
         let mut values = new.children().filter(|child| child.name() != "parameters");
-        values.find(|child| is_only || child.name() == name).map(Node::text)
+        values.find(|child| is_only || child.name() == name).map(ElementRef::text)
     };
     let values = row.values.iter().filter_map(|(old, name, start)| {
         let text = text(name)?;
@@ -226,7 +227,8 @@ fn of_old(new: Node<'_>) -> Option<Element> {
     let mut old = ElementBuilder::new(row.names.0, VCARD);
     if let Some(parameters) = new.child("parameters", VCARD4).filter(|_| row.has_types) {
         let types = parameters.child("type", VCARD4);
-        let types: Vec<String> = types.iter().flat_map(|types| types.children()).map(Node::text).collect();
+        let types: Vec<String> =
+            types.iter().flat_map(|types| types.children()).map(ElementRef::text).collect();
         let known = TYPES.iter().filter(|name| types.iter().any(|kind| kind.eq_ignore_ascii_case(name)));
         old = known.fold(old, |old, name| old.open(name, VCARD).close());
         if parameters.child("pref", VCARD4).is_some() {
@@ -253,9 +255,9 @@ mod tests {
             let old = Element::parse(&format!("<vCard xmlns='{VCARD}'><FN>P</FN>{old}</vCard>"), "").unwrap();
             let new = format!("<vcard xmlns='{VCARD4}'><fn><text>P</text></fn>{new}</vcard>");
             let new = Element::parse(&new, "").unwrap();
-            let text = |card: &Element| item::text_of(card.root());
-            assert_eq!(text(&to_new(&old, None)), text(&new));
-            assert_eq!(text(&to_old(&new, None)), text(&old));
+            let text = |card: &Element| item::serialize_payload(card.root());
+            assert_eq!(text(&to_vcard4(&old, None)), text(&new));
+            assert_eq!(text(&to_vcard_temp(&new, None)), text(&old));
         };
         check("", "");
         check(
@@ -287,7 +289,7 @@ mod tests {
     fn unknown_elements_are_left_out() {
         let old = |new: &str| {
             let new = format!("<vcard xmlns='{VCARD4}'>{new}</vcard>");
-            item::text_of(to_old(&Element::parse(&new, "").unwrap(), None).root())
+            item::serialize_payload(to_vcard_temp(&Element::parse(&new, "").unwrap(), None).root())
         };
         assert_eq!(
             &*old("<impp><uri>sip:a@b.c</uri></impp><sound/><n/><fn><text/></fn>"),

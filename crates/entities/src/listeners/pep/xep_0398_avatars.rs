@@ -2,36 +2,36 @@
 //! nodes, as in XEP-0084. The vCard gets it when somebody asks for the vCard (XEP-0054). Presence has its hash
 //! (XEP-0153), by which rooms and old clients find it.
 
-use super::Nodes;
+use super::PepView;
 use crate::stored;
-use crate::user::Feature;
+use crate::user::ProtocolFeature;
 use crate::user::collection::STATE;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Stanza, ns};
 
 /// The node with the pictures. The id of each is its hash.
-pub(crate) const DATA: &str = "urn:xmpp:avatar:data";
+pub(crate) const DATA_NODE: &str = "urn:xmpp:avatar:data";
 /// The node with the metadata, which names the current picture.
-pub(crate) const METADATA: &str = "urn:xmpp:avatar:metadata";
+pub(crate) const METADATA_NODE: &str = "urn:xmpp:avatar:metadata";
 /// The name of the record of the picture's hash.
-pub(super) const AVATAR: &str = "avatar";
+pub(super) const AVATAR_RECORD: &str = "avatar";
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_features: &["urn:xmpp:pep-vcard-conversion:0"],
     namespaces: &[ns::PUBSUB],
-    ..Feature::named("XEP-0398", "User Avatar to vCard-Based Avatars Conversion", "1.0.0")
+    ..ProtocolFeature::named("XEP-0398", "User Avatar to vCard-Based Avatars Conversion", "1.0.0")
 };
 
 /// 4: true if a client's presence says that there is no picture. Then it gets no hash.
-pub(super) fn has_no_picture(presence: &Stanza) -> bool {
+pub(super) fn has_no_avatar(presence: &Stanza) -> bool {
     let written = presence.child("x", ns::VCARD_UPDATE);
     let photo = written.as_ref().and_then(|x| x.child("photo", ns::VCARD_UPDATE));
     photo.is_some_and(|photo| photo.text().trim().is_empty())
 }
 
 /// Puts the hash into presence. An empty one says that there is no picture.
-pub(super) fn name_avatar(hash: &str, presence: &mut Stanza) {
+pub(super) fn add_avatar_hash(hash: &str, presence: &mut Stanza) {
     presence.remove(|child| child.is("x", ns::VCARD_UPDATE));
     presence
         .push(&ElementBuilder::new("x", ns::VCARD_UPDATE).open("photo", ns::VCARD_UPDATE).text(hash).build());
@@ -39,7 +39,7 @@ pub(super) fn name_avatar(hash: &str, presence: &mut Stanza) {
 
 /// Remembers the hash of another picture, or that there is none. People who see the user's presence get it by
 /// presence.
-pub(super) fn note_avatar(account: &mut Nodes<'_>, metadata: Option<&Element>) {
+pub(super) fn record_avatar(account: &mut PepView<'_>, metadata: Option<&Element>) {
     // 3.1: only a picture that is stored here counts, not one at another address.
     let infos = metadata.into_iter().flat_map(Element::children);
     let mut here = infos.filter(|info| info.name() == "info" && info.attribute("url").is_none());
@@ -49,15 +49,17 @@ pub(super) fn note_avatar(account: &mut Nodes<'_>, metadata: Option<&Element>) {
         return;
     }
     match &hash {
-        Some(hash) => account.out.put(STATE, AVATAR, serde_json::json!({ "v": 1, "hash": hash }).to_string()),
-        None => account.out.delete(STATE, AVATAR),
+        Some(hash) => {
+            account.out.put(STATE, AVATAR_RECORD, serde_json::json!({ "v": 1, "hash": hash }).to_string())
+        }
+        None => account.out.delete(STATE, AVATAR_RECORD),
     }
     account.avatar.clone_from(&hash);
-    account.change_presence(|presence| name_avatar(hash.as_deref().unwrap_or_default(), presence));
+    account.change_presence(|presence| add_avatar_hash(hash.as_deref().unwrap_or_default(), presence));
 }
 
-/// Reads what [`note_avatar`] stored.
+/// Reads what [`record_avatar`] stored.
 pub(super) fn read_avatar(record: &[u8]) -> Option<Box<str>> {
-    let record: serde_json::Value = stored::read(record)?;
+    let record: serde_json::Value = stored::decode(record)?;
     Some(record.get("hash")?.as_str()?.into())
 }

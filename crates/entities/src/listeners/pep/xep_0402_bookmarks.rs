@@ -3,130 +3,135 @@
 //!
 //! Other content of such a list stays in private storage.
 
-use super::{Nodes, xep_0049_private_storage as private};
+use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
-use crate::protocol::nodes::Bookmark;
-use crate::pubsub::model::{Config, event, item};
-use crate::user::{Answer, Feature, Reply, Request, after, ask};
+use crate::protocol::nodes::SetBookmark;
+use crate::pubsub::model::{NodeConfig, event, item};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use std::collections::BTreeSet;
-use stentor_engine::Rows;
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_engine::QueryResult;
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::Jid;
 use stentor_xmpp::ns::{BOOKMARKS, OLD_BOOKMARKS as OLD, PUBSUB};
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_features: &[
         "urn:xmpp:bookmarks:1#compat",
         "urn:xmpp:bookmarks:1#compat-pep",
         "urn:xmpp:bookmarks-conversion:0",
     ],
     namespaces: &[PUBSUB],
-    ..Feature::named("XEP-0402", "PEP Native Bookmarks", "1.2.0")
+    ..ProtocolFeature::named("XEP-0402", "PEP Native Bookmarks", "1.2.0")
 };
 
 /// The id of the item with the complete list (XEP-0048 4.1).
 const CURRENT: &str = "current";
 
 /// Continues with the complete list.
-type WithList = fn(&mut Nodes<'_>, &Request<'_>, &Element) -> Answer;
+type BookmarkListCallback = fn(&mut PepView<'_>, &IqRequest<'_>, &Element) -> HandlerResult;
 
 /// True if the element is the complete list.
-pub(crate) fn is_list(element: Node<'_>) -> bool {
+pub(crate) fn is_list(element: ElementRef<'_>) -> bool {
     element.is("storage", OLD)
 }
 
 /// Answers a request to private storage with the complete list.
-pub(crate) fn for_private_storage() -> Answer {
+pub(crate) fn for_private_storage() -> HandlerResult {
     with_list(|_, _, list| {
-        Ok(Reply::With(ElementBuilder::new("query", private::NAMESPACE).child(list.root()).build()))
+        Ok(HandlerResponse::Payload(
+            ElementBuilder::new("query", private::NAMESPACE).child(list.root()).build(),
+        ))
     })
 }
 
 /// Answers a request for the items of the node with the complete list.
-pub(crate) fn as_items() -> Answer {
+pub(crate) fn as_items() -> HandlerResult {
     with_list(|_, _, list| {
         let items = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", OLD);
         let item = items.open("item", PUBSUB).attr("id", CURRENT).child(list.root());
-        Ok(Reply::With(item.build()))
+        Ok(HandlerResponse::Payload(item.build()))
     })
 }
 
-/// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `reply`. An old
+/// Notifies the user's old clients if the list has changed, because the node did. Then it answers with `response`. An old
 /// client that is not told of a removed room brings it back with the next list that it saves.
-pub(crate) fn tell_old_clients(
-    account: &mut Nodes<'_>,
-    request: &Request<'_>,
+pub(crate) fn notify_legacy_clients(
+    account: &mut PepView<'_>,
+    request: &IqRequest<'_>,
     node: &str,
-    reply: Reply,
-) -> Answer {
+    response: HandlerResponse,
+) -> HandlerResult {
     if node != BOOKMARKS || !account.any_client_may_want(OLD) {
-        return Ok(reply);
+        return Ok(response);
     }
     let next = with_list(|account, request, list| {
-        account.tell_list(request, list);
-        Ok(Reply::Done)
+        account.notify_list(request, list);
+        Ok(HandlerResponse::Empty)
     });
-    after(account, request, next, |_, _, _| Ok(reply))
+    and_then(account, request, next, |_, _, _| Ok(response))
 }
 
 /// Changes a bookmark for the server. One that exists is not replaced. The request must have its turn.
-pub(super) fn change_for_server(Bookmark { room, name, old_name }: Bookmark) -> Answer {
+pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
     let id: Box<str> = room.into();
-    let Some(name) = name else { return pep::publish::remove(BOOKMARKS.into(), vec![id], true) };
+    let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
     let (query, new) =
         (item::query(BOOKMARKS, &id), ElementBuilder::new("conference", BOOKMARKS).attr("name", name));
-    let next = move |_: &mut Nodes<'_>, _: &Request<'_>, rows: Vec<Rows>| {
-        let new = match (item::read(rows.first()).and_then(|item| item.payload()), old_name) {
+    let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let new = match (item::parse_item(query_result.first()).and_then(|item| item.payload()), old_name) {
             (None, None) => new.attr("autojoin", "true"),
             (Some(old), Some(name)) if old.attribute("name") == Some(&name) => {
                 let new = old.attribute("autojoin").into_iter().fold(new, |new, it| new.attr("autojoin", it));
                 old.children().fold(new, ElementBuilder::child)
             }
-            _ => return Ok(Reply::Done),
+            _ => return Ok(HandlerResponse::Empty),
         };
-        let xml = item::text_of(new.build().root());
+        let xml = item::serialize_payload(new.build().root());
         let publication =
-            pep::publish::Publication { node: BOOKMARKS.into(), id: Some(id), xml, options: None };
-        pep::publish::put(
+            pep::publish::PublishRequest { node: BOOKMARKS.into(), id: Some(id), xml, options: None };
+        pep::publish::publish_item(
             publication,
-            Box::new(|account, request, _| tell_old_clients(account, request, BOOKMARKS, Reply::Done)),
+            Box::new(|account, request, _| {
+                notify_legacy_clients(account, request, BOOKMARKS, HandlerResponse::Empty)
+            }),
         )
     };
-    ask(vec![query], next)
+    query_then(vec![query], next)
 }
 
 /// Reads all rooms, and the other content of the list.
-fn with_list(with: WithList) -> Answer {
-    let queries = vec![private::query_of("storage", OLD), pep::query(BOOKMARKS)];
-    let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
-        let rest = private::read(rows.first());
-        let count = pep::read(rows.get(1)).map_or(0, |node| node.count);
+fn with_list(with: BookmarkListCallback) -> HandlerResult {
+    let queries = vec![private::element_query("storage", OLD), pep::query(BOOKMARKS)];
+    let next = move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let rest = private::parse_element(query_result.first());
+        let count = pep::parse_node(query_result.get(1)).map_or(0, |node| node.count);
         if count == 0 {
             return with(account, request, &list(rest.as_ref(), &[]));
         }
-        let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
-            let items = item::read_all(BOOKMARKS, rows.into_iter().next());
-            with(account, request, &list(rest.as_ref(), &items))
-        };
-        ask(vec![item::query_all(BOOKMARKS, count)], next)
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                let items = item::parse_items(BOOKMARKS, query_result.into_iter().next());
+                with(account, request, &list(rest.as_ref(), &items))
+            };
+        query_then(vec![item::query_all(BOOKMARKS, count)], next)
     };
-    ask(queries, next)
+    query_then(queries, next)
 }
 
 /// The list of all rooms, with its other content (5.3.1).
-fn list(rest: Option<&Element>, items: &[(Box<str>, item::Item)]) -> Element {
+fn list(rest: Option<&Element>, items: &[(Box<str>, item::ItemRecord)]) -> Element {
     let mut list = ElementBuilder::new("storage", OLD);
     for (jid, item) in items {
         // A room that cannot be read is left out, so that clients still see the others.
         let Some(room) = item.payload() else { continue };
-        list = copy(list.open("conference", OLD).attr("jid", &**jid), room.root(), OLD).close();
+        list = copy_common_fields(list.open("conference", OLD).attr("jid", &**jid), room.root(), OLD).close();
     }
     rest.into_iter().flat_map(Element::children).fold(list, ElementBuilder::child).build()
 }
 
 /// Copies the content that both forms of a room have.
-fn copy(mut room: ElementBuilder, from: Node<'_>, namespace: &str) -> ElementBuilder {
+fn copy_common_fields(mut room: ElementBuilder, from: ElementRef<'_>, namespace: &str) -> ElementBuilder {
     for name in ["name", "autojoin"] {
         if let Some(value) = from.attribute(name) {
             room = room.attr(name, value);
@@ -140,35 +145,36 @@ fn copy(mut room: ElementBuilder, from: Node<'_>, namespace: &str) -> ElementBui
 
 /// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have its
 /// turn.
-pub(crate) fn take_list(list: Element, with: WithList) -> Answer {
-    let next = move |_: &mut Nodes<'_>, _: &Request<'_>, rows: Vec<Rows>| {
-        let node = pep::read(rows.first());
+pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerResult {
+    let next = move |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+        let node = pep::parse_node(query_result.first());
         let count = node.as_ref().map_or(0, |node| node.count);
-        let next = move |account: &mut Nodes<'_>, request: &Request<'_>, rows: Vec<Rows>| {
-            let items = item::read_all(BOOKMARKS, rows.into_iter().next());
-            let changes = changes(&list, &items);
-            account.change_items(request, BOOKMARKS, node, &items, changes)?;
-            let others = list.children().filter(|child| !child.is("conference", OLD));
-            let others = others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child);
-            private::put(&others.build(), &mut account.out);
-            account.tell_list(request, &list);
-            with(account, request, &list)
-        };
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                let items = item::parse_items(BOOKMARKS, query_result.into_iter().next());
+                let changes = changes(&list, &items);
+                account.change_items(request, BOOKMARKS, node, &items, changes)?;
+                let others = list.children().filter(|child| !child.is("conference", OLD));
+                let others = others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child);
+                private::put(&others.build(), &mut account.out);
+                account.notify_list(request, &list);
+                with(account, request, &list)
+            };
         let all = if count == 0 { Vec::new() } else { vec![item::query_all(BOOKMARKS, count)] };
-        ask(all, next)
+        query_then(all, next)
     };
-    ask(vec![pep::query(BOOKMARKS)], next)
+    query_then(vec![pep::query(BOOKMARKS)], next)
 }
 
 /// The changes that a list makes: rooms with their payloads, and rooms that are missing in it.
-fn changes(list: &Element, items: &[(Box<str>, item::Item)]) -> pep::publish::Changes {
+fn changes(list: &Element, items: &[(Box<str>, item::ItemRecord)]) -> pep::publish::ItemChanges {
     let rooms = || list.children().filter(|child| child.is("conference", OLD));
-    let mut changes = pep::publish::Changes::new();
+    let mut changes = pep::publish::ItemChanges::new();
     let mut named = BTreeSet::new();
     for room in rooms() {
         let Some(jid) = room.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
         let before = items.iter().find(|(id, _)| **id == *jid.as_str()).and_then(|(_, item)| item.payload());
-        let new = copy(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
+        let new = copy_common_fields(ElementBuilder::new("conference", BOOKMARKS), room, BOOKMARKS);
         // 4.3: data from other clients stay.
         let kept = before
             .iter()
@@ -176,7 +182,7 @@ fn changes(list: &Element, items: &[(Box<str>, item::Item)]) -> pep::publish::Ch
             .filter(|child| !matches!(child.name(), "nick" | "password"));
         let new = kept.fold(new, ElementBuilder::child).build();
         if before.as_ref() != Some(&new) && named.insert(jid.as_str().to_owned()) {
-            changes.push((jid.as_str().into(), Some(item::text_of(new.root()))));
+            changes.push((jid.as_str().into(), Some(item::serialize_payload(new.root()))));
         }
         named.insert(jid.as_str().to_owned());
     }
@@ -188,12 +194,12 @@ fn changes(list: &Element, items: &[(Box<str>, item::Item)]) -> pep::publish::Ch
     changes
 }
 
-impl Nodes<'_> {
+impl PepView<'_> {
     /// Sends the notification of the node with the complete list.
-    fn tell_list(&mut self, request: &Request<'_>, list: &Element) {
-        let item = item::Item::new(0, request.now.unix, item::text_of(list.root()));
-        let event = event::published(OLD, CURRENT, &item, &Config::default(), self.jid().as_str());
-        self.tell_own_clients(OLD, &event);
+    fn notify_list(&mut self, request: &IqRequest<'_>, list: &Element) {
+        let item = item::ItemRecord::new(0, request.now.unix, item::serialize_payload(list.root()));
+        let event = event::published(OLD, CURRENT, &item, &NodeConfig::default(), self.jid().as_str());
+        self.notify_own_clients(OLD, &event);
     }
 }
 
@@ -201,9 +207,9 @@ impl Nodes<'_> {
 mod tests {
     use super::*;
 
-    fn items(rooms: &[(&str, &str)]) -> Vec<(Box<str>, item::Item)> {
+    fn items(rooms: &[(&str, &str)]) -> Vec<(Box<str>, item::ItemRecord)> {
         let item = |(number, (id, xml)): (usize, &(&str, &str))| {
-            ((*id).into(), item::Item::new(number as u64, 0, (*xml).into()))
+            ((*id).into(), item::ItemRecord::new(number as u64, 0, (*xml).into()))
         };
         rooms.iter().enumerate().map(item).collect()
     }

@@ -2,23 +2,23 @@
 //! for all of the person's clients. Each chat is an item of a private node. This module handles the short way to
 //! publish one, together with a message (3.5).
 
-use super::Nodes;
-use crate::user::{Asked, Feature, Origin};
+use super::PepView;
+use crate::user::{IqTarget, ProtocolFeature, RequestOrigin};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns::{DISPLAYED, PUBSUB};
 use stentor_xmpp::{IqType, Stanza};
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_features: &["urn:xmpp:mds:server-assist:0"],
     namespaces: &[PUBSUB],
-    ..Feature::named("XEP-0490", "Message Displayed Synchronization", "1.0.1")
+    ..ProtocolFeature::named("XEP-0490", "Message Displayed Synchronization", "1.0.1")
 };
 
-impl Nodes<'_> {
+impl PepView<'_> {
     /// Removes the mark from a message of one of the user's clients, and publishes it. The recipient of the message
     /// does not matter.
-    pub(crate) fn take_displayed(&mut self, message: &mut Stanza) {
+    pub(crate) fn extract_displayed_marker(&mut self, message: &mut Stanza) {
         let Some(displayed) = message.child("displayed", DISPLAYED) else { return };
         message.remove(|child| child.is("displayed", DISPLAYED));
         let Some(chat) = message.to() else { return };
@@ -27,6 +27,6 @@ impl Nodes<'_> {
         let request = Stanza::iq(IqType::Set, "displayed").with(&item.build());
         // The account sends the request to itself, so no client gets the answer.
         let request = request.with_from(self.jid()).with_to(self.jid());
-        self.serve(Origin::Server, Asked::OwnAccount, &request);
+        self.handle_iq(RequestOrigin::Server, IqTarget::OwnAccount, &request);
     }
 }

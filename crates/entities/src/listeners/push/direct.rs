@@ -1,26 +1,27 @@
 //! Notifications to the apps of the settings, which this server sends itself. An app registers as for any service
 //! (XEP-0357), but names its own host. Keys and calls are outside the entity. One call for a client is under way at a time.
 
-use super::Waking;
-use super::publish::Owed;
-use super::xep_0357_push::Registration;
+use super::PushView;
+use super::publish::PendingPush;
+use super::xep_0357_push::PushRegistration;
 use crate::Hosts;
-use crate::protocol::Internal;
+use crate::protocol::InternalElement;
 use crate::protocol::push::{
-    AllRegistered, Device, Notification, Notified, Notify, PushApp, Registered, Verdict,
+    AppRegistration, AppRegistrationList, PushApp, PushDevice, PushNotification, PushRequest, PushResponse,
+    PushVerdict,
 };
-use crate::stanza::notable::{Notable, readable_text};
-use crate::stanza::xep_0004_forms::Submitted;
-use crate::user::Fact;
+use crate::stanza::notification_filter::{NotificationKind, readable_text};
+use crate::stanza::xep_0004_forms::SubmittedForm;
+use crate::user::AccountFact;
 use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, Condition, MessageType, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Notifications that wait for one client. Then the oldest is dropped: the later ones count its message.
-const WAITING_MAX: usize = 10;
+const QUEUED_MAX: usize = 10;
 /// Milliseconds after which a call without an answer does not hold up the next.
-const CALL_TIME: u64 = 30_000;
+const CALL_TIMEOUT: u64 = 30_000;
 /// Bytes of a text that are passed on. No service takes more.
 const TEXT_BYTES_MAX: usize = 4_096;
 /// Bytes of the URL of Web Push.
@@ -28,8 +29,8 @@ const URL_BYTES_MAX: usize = 1_000;
 
 /// A notification that waits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Waiting {
-    reason: Notable,
+pub(super) struct QueuedNotification {
+    reason: NotificationKind,
     id: Option<String>,
     sender: Option<String>,
     /// It is not stored, since the message may be retracted or may be kept nowhere.
@@ -38,15 +39,15 @@ pub(super) struct Waiting {
 }
 
 /// The device in the options of a registration, if they name one.
-pub(super) fn device_in(options: &str) -> Option<Device> {
-    let form = Submitted::read(Element::parse(options, "").ok()?.root())?;
+pub(super) fn parse_device(options: &str) -> Option<PushDevice> {
+    let form = SubmittedForm::parse(Element::parse(options, "").ok()?.root())?;
     let fields = form.fields().filter_map(|(name, values)| Some((name.to_owned(), values.first()?.clone())));
-    Some(Device(fields.collect())).filter(|device| device.id().is_some())
+    Some(PushDevice(fields.collect())).filter(|device| device.id().is_some())
 }
 
-impl Registration {
+impl PushRegistration {
     /// The device, if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
-    pub(super) fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&Device> {
+    pub(super) fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&PushDevice> {
         let is_own = || self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain();
         self.device.as_ref().filter(|_| hosts.level >= FormatLevel::V3 && is_own())
     }
@@ -56,11 +57,11 @@ impl Registration {
         let device = self.own_device(hosts, account)?;
         let is_allowed =
             |app: &&PushApp| app.domains.is_empty() || app.domains.iter().any(|it| it == account.domain());
-        let is_meant = |app: &&PushApp| match device.get("app") {
+        let predicate = |app: &&PushApp| match device.get("app") {
             Some(name) => app.name == name,
             None => device.get("service") == Some(app.service),
         };
-        hosts.push_apps.iter().filter(is_allowed).find(is_meant)
+        hosts.push_apps.iter().filter(is_allowed).find(predicate)
     }
 
     /// Checks a new registration, if it is meant for an app of the settings.
@@ -72,9 +73,11 @@ impl Registration {
         let is_whole =
             device.id().is_some_and(is_url) && device.get("p256dh").and(device.get("auth")).is_some();
         let (condition, text) = match self.app(hosts, account) {
-            None if device.get("app").is_some() => (Condition::ItemNotFound, "The server has no such app."),
+            None if device.get("app").is_some() => {
+                (StanzaCondition::ItemNotFound, "The server has no such app.")
+            }
             Some(app) if app.service == "webpush" && !is_whole => (
-                Condition::BadRequest,
+                StanzaCondition::BadRequest,
                 "Web Push needs endpoint, a URL of at most 1000 bytes, and p256dh and auth.",
             ),
             _ => return Ok(()),
@@ -82,9 +85,14 @@ impl Registration {
         Err(StanzaError::new(condition).with_text(text))
     }
 
-    fn registered(&self, app: &PushApp) -> Registered {
+    fn registered(&self, app: &PushApp) -> AppRegistration {
         let device = self.device.clone().unwrap_or_default();
-        Registered { resource: self.resource.to_string(), app: app.name.clone(), since: self.since, device }
+        AppRegistration {
+            resource: self.resource.to_string(),
+            app: app.name.clone(),
+            since: self.since,
+            device,
+        }
     }
 }
 
@@ -97,13 +105,13 @@ fn archive_id(own: &BareJid, message: &Stanza) -> Option<String> {
     Some(id.attribute("id")?.chars().take(64).collect())
 }
 
-impl Waking<'_> {
-    pub(super) fn app_of(&self, number: u8) -> Option<&PushApp> {
+impl PushView<'_> {
+    pub(super) fn app_for(&self, number: u8) -> Option<&PushApp> {
         self.clients.iter().find(|it| it.number == number)?.app(self.hosts(), self.jid())
     }
 
-    pub(super) fn all_registered(&self) -> AllRegistered {
-        AllRegistered(
+    pub(super) fn all_registered(&self) -> AppRegistrationList {
+        AppRegistrationList(
             self.clients
                 .iter()
                 .filter_map(|it| Some(it.registered(it.app(self.hosts(), self.jid())?)))
@@ -112,9 +120,9 @@ impl Waking<'_> {
     }
 
     /// Adds the notification for a stanza, and sends it unless a call is under way.
-    pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: Notable, stanza: &Stanza) {
+    pub(super) fn notify_app(&mut self, at: u64, number: u8, reason: NotificationKind, stanza: &Stanza) {
         let (id, has_content) =
-            (archive_id(self.jid(), stanza), self.app_of(number).is_some_and(|it| it.has_content));
+            (archive_id(self.jid(), stanza), self.app_for(number).is_some_and(|it| it.has_content));
         let is_of_room =
             stanza.message_type() == MessageType::Groupchat || stanza.has_child("x", ns::MUC_USER);
         let sender =
@@ -126,72 +134,80 @@ impl Waking<'_> {
         if id.is_some() && std::mem::replace(&mut client.last_id, id.clone()) == id {
             return;
         }
-        if client.waiting.len() >= WAITING_MAX {
+        if client.waiting.len() >= QUEUED_MAX {
             client.waiting.remove(0);
         }
-        client.waiting.push(Waiting { reason, id, sender: sender.map(str::to_owned), text });
-        match client.owed.is_some() && at < client.busy_until {
-            true => self.record_pushes(),
-            false => self.publish_push(at, number, Owed::new(Some(reason))),
+        client.waiting.push(QueuedNotification { reason, id, sender: sender.map(str::to_owned), text });
+        match client.pending.is_some() && at < client.busy_until {
+            true => self.store_registrations(),
+            false => self.publish_push(at, number, PendingPush::new(Some(reason))),
         }
     }
 
     /// Begins the call for the first notification that waits.
     pub(super) fn call_app(&mut self, at: u64, number: u8) {
-        self.client(number).into_iter().for_each(|client| client.busy_until = at + CALL_TIME);
-        match self.app_of(number).is_some_and(|app| app.has_content) {
-            true => self.tell(Fact::UnreadWanted(&number.to_string())),
-            false => self.call_with(number, None),
+        self.client(number).into_iter().for_each(|client| client.busy_until = at + CALL_TIMEOUT);
+        match self.app_for(number).is_some_and(|app| app.has_content) {
+            true => self.emit(AccountFact::UnreadRequested(&number.to_string())),
+            false => self.call_with_count(number, None),
         }
     }
 
     /// Makes that call, with the number of unread messages.
-    pub(super) fn call_with(&mut self, number: u8, message_count: Option<u64>) {
-        let client = self.clients.iter().find(|it| it.number == number && it.owed.is_some());
-        let Some((client, app)) = client.zip(self.app_of(number)) else { return };
+    pub(super) fn call_with_count(&mut self, number: u8, message_count: Option<u64>) {
+        let client = self.clients.iter().find(|it| it.number == number && it.pending.is_some());
+        let Some((client, app)) = client.zip(self.app_for(number)) else { return };
         let first = client.waiting.first().cloned();
         let kind = match first.as_ref().map(|it| it.reason) {
-            Some(Notable::Call) if client.owed.is_some_and(|owed| owed.reason == Some(Notable::Call)) => {
+            Some(NotificationKind::Call)
+                if client.pending.is_some_and(|pending| pending.reason == Some(NotificationKind::Call)) =>
+            {
                 "call"
             }
-            Some(Notable::Call | Notable::Message) => "message",
-            Some(Notable::Contact) => "contact",
+            Some(NotificationKind::Call | NotificationKind::Message) => "message",
+            Some(NotificationKind::Contact) => "contact",
             None => "connect",
         };
         let (id, last_message_sender, last_message_body) =
             first.map_or((None, None, None), |it| (it.id, it.sender, it.text));
         let (kind, account) = (kind.to_owned(), self.jid().to_string());
         let notification =
-            Notification { kind, account, id, last_message_sender, last_message_body, message_count };
-        let call = Notify { to: client.registered(app), notification }.to_iq().with_from(self.jid());
+            PushNotification { kind, account, id, last_message_sender, last_message_body, message_count };
+        let call = PushRequest { to: client.registered(app), notification }.to_iq().with_from(self.jid());
         self.out.call(call);
     }
 
     /// Handles a service's answer. It does not count for a registration that is newer than the call.
-    pub(super) fn app_answered(&mut self, at: u64, Notified { request, verdict, answer }: Notified) {
+    pub(super) fn on_app_response(
+        &mut self,
+        at: u64,
+        PushResponse { request, verdict, answer }: PushResponse,
+    ) {
         let is_called =
-            |it: &Registration| it.since == request.to.since && *it.resource == *request.to.resource;
+            |it: &PushRegistration| it.since == request.to.since && *it.resource == *request.to.resource;
         let Some(client) = self.clients.iter_mut().find(|it| is_called(it)) else { return };
-        let (number, owed) = (client.number, client.owed);
+        let (number, pending) = (client.number, client.pending);
         client.busy_until = 0;
         match verdict {
-            Verdict::Gone => self.clients.retain(|it| it.number != number),
-            Verdict::Accepted => {
-                client.accepted(at);
+            PushVerdict::Gone => self.clients.retain(|it| it.number != number),
+            PushVerdict::Accepted => {
+                client.record_success(at);
                 if client.waiting.first().is_some_and(|first| first.id == request.notification.id) {
                     client.waiting.remove(0);
                 }
                 if let Some(next) = client.waiting.first().map(|it| it.reason) {
-                    return self.publish_push(at, number, Owed::new(Some(next)));
+                    return self.publish_push(at, number, PendingPush::new(Some(next)));
                 }
             }
-            Verdict::Later(_) | Verdict::Misconfigured => {
-                let asked = if let Verdict::Later(pause) = verdict { pause } else { 0 };
+            PushVerdict::Later(_) | PushVerdict::Misconfigured => {
+                let asked = if let PushVerdict::Later(pause) = verdict { pause } else { 0 };
                 (client.answer, client.woken, client.busy_until) =
                     (Some((at, Some(answer.into()))), None, at + asked);
-                owed.into_iter().for_each(|owed| self.push_later(number, owed.pause().max(asked)));
+                pending
+                    .into_iter()
+                    .for_each(|pending| self.schedule_retry(number, pending.retry_delay().max(asked)));
             }
         }
-        self.record_pushes();
+        self.store_registrations();
     }
 }

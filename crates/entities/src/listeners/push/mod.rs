@@ -8,124 +8,138 @@ mod schedule;
 mod xep_0357_push;
 mod xep_0492_muted;
 
-use crate::protocol::push::{AboutDevice, Notified};
-use crate::protocol::{Internal, Payload};
-use crate::transfer::Taken;
-use crate::user::{Account, Answer, Asked, Fact, Feature, Listener, Recover, Reply, Request, Wakeable};
-use crate::user::{Gate, Step, add_stanza_id, with};
+use crate::protocol::push::{PushDeviceMessage, PushResponse};
+use crate::protocol::{InternalElement, IqPayload};
+use crate::transfer::ImportResult;
+use crate::user::{
+    AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
+    ListenerRecoverFn, ProtocolFeature, WakeableClient,
+};
+use crate::user::{FilterStage, FilterStep, add_stanza_id, respond_with};
 use std::collections::BTreeMap;
-use stentor_engine::Record;
-use stentor_transfer::Piece;
+use stentor_engine::StoredRecord;
+use stentor_transfer::TransferRecord;
 use stentor_xmpp::{Jid, Stanza, ns};
-use xep_0357_push::{PUSHES, Registration};
+use xep_0357_push::{PUSH_RECORD, PushRegistration};
 
 /// Timers from here on repeat a notification. Smaller ones are the numbers of clients that have to acknowledge.
-const AGAIN: u64 = 256;
+const RETRY_TIMER_BASE: u64 = 256;
 
 /// The clients of an account that can be woken.
 #[derive(Debug, Default)]
-pub(crate) struct Push {
-    clients: Vec<Registration>,
+pub(crate) struct PushListener {
+    clients: Vec<PushRegistration>,
     /// The number of the last timer for a notification.
     timers: u32,
     /// True if the stored registrations owe a notification.
-    is_owing: bool,
+    has_stored_pending: bool,
     /// The devices of which the host was told.
-    claims: devices::Claims,
+    claims: devices::DeviceClaims,
     /// At that host: the devices whose mail waits.
-    lookups: BTreeMap<String, devices::Lookup>,
+    lookups: BTreeMap<String, devices::DeviceLookup>,
 }
 
 /// An account with these clients.
-type Waking<'a> = Account<'a, Push>;
+type PushView<'a> = AccountView<'a, PushListener>;
 
-impl Listener for Push {
-    const FEATURES: &[Feature] = &[xep_0357_push::FEATURE];
-    const RECORDS: &[(&str, Recover<Self>)] = &[(PUSHES, |push, record| {
+impl AccountListener for PushListener {
+    const FEATURES: &[ProtocolFeature] = &[xep_0357_push::FEATURE];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(PUSH_RECORD, |push, record| {
         *push = Self::recover(record);
-        push.is_owing = !push.is_idle();
+        push.has_stored_pending = !push.is_idle();
     })];
 
     #[inline]
-    fn hear(account: &mut Waking<'_>, fact: Fact<'_>) {
+    fn on_fact(account: &mut PushView<'_>, fact: AccountFact<'_>) {
         let at = account.now.unix;
         match fact {
-            Fact::ClientsRemoved(is_meant) => account.stop_pushes(is_meant),
+            AccountFact::ClientsRemoved(predicate) => account.remove_registrations(predicate),
             _ if account.clients.is_empty() => {}
-            Fact::Stored(id, entry) => {
+            AccountFact::Stored(id, entry) => {
                 let mut message = entry.stanza.clone();
-                add_stanza_id(&mut message, account.jid(), &account.ids().text(id));
+                add_stanza_id(&mut message, account.jid(), &account.ids().encode(id));
                 account.wake_for(entry.at, &message);
             }
-            Fact::Unread { ticket, count } => {
-                ticket.parse().into_iter().for_each(|it| account.call_with(it, count))
+            AccountFact::Unread { ticket, count } => {
+                ticket.parse().into_iter().for_each(|it| account.call_with_count(it, count))
             }
-            Fact::Leaving { .. } => {
+            AccountFact::Removing { .. } => {
                 account.clients.clear();
                 account.claim_devices();
             }
-            Fact::Passed(stanza) => account.wake_for(at, stanza),
-            Fact::ClientAwake(name) => account.note_awake(name),
-            Fact::ClientExpiring(name) => account.remind(at, name),
-            Fact::ClientEnded(name) => account.forget_reminder(name),
-            Fact::Answered(None, answer) => match Notified::within(answer) {
-                Some(notified) => account.app_answered(at, notified),
-                None => account.push_answered(at, answer),
+            AccountFact::DeliveredTransient(stanza) => account.wake_for(at, stanza),
+            AccountFact::ClientAwake(name) => account.record_awake(name),
+            AccountFact::ClientExpiring(name) => account.remind(at, name),
+            AccountFact::ClientEnded(name) => account.cancel_reminder(name),
+            AccountFact::IqResponse(None, answer) => match PushResponse::from_stanza(answer) {
+                Some(push_response) => account.on_app_response(at, push_response),
+                None => account.on_push_response(at, answer),
             },
-            Fact::EventEnds { is_gathering: false } => account.watch_pushes(at),
+            AccountFact::EventEnd { is_reattaching: false } => account.update_reminders(at),
             _ => {}
         }
     }
 
-    fn answer(account: &mut Waking<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
-        match (asked, request.payload.namespace()) {
-            (Asked::OwnAccount, ns::PUSH) => Some(xep_0357_push::answer(account, request)),
-            (Asked::Operator, ns::PUSH) => Some(Ok(Reply::With(account.report(account.clients())))),
-            (Asked::Operator, Notified::NAMESPACE) => Some(with(&account.all_registered())),
+    fn handle_iq(
+        account: &mut PushView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        match (iq_target, request.payload.namespace()) {
+            (IqTarget::OwnAccount, ns::PUSH) => Some(xep_0357_push::handle_request(account, request)),
+            (IqTarget::Operator, ns::PUSH) => {
+                Some(Ok(HandlerResponse::Payload(account.report(account.clients()))))
+            }
+            (IqTarget::Operator, PushResponse::NAMESPACE) => Some(respond_with(&account.all_registered())),
             _ => None,
         }
     }
 
     #[inline]
-    fn judge(account: &mut Waking<'_>, gate: Gate, stanza: &Stanza) -> Step {
-        let child = (gate == Gate::First).then(|| stanza.child_in(Notified::NAMESPACE)).flatten();
-        let about = child.and_then(|(_, child)| AboutDevice::decode(Some(&stanza.element(child))));
-        about
-            .zip(stanza.from())
-            .map_or(Step::Continue, |(about, from)| account.take_mail(about, from.to_bare()))
+    fn filter_incoming(account: &mut PushView<'_>, filter_stage: FilterStage, stanza: &Stanza) -> FilterStep {
+        let child =
+            (filter_stage == FilterStage::First).then(|| stanza.child_in(PushResponse::NAMESPACE)).flatten();
+        let about = child.and_then(|(_, child)| PushDeviceMessage::decode(Some(&stanza.element(child))));
+        about.zip(stanza.from()).map_or(FilterStep::Continue, |(about, from)| {
+            account.handle_device_message(about, from.to_bare())
+        })
     }
 
     fn waits_for(&self, sender: &Jid) -> bool {
-        self.lookups.values().any(|it| it.holds_up(sender))
+        self.lookups.values().any(|it| it.blocks(sender))
     }
 
-    fn go_on(account: &mut Waking<'_>, timer: u64) {
-        match timer.checked_sub(AGAIN) {
-            Some(timer) => account.push_again(account.now.unix, timer as u32),
-            None => account.check_awaited(timer as u8),
+    fn on_timer(account: &mut PushView<'_>, timer: u64) {
+        match timer.checked_sub(RETRY_TIMER_BASE) {
+            Some(timer) => account.retry_push(account.now.unix, timer as u32),
+            None => account.on_ack_timeout(timer as u8),
         }
     }
 
-    fn import(account: &mut Waking<'_>, piece: &Piece, _: &mut Vec<String>) -> Option<Taken> {
-        matches!(piece, Piece::Push { .. }).then(|| account.import_push(piece))
+    fn import(
+        account: &mut PushView<'_>,
+        record: &TransferRecord,
+        _: &mut Vec<String>,
+    ) -> Option<ImportResult> {
+        matches!(record, TransferRecord::Push { .. }).then(|| account.import_push(record))
     }
 
-    fn export(record: &Record) -> Vec<Piece> {
+    fn export(record: &StoredRecord) -> Vec<TransferRecord> {
         xep_0357_push::exported(record)
     }
 
-    fn wakeable(&self) -> Vec<Wakeable<'_>> {
-        let described = self.clients.iter().map(|it| Wakeable {
+    fn wakeable(&self) -> Vec<WakeableClient<'_>> {
+        let described = self.clients.iter().map(|it| WakeableClient {
             client: &it.resource,
             service: &it.service,
-            is_off: it.is_off,
-            woken: it.woken,
-            trouble: it.answer.as_ref().and_then(|(_, error)| error.as_deref()),
+            is_disabled: it.is_off,
+            woken_at: it.woken,
+            last_error: it.answer.as_ref().and_then(|(_, error)| error.as_deref()),
         });
         described.collect()
     }
 
     fn is_idle(&self) -> bool {
-        self.clients.iter().all(|it| it.owed.is_none())
+        self.clients.iter().all(|it| it.pending.is_none())
     }
 }

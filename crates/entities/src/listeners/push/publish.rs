@@ -3,31 +3,31 @@
 //! Services answer with permanent errors also while Apple or Google is unreachable. So each error is followed by
 //! further tries, and only refusals over hours turn a registration off. Even then it is tried once a day (7.1).
 
-use super::Waking;
-use super::xep_0357_push::Registration;
-use crate::stanza::notable::Notable;
-use crate::stanza::xep_0004_forms::{self as forms, Field};
+use super::PushView;
+use super::xep_0357_push::PushRegistration;
+use crate::stanza::notification_filter::NotificationKind;
+use crate::stanza::xep_0004_forms::{self as forms, FormField};
 use serde::{Deserialize, Serialize};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, ErrorType, IqType, Jid, Stanza, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns};
 
 /// The prefix of the ids of publications.
-const ID: &str = "push-";
+const ID_PREFIX: &str = "push-";
 /// Milliseconds after an error until the second try. The time doubles with each try. Without an answer, it is twice
 /// as long.
-const AGAIN_AFTER: u64 = 30_000;
+const RETRY_DELAY: u64 = 30_000;
 /// Tries for one notification. They take one or two hours. The next message starts again.
-const TRIES_MAX: u8 = 8;
+const ATTEMPTS_MAX: u8 = 8;
 /// Permanent refusals in a row that turn a registration off, and the milliseconds that they must span.
-const REFUSALS_MAX: (u8, u64) = (3, 6 * 3_600_000);
+const REJECTIONS_MAX: (u8, u64) = (3, 6 * 3_600_000);
 /// Milliseconds after its last refusal until a registration that is off is tried again.
-const OFF_FOR: u64 = 24 * 3_600_000;
+const DISABLED_RETRY_INTERVAL: u64 = 24 * 3_600_000;
 
 /// A notification that the service has not accepted yet.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Owed {
+pub(super) struct PendingPush {
     /// `None` if there is nothing to show, and the client only has to connect.
-    pub reason: Option<Notable>,
+    pub reason: Option<NotificationKind>,
     /// How often it was published.
     tries: u8,
     /// The number of the timer for the next try. `None` after the user was loaded.
@@ -35,100 +35,104 @@ pub(super) struct Owed {
     pub timer: Option<u32>,
 }
 
-impl Owed {
+impl PendingPush {
     /// A notification that was not published yet.
-    pub(super) fn new(reason: Option<Notable>) -> Self {
+    pub(super) fn new(reason: Option<NotificationKind>) -> Self {
         Self { reason, tries: 0, timer: None }
     }
 
     /// Milliseconds between an error and the next try.
-    pub(super) fn pause(self) -> u64 {
-        AGAIN_AFTER << self.tries.clamp(1, TRIES_MAX).saturating_sub(1)
+    pub(super) fn retry_delay(self) -> u64 {
+        RETRY_DELAY << self.tries.clamp(1, ATTEMPTS_MAX).saturating_sub(1)
     }
 }
 
-impl Waking<'_> {
+impl PushView<'_> {
     /// Publishes a notification for the client with this registration.
-    pub(super) fn publish_push(&mut self, at: u64, number: u8, mut owed: Owed) {
+    pub(super) fn publish_push(&mut self, at: u64, number: u8, mut pending: PendingPush) {
         let Some(client) = self.client(number) else { return };
-        owed.tries += 1;
-        client.owed = Some(owed);
-        if owed.reason.is_some() {
+        pending.tries += 1;
+        client.pending = Some(pending);
+        if pending.reason.is_some() {
             (client.woken, client.awaited) = (Some(at), None);
         }
-        let mut publication = Stanza::iq(IqType::Set, &format!("{ID}{number}"));
-        publication.push(&client.publication(owed.reason));
+        let mut publication = Stanza::iq(IqType::Set, &format!("{ID_PREFIX}{number}"));
+        publication.push(&client.publication(pending.reason));
         publication.set_to(Jid::parse(&client.service).ok());
         publication.set_from(Some(self.jid().to_jid()));
-        self.push_later(number, 2 * owed.pause());
-        self.record_pushes();
-        if self.app_of(number).is_some() {
+        self.schedule_retry(number, 2 * pending.retry_delay());
+        self.store_registrations();
+        if self.app_for(number).is_some() {
             self.call_app(at, number);
         } else if let Some(to) = publication.to().filter(|to| self.hosts().entity_of(to).is_some()) {
             self.send_copy(&publication, to.clone());
-        } else if let Some(answer) = publication.error_reply(Condition::RemoteServerNotFound.into()) {
-            self.push_answered(at, &answer);
+        } else if let Some(answer) = publication.error_reply(StanzaCondition::RemoteServerNotFound.into()) {
+            self.on_push_response(at, &answer);
         }
     }
 
     /// Sets the timer for the next try of the notification that is owed to this client.
-    pub(super) fn push_later(&mut self, number: u8, after: u64) {
+    pub(super) fn schedule_retry(&mut self, number: u8, after: u64) {
         let timer = self.timers.wrapping_add(1);
         self.timers = timer;
-        if let Some(owed) = self.client(number).and_then(|client| client.owed.as_mut()) {
-            owed.timer = Some(timer);
-            self.out.set_timer(after, super::AGAIN + u64::from(timer));
+        if let Some(pending) = self.client(number).and_then(|client| client.pending.as_mut()) {
+            pending.timer = Some(timer);
+            self.out.set_timer(after, super::RETRY_TIMER_BASE + u64::from(timer));
         }
     }
 
     /// The timer with this number has run out. Publishes its notification, if that is still owed.
-    pub(super) fn push_again(&mut self, at: u64, timer: u32) {
-        let is_due = |client: &&Registration| client.owed.is_some_and(|owed| owed.timer == Some(timer));
+    pub(super) fn retry_push(&mut self, at: u64, timer: u32) {
+        let is_due =
+            |client: &&PushRegistration| client.pending.is_some_and(|pending| pending.timer == Some(timer));
         let Some(number) = self.clients.iter().find(is_due).map(|client| client.number) else { return };
         let (push, resources, out) = self.split();
         let Some(client) = push.client(number) else { return };
-        let Some(mut owed) = client.owed.take() else { return };
+        let Some(mut pending) = client.pending.take() else { return };
         let is_connected = resources.iter().any(|it| it.name() == &*client.resource && it.session.is_some());
-        if owed.reason.is_none() && is_connected {
-            return self.record_pushes();
+        if pending.reason.is_none() && is_connected {
+            return self.store_registrations();
         }
-        if owed.tries >= TRIES_MAX {
+        if pending.tries >= ATTEMPTS_MAX {
             client.waiting.clear();
             let service = &client.service;
             out.limit_reached(format!(
-                "The push service {service} has not accepted a notification in {TRIES_MAX} tries."
+                "The push service {service} has not accepted a notification in {ATTEMPTS_MAX} tries."
             ));
-            return self.record_pushes();
+            return self.store_registrations();
         }
-        if owed.reason == Some(Notable::Call) {
+        if pending.reason == Some(NotificationKind::Call) {
             // The caller has given up by now.
-            owed.reason = Some(Notable::Message);
+            pending.reason = Some(NotificationKind::Message);
         }
-        self.publish_push(at, number, owed);
+        self.publish_push(at, number, pending);
     }
 
     /// Handles a service's answer to a publication (7.1).
-    pub(crate) fn push_answered(&mut self, at: u64, stanza: &Stanza) {
-        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse().ok());
+    pub(crate) fn on_push_response(&mut self, at: u64, stanza: &Stanza) {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse().ok());
         let Some(client) = number.and_then(|number| self.client(number)) else { return };
         if stanza.from().is_none_or(|from| from.as_str() != &*client.service) {
             return;
         }
         if stanza.iq_type() == IqType::Result {
-            client.accepted(at);
+            client.record_success(at);
         } else {
-            client.refused(at, &stanza.error().unwrap_or_else(|| Condition::UndefinedCondition.into()));
+            client.record_rejection(
+                at,
+                &stanza.error().unwrap_or_else(|| StanzaCondition::UndefinedCondition.into()),
+            );
         }
-        if let (number, Some(owed)) = (client.number, client.owed) {
-            self.push_later(number, owed.pause());
+        if let (number, Some(pending)) = (client.number, client.pending) {
+            self.schedule_retry(number, pending.retry_delay());
         }
-        self.record_pushes();
+        self.store_registrations();
     }
 }
 
 /// True if the refusal of a service is permanent. An unreachable service is not a permanent refusal.
-fn is_for_good(error: &StanzaError) -> bool {
-    use Condition::{
+fn is_permanent(error: &StanzaError) -> bool {
+    use StanzaCondition::{
         InternalServerError, RecipientUnavailable, RemoteServerNotFound, RemoteServerTimeout,
         ResourceConstraint, ServiceUnavailable, UndefinedCondition,
     };
@@ -142,36 +146,40 @@ fn is_for_good(error: &StanzaError) -> bool {
             | ServiceUnavailable
             | UndefinedCondition
     );
-    error.kind != ErrorType::Wait && !is_passing
+    error.kind != StanzaErrorType::Wait && !is_passing
 }
 
-impl Registration {
+impl PushRegistration {
     /// True if notifications may be published to its service.
     pub(super) fn is_usable(&self, at: u64) -> bool {
-        !self.is_off || self.answer.as_ref().is_none_or(|(answered, _)| answered.abs_diff(at) >= OFF_FOR)
+        !self.is_off
+            || self
+                .answer
+                .as_ref()
+                .is_none_or(|(answered, _)| answered.abs_diff(at) >= DISABLED_RETRY_INTERVAL)
     }
 
-    pub(super) fn accepted(&mut self, at: u64) {
+    pub(super) fn record_success(&mut self, at: u64) {
         self.answer = Some((at, None));
-        (self.owed, self.refusals, self.refused_since, self.is_off) = (None, 0, None, false);
+        (self.pending, self.refusals, self.refused_since, self.is_off) = (None, 0, None, false);
     }
 
-    fn refused(&mut self, at: u64, error: &StanzaError) {
+    fn record_rejection(&mut self, at: u64, error: &StanzaError) {
         self.answer = Some((at, Some(error.condition.name().into())));
         // The client was not woken, so the next message tries again.
         self.woken = None;
-        if is_for_good(error) {
+        if is_permanent(error) {
             self.refusals = self.refusals.saturating_add(1);
             let since = *self.refused_since.get_or_insert(at);
-            self.is_off |= self.refusals >= REFUSALS_MAX.0 && at.saturating_sub(since) >= REFUSALS_MAX.1;
+            self.is_off |= self.refusals >= REJECTIONS_MAX.0 && at.saturating_sub(since) >= REJECTIONS_MAX.1;
         }
         if self.is_off {
-            self.owed = None;
+            self.pending = None;
         }
     }
 
     /// 7: the notification has neither the sender nor the content.
-    fn publication(&self, reason: Option<Notable>) -> Element {
+    fn publication(&self, reason: Option<NotificationKind>) -> Element {
         let publish = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
         let publish = publish.attr("node", &*self.node).open("item", ns::PUBSUB);
         let mut publish = publish.open("notification", ns::PUSH);
@@ -190,14 +198,15 @@ impl Registration {
 }
 
 /// The reason as text, since the push services of apps decide by a text whether to show anything.
-fn summary(reason: Notable) -> Element {
+fn summary(reason: NotificationKind) -> Element {
     let text = match reason {
-        Notable::Call => "Incoming call",
-        Notable::Message => "New message",
-        Notable::Contact => "New contact request",
+        NotificationKind::Call => "Incoming call",
+        NotificationKind::Message => "New message",
+        NotificationKind::Contact => "New contact request",
     };
-    let count = if reason == Notable::Contact { "pending-subscription-count" } else { "message-count" };
+    let count =
+        if reason == NotificationKind::Contact { "pending-subscription-count" } else { "message-count" };
     let fields = [(count, "1"), ("last-message-body", text)];
-    let fields = fields.map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
+    let fields = fields.map(|(name, value)| FormField { name, values: vec![value], ..FormField::default() });
     forms::write("form", "urn:xmpp:push:summary", fields)
 }

@@ -4,58 +4,62 @@
 //! The registration stores whether its stream is in rooms. So the loss of that stream is noticed whatever the cause,
 //! also by the next process after a crash, and by the next member after a takeover.
 
-use super::Waking;
-use super::publish::Owed;
-use super::xep_0357_push::Registration;
+use super::PushView;
+use super::publish::PendingPush;
+use super::xep_0357_push::PushRegistration;
 use crate::user::Resource;
-use stentor_engine::Key;
+use stentor_engine::EntityKey;
 
 /// Milliseconds after which a client that did not come back is reminded again.
-const REMINDED_FOR: u64 = 30 * 60_000;
+const REMINDER_INTERVAL: u64 = 30 * 60_000;
 /// Milliseconds that a client has to return by itself, after its stream or its user was lost. An app that is open does
 /// so. Up to the same time is added, to spread the users of a server that has just started.
-const RETURNS_WITHIN: u64 = 10_000;
+const RECONNECT_GRACE: u64 = 10_000;
 
 /// True if the resource is in a room, and stays there while its client sleeps.
 fn is_in_rooms(resource: &Resource) -> bool {
     let mut directed = resource.directed.iter().flat_map(|directed| directed.iter());
-    resource.management.as_ref().is_some_and(|it| it.is_named) && directed.any(|to| !to.is_bare())
+    resource.management.as_ref().is_some_and(|it| it.is_id_sent) && directed.any(|to| !to.is_bare())
 }
 
-impl Registration {
+impl PushRegistration {
     /// True if the client is in rooms, and no notification has asked it lately to connect.
     fn needs_reminder(&self, at: u64) -> bool {
-        let is_reminded = self.reminded.is_some_and(|reminded| reminded.abs_diff(at) < REMINDED_FOR);
-        self.is_in_rooms && self.is_usable(at) && self.owed.is_none() && !self.is_woken(at) && !is_reminded
+        let is_reminded = self.reminded.is_some_and(|reminded| reminded.abs_diff(at) < REMINDER_INTERVAL);
+        self.is_in_rooms
+            && self.is_usable(at)
+            && self.pending.is_none()
+            && !self.was_recently_woken(at)
+            && !is_reminded
     }
 }
 
-impl Waking<'_> {
+impl PushView<'_> {
     /// The stream of this resource will end soon, unless its client resumes it.
     pub(crate) fn remind(&mut self, at: u64, name: &str) {
-        let is_due = |client: &&Registration| &*client.resource == name && client.needs_reminder(at);
+        let is_due = |client: &&PushRegistration| &*client.resource == name && client.needs_reminder(at);
         let due: Vec<u8> = self.clients.iter().filter(is_due).map(|client| client.number).collect();
         for number in due {
             if let Some(client) = self.client(number) {
                 client.reminded = Some(at);
             }
-            self.publish_push(at, number, Owed::new(None));
+            self.publish_push(at, number, PendingPush::new(None));
         }
     }
 
     /// The client itself or an operator has ended this resource, so it is not reminded of its rooms.
-    pub(crate) fn forget_reminder(&mut self, name: &str) {
-        let is_meant = |client: &Registration| &*client.resource == name && client.is_in_rooms;
-        if self.clients.iter().any(is_meant) {
-            self.clients.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.is_in_rooms = false);
-            self.record_pushes();
+    pub(crate) fn cancel_reminder(&mut self, name: &str) {
+        let predicate = |client: &PushRegistration| &*client.resource == name && client.is_in_rooms;
+        if self.clients.iter().any(predicate) {
+            self.clients.iter_mut().filter(|it| predicate(it)).for_each(|it| it.is_in_rooms = false);
+            self.store_registrations();
         }
     }
 
     /// Notes which clients are in rooms, and owes a reminder to those whose streams are lost.
     /// Continues with notifications that the previous user owed.
-    pub(crate) fn watch_pushes(&mut self, at: u64) {
-        if self.clients.is_empty() || !self.standing().exists {
+    pub(crate) fn update_reminders(&mut self, at: u64) {
+        if self.clients.is_empty() || !self.status().exists {
             return;
         }
         let (mut is_changed, mut untimed) = (false, Vec::new());
@@ -63,20 +67,20 @@ impl Waking<'_> {
         for client in &mut push.clients {
             let resource = resources.iter().find(|resource| resource.name() == &*client.resource);
             if resource.is_none() && client.needs_reminder(at) {
-                client.owed = Some(Owed::new(None));
+                client.pending = Some(PendingPush::new(None));
             }
             let is_in_rooms = resource.is_some_and(is_in_rooms);
             is_changed |= std::mem::replace(&mut client.is_in_rooms, is_in_rooms) != is_in_rooms;
-            if client.owed.is_some_and(|owed| owed.timer.is_none()) {
+            if client.pending.is_some_and(|pending| pending.timer.is_none()) {
                 untimed.push(client.number);
             }
         }
         for number in untimed {
-            let spread = u64::from(Key::User(self.jid().clone()).slot().number()) * 7 % RETURNS_WITHIN;
-            self.push_later(number, RETURNS_WITHIN + spread);
+            let spread = u64::from(EntityKey::User(self.jid().clone()).slot().number()) * 7 % RECONNECT_GRACE;
+            self.schedule_retry(number, RECONNECT_GRACE + spread);
         }
         if is_changed {
-            self.record_pushes();
+            self.store_registrations();
         }
     }
 }

@@ -5,32 +5,32 @@
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next refusal has the same effect.
 
-use super::devices::Claims;
-use super::direct::{Waiting, device_in};
-use super::publish::Owed;
-use super::schedule::Awaited;
-use super::{Push, Waking};
-use crate::protocol::push::Device;
-use crate::pubsub::model::item::text_of;
+use super::devices::DeviceClaims;
+use super::direct::{QueuedNotification, parse_device};
+use super::publish::PendingPush;
+use super::schedule::UnackedMessages;
+use super::{PushListener, PushView};
+use crate::protocol::push::PushDevice;
+use crate::pubsub::model::item::serialize_payload;
 use crate::stored;
-use crate::transfer::{Taken, invalid_address};
+use crate::transfer::{ImportResult, invalid_address};
 use crate::user::collection::STATE;
-use crate::user::{Answer, Feature, RESTING, Reply, Request, Resource};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, Resource, SUSPENDED};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, Now, Planted, Record};
-use stentor_transfer::Piece;
+use stentor_engine::{FormatLevel, InjectedBugs, Now, StoredRecord};
+use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, StanzaCondition, StanzaError, ns};
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_features: &[ns::PUSH],
     namespaces: &[ns::PUSH],
-    ..Feature::named("XEP-0357", "Push Notifications", "0.4.1")
+    ..ProtocolFeature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 
 /// The name of the record of all registrations, in the collection `state`.
-pub(super) const PUSHES: &str = "push";
+pub(super) const PUSH_RECORD: &str = "push";
 /// Registrations of one account. When there are more, the oldest is removed, first of those that are off.
 const CLIENTS_MAX: usize = 20;
 /// Bytes of the options that a service wants with each publication.
@@ -40,7 +40,7 @@ const NODE_BYTES_MAX: usize = 1_024;
 
 /// A client that can be woken.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Registration {
+pub(super) struct PushRegistration {
     /// Distinguishes it from the account's other registrations.
     pub number: u8,
     pub service: Box<str>,
@@ -64,7 +64,8 @@ pub(super) struct Registration {
     pub answer: Option<(u64, Option<Box<str>>)>,
     /// The notification that the service has not accepted yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owed: Option<Owed>,
+    #[serde(rename = "owed")]
+    pub pending: Option<PendingPush>,
     /// True if the client's stream is in rooms.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_rooms: bool,
@@ -73,13 +74,13 @@ pub(super) struct Registration {
     pub reminded: Option<u64>,
     /// Messages that the client was sent and has not acknowledged.
     #[serde(skip)]
-    pub awaited: Option<Awaited>,
+    pub awaited: Option<UnackedMessages>,
     /// The device that the options name.
     #[serde(skip)]
-    pub device: Option<Device>,
+    pub device: Option<PushDevice>,
     /// For an app of the settings: the notifications that its service has not accepted, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub waiting: Vec<Waiting>,
+    pub waiting: Vec<QueuedNotification>,
     /// The id of the last such message.
     #[serde(skip)]
     pub last_id: Option<String>,
@@ -88,7 +89,7 @@ pub(super) struct Registration {
     pub busy_until: u64,
 }
 
-impl Registration {
+impl PushRegistration {
     fn new(
         now: Now,
         service: Box<str>,
@@ -96,15 +97,16 @@ impl Registration {
         resource: Box<str>,
         options: Option<Box<str>>,
     ) -> Self {
-        let device = options.as_deref().and_then(device_in);
+        let device = options.as_deref().and_then(parse_device);
         Self { service, node, resource, options, device, since: now.unix, ..Self::default() }
     }
 }
 
 /// The registrations in a record, if it is this feature's.
-pub(crate) fn exported(record: &Record) -> Vec<Piece> {
-    let clients = if &*record.key == PUSHES { Push::recover(&record.value).clients } else { Vec::new() };
-    let piece = |Registration { service, node, resource, options, .. }| Piece::Push {
+pub(crate) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
+    let clients =
+        if &*record.key == PUSH_RECORD { PushListener::recover(&record.value).clients } else { Vec::new() };
+    let piece = |PushRegistration { service, node, resource, options, .. }| TransferRecord::Push {
         service: service.into(),
         node: node.into(),
         resource: Some(resource.into()),
@@ -114,24 +116,24 @@ pub(crate) fn exported(record: &Record) -> Vec<Piece> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct PushRecord {
     v: u8,
-    clients: Vec<Registration>,
-    #[serde(default, skip_serializing_if = "Claims::is_empty")]
-    claims: Claims,
+    clients: Vec<PushRegistration>,
+    #[serde(default, skip_serializing_if = "DeviceClaims::is_empty")]
+    claims: DeviceClaims,
 }
 
 /// Handles `<enable/>` and `<disable/>`.
-pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer {
+pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     let payload = &request.payload;
     let service = payload.attribute("jid").and_then(|jid| Jid::parse(jid).ok());
-    let service = service.ok_or(Condition::JidMalformed)?;
+    let service = service.ok_or(StanzaCondition::JidMalformed)?;
     let node = payload.attribute("node");
     match (payload.name(), request.kind) {
         ("enable", IqType::Set) => {
             let client = request.origin.client().and_then(|it| account.clients().get(it));
-            let resource = client.ok_or(Condition::NotAllowed)?.name().into();
-            let options = payload.child("x", ns::DATA_FORMS).map(text_of);
+            let resource = client.ok_or(StanzaCondition::NotAllowed)?.name().into();
+            let options = payload.child("x", ns::DATA_FORMS).map(serialize_payload);
             let node = node.unwrap_or_default();
             let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
                 || node.len() > NODE_BYTES_MAX;
@@ -139,13 +141,13 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
                 let text = format!(
                     "the node may have {NODE_BYTES_MAX} bytes, and the options {OPTIONS_BYTES_MAX} bytes"
                 );
-                return Err(StanzaError::new(Condition::NotAcceptable).with_text(text));
+                return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
             }
             if service == account.jid().to_jid() {
-                return Err(Condition::NotAcceptable.into());
+                return Err(StanzaCondition::NotAcceptable.into());
             }
             let (service, node) = (service.as_str().into(), node.into());
-            let new = Registration::new(request.now, service, node, resource, options);
+            let new = PushRegistration::new(request.now, service, node, resource, options);
             new.check_app(account.hosts(), account.jid())?;
             let is_direct = new.own_device(account.hosts(), account.jid()).is_some();
             let displaced = account.register(new, is_direct);
@@ -154,34 +156,38 @@ pub(super) fn answer(account: &mut Waking<'_>, request: &Request<'_>) -> Answer 
                     "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
                     displaced.resource
                 );
-                account.tell_of_limit(&text);
+                account.notify_limit(&text);
             }
         }
         // 6: for one node, or for all nodes of the service.
         ("disable", IqType::Set) => account.clients.retain(|client| {
             *client.service != *service.as_str() || node.is_some_and(|node| *client.node != *node)
         }),
-        _ => return Err(Condition::BadRequest.into()),
+        _ => return Err(StanzaCondition::BadRequest.into()),
     }
-    if payload.name() == "enable" || !account.hosts().planted.is_on(Planted::DISABLE_PUSH_IN_MEMORY) {
-        account.record_pushes();
+    if payload.name() == "enable"
+        || !account.hosts().injected_bugs.is_enabled(InjectedBugs::DISABLE_PUSH_IN_MEMORY)
+    {
+        account.store_registrations();
     }
-    Ok(Reply::Done)
+    Ok(HandlerResponse::Empty)
 }
 
-impl Push {
+impl PushListener {
     /// Restores the registrations from their record.
     pub(super) fn recover(value: &[u8]) -> Self {
-        let Some(Stored { mut clients, claims, .. }) = stored::read(value) else { return Self::default() };
-        clients.iter_mut().for_each(|it| it.device = it.options.as_deref().and_then(device_in));
+        let Some(PushRecord { mut clients, claims, .. }) = stored::decode(value) else {
+            return Self::default();
+        };
+        clients.iter_mut().for_each(|it| it.device = it.options.as_deref().and_then(parse_device));
         Self { clients, claims, ..Self::default() }
     }
 
     /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
     /// Returns the registration that had to make room.
-    fn register(&mut self, new: Registration, is_direct: bool) -> Option<Registration> {
+    fn register(&mut self, new: PushRegistration, is_direct: bool) -> Option<PushRegistration> {
         // All devices of an app may name one node. With another service, all may name one `endpoint`.
-        let is_same = |old: &Registration| match old.device.as_ref().zip(new.device.as_ref()) {
+        let is_same = |old: &PushRegistration| match old.device.as_ref().zip(new.device.as_ref()) {
             Some((old, new)) if is_direct => old.id() == new.id(),
             _ => old.node == new.node,
         };
@@ -191,12 +197,12 @@ impl Push {
             .then(|| self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0)));
         let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
         let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
-        self.clients.push(Registration { number, ..new });
+        self.clients.push(PushRegistration { number, ..new });
         displaced
     }
 
     /// The registration with this number.
-    pub(super) fn client(&mut self, number: u8) -> Option<&mut Registration> {
+    pub(super) fn client(&mut self, number: u8) -> Option<&mut PushRegistration> {
         self.clients.iter_mut().find(|client| client.number == number)
     }
 
@@ -229,15 +235,15 @@ impl Push {
     }
 }
 
-impl Waking<'_> {
+impl PushView<'_> {
     /// Stores an imported registration. Without a resource it counts as that of a client which is away, until the
     /// client registers the same node again.
-    pub(crate) fn import_push(&mut self, piece: &Piece) -> Taken {
-        let Piece::Push { service, node, resource, options } = piece else { return Ok(()) };
+    pub(crate) fn import_push(&mut self, record: &TransferRecord) -> ImportResult {
+        let TransferRecord::Push { service, node, resource, options } = record else { return Ok(()) };
         let service = Jid::parse(service).map_err(invalid_address)?;
         let options = options.as_deref().map(|xml| Element::parse(xml, "")).transpose();
         let options = options.map_err(|_| "its XML is invalid")?;
-        let options = options.map(|options| text_of(options.root()));
+        let options = options.map(|options| serialize_payload(options.root()));
         if self.clients.len() >= CLIENTS_MAX {
             return Err(format!("an account can have {CLIENTS_MAX} push registrations"));
         } else if node.len() > NODE_BYTES_MAX
@@ -248,39 +254,44 @@ impl Waking<'_> {
             ));
         }
         let resource = resource.clone().unwrap_or_else(|| format!("imported-{}", self.clients.len() + 1));
-        let new =
-            Registration::new(self.now, service.as_str().into(), (**node).into(), resource.into(), options);
+        let new = PushRegistration::new(
+            self.now,
+            service.as_str().into(),
+            (**node).into(),
+            resource.into(),
+            options,
+        );
         let is_direct = new.own_device(self.hosts(), self.jid()).is_some();
         self.register(new, is_direct);
-        self.record_pushes();
+        self.store_registrations();
         Ok(())
     }
 
     /// Removes the registrations of the resources with such names.
-    pub(crate) fn stop_pushes(&mut self, is_meant: impl Fn(&str) -> bool) {
-        self.clients.retain(|client| !is_meant(&client.resource));
-        self.record_pushes();
+    pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
+        self.clients.retain(|client| !predicate(&client.resource));
+        self.store_registrations();
     }
 
     /// Stores all registrations.
-    pub(super) fn record_pushes(&mut self) {
+    pub(super) fn store_registrations(&mut self) {
         if !self.claims.is_empty() || !self.hosts().push_apps.is_empty() {
             self.claim_devices();
         }
         // The next process or member loads an account with this record, and so repeats the notification.
-        let is_owing = self.clients.iter().any(|client| client.owed.is_some());
-        if std::mem::replace(&mut self.is_owing, is_owing) != is_owing
+        let has_stored_pending = self.clients.iter().any(|client| client.pending.is_some());
+        if std::mem::replace(&mut self.has_stored_pending, has_stored_pending) != has_stored_pending
             && self.hosts().level >= FormatLevel::V3
         {
-            match is_owing {
-                true => self.out.put(RESTING, PUSHES, "{}"),
-                false => self.out.delete(RESTING, PUSHES),
+            match has_stored_pending {
+                true => self.out.put(SUSPENDED, PUSH_RECORD, "{}"),
+                false => self.out.delete(SUSPENDED, PUSH_RECORD),
             }
         }
         if self.clients.is_empty() {
-            return self.out.delete(STATE, PUSHES);
+            return self.out.delete(STATE, PUSH_RECORD);
         }
-        let stored = Stored { v: 1, clients: self.clients.clone(), claims: self.claims.clone() };
-        self.out.put(STATE, PUSHES, stored::write(&stored));
+        let push_record = PushRecord { v: 1, clients: self.clients.clone(), claims: self.claims.clone() };
+        self.out.put(STATE, PUSH_RECORD, stored::encode(&push_record));
     }
 }

@@ -2,14 +2,14 @@
 //! this in the bookmark of a chat (XEP-0402). It decides which messages wake a phone. Not here: settings for single
 //! clients (2.3).
 
-use stentor_xml::{Element, Node};
+use stentor_xml::{Element, ElementRef};
 use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 
 /// The settings' namespace.
-const SETTINGS: &str = "urn:xmpp:notification-settings:1";
+const SETTINGS_NS: &str = "urn:xmpp:notification-settings:1";
 
 /// How well a setting fits phones, since those are woken. The best one applies (3).
-fn fits(setting: &Node<'_>) -> Option<u8> {
+fn match_rank(setting: &ElementRef<'_>) -> Option<u8> {
     match (setting.attribute("identity-category"), setting.attribute("identity-type")) {
         (Some("client"), Some("phone")) => Some(2),
         (Some("client"), None) => Some(1),
@@ -24,13 +24,14 @@ fn fits(setting: &Node<'_>) -> Option<u8> {
 pub(super) fn is_muted(own: &BareJid, bookmark: &Element, stanza: &Stanza) -> bool {
     let notify = bookmark
         .child("extensions", ns::BOOKMARKS)
-        .and_then(|extensions| extensions.child("notify", SETTINGS));
+        .and_then(|extensions| extensions.child("notify", SETTINGS_NS));
     let settings = notify.iter().flat_map(|notify| notify.children());
-    let best = settings.filter_map(|setting| Some((fits(&setting)?, setting))).max_by_key(|(fits, _)| *fits);
+    let best =
+        settings.filter_map(|setting| Some((match_rank(&setting)?, setting))).max_by_key(|(fits, _)| *fits);
     match best.map(|(_, setting)| setting.name()) {
         Some("never") => true,
         Some("on-mention") if stanza.message_type() == MessageType::Groupchat => {
-            let nick = bookmark.child("nick", ns::BOOKMARKS).map(Node::text);
+            let nick = bookmark.child("nick", ns::BOOKMARKS).map(ElementRef::text);
             !mentions(own, nick.as_deref(), stanza)
         }
         _ => false,
@@ -45,6 +46,6 @@ fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bool {
         .and_then(|reference| reference.attribute("uri")?.strip_prefix("xmpp:"))
         .is_some_and(|uri| uri == own.as_str());
     let name = nick.or(own.local()).unwrap_or_default().to_lowercase();
-    let text = stanza.text_of("body").unwrap_or_default().to_lowercase();
+    let text = stanza.child_text("body").unwrap_or_default().to_lowercase();
     is_referred_to || (!name.is_empty() && text.contains(&name))
 }

@@ -2,46 +2,52 @@
 //! author. Only the host's own rooms do so, since another tenant's operators must not learn who is there.
 
 use crate::Hosts;
-use crate::chores::reports::Report;
-use crate::mail::entry::{Entry, Way};
-use crate::protocol::Internal;
-use crate::room::{InRoom, Listener};
-use stentor_engine::{FormatLevel, Key, LogId, Query, Rows};
+use crate::admin_tasks::reports::UserReport;
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::protocol::InternalElement;
+use crate::room::{RoomListener, RoomView};
+use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
 /// The room that knows the author of a report, if that has none yet.
-pub(super) fn room_to_ask(hosts: &Hosts, host: &BareJid, report: &Report) -> Option<BareJid> {
+pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
     let room = FullJid::parse(&report.reported).ok()?.to_bare();
-    let is_own = room.local().is_some() && hosts.rooms_of(host.domain()) == Some(room.domain());
+    let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
     (is_own && report.author.is_none() && hosts.level >= FormatLevel::V3).then_some(room)
 }
 
 /// The listener of rooms.
 #[derive(Default)]
-pub(crate) struct Nicknames;
+pub(crate) struct ReportAuthorResolver;
 
-impl Listener for Nicknames {
+impl RoomListener for ReportAuthorResolver {
     /// A nickname passes from one person to the next. So a reported message counts before the present occupant.
-    fn take(room: &mut InRoom<'_, Self>, stanza: &Stanza) -> bool {
-        let Some(report) = Report::within(stanza) else { return false };
-        let ids = report.messages.iter().filter_map(|id| room.ids().parse(id));
-        let query = |id: LogId| Query::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 };
-        room.read(ids.map(query).collect(), move |room, rows| {
-            let rows =
-                rows.iter().filter_map(|rows| if let Rows::Log(rows) = rows { rows.first() } else { None });
+    fn intercept(room: &mut RoomView<'_, Self>, stanza: &Stanza) -> bool {
+        let Some(report) = UserReport::from_stanza(stanza) else { return false };
+        let ids = report.messages.iter().filter_map(|id| room.ids().decode(id));
+        let query = |id: LogId| StoreQuery::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 };
+        room.query_store(ids.map(query).collect(), move |room, query_result| {
+            let query_result = query_result.iter().filter_map(|query_result| {
+                if let QueryResult::Log(query_result) = query_result { query_result.first() } else { None }
+            });
             let by_message =
-                rows.filter_map(|row| Entry::parse(&row.value).ok()).find_map(|entry| match entry.way {
-                    Way::Said(author) if entry.stanza.from().map(Jid::as_str) == Some(&report.reported) => {
+                query_result.filter_map(|row| LogEntry::parse(&row.value).ok()).find_map(|entry| match entry
+                    .direction
+                {
+                    EntryDirection::Groupchat(author)
+                        if entry.stanza.from().map(Jid::as_str) == Some(&report.reported) =>
+                    {
                         Some(author)
                     }
                     _ => None,
                 });
             let nickname = report.reported.split_once('/').filter(|_| report.messages.is_empty());
-            let author = by_message.or_else(|| Some(room.occupants().get(nickname?.1)?.person()));
+            let author = by_message.or_else(|| Some(room.occupants().get(nickname?.1)?.bare_jid()));
             let host = BareJid::parse(&report.reporter).map(|reporter| reporter.to_domain());
             if let Some((author, host)) = author.zip(host.ok()) {
-                let message = Report { author: Some(author.to_string()), ..report }.to_message(&host, &host);
-                room.post([(Key::User(host), message)]);
+                let message =
+                    UserReport { author: Some(author.to_string()), ..report }.to_message(&host, &host);
+                room.post([(EntityKey::User(host), message)]);
             }
         });
         true

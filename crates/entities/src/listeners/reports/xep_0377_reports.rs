@@ -5,20 +5,20 @@
 //! The reported messages themselves stay in the user's archive. The operator gets their times, by which he can find
 //! them there. Not here: forwarding reports to other servers and third parties.
 
-use super::Reporting;
-use crate::chores::cut;
-use crate::chores::reports::Report;
-use crate::mail::time_of;
+use super::AbuseReportView;
+use crate::admin_tasks::reports::UserReport;
+use crate::admin_tasks::truncate_text;
+use crate::delivery::id_timestamp;
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::user::{Fact, Feature, Request};
-use stentor_engine::{AbuseReason, AbuseReport, Key};
-use stentor_xml::{ElementBuilder, Node};
+use crate::user::{AccountFact, IqRequest, ProtocolFeature};
+use stentor_engine::{AbuseReason, AbuseReport, EntityKey};
+use stentor_xml::{ElementBuilder, ElementRef};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 
 /// The specification.
-pub(super) const FEATURE: Feature = Feature {
+pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::REPORTING],
-    ..Feature::named("XEP-0377", "Blocking Command Reports", "0.4.1")
+    ..ProtocolFeature::named("XEP-0377", "Blocking Command Reports", "0.4.1")
 };
 
 /// Reports in one request. Further addresses are blocked, but not reported. Clients report one address at a time.
@@ -29,33 +29,33 @@ const MESSAGES_MAX: usize = 20;
 const COMMENT_BYTES_MAX: usize = 2_000;
 const WORD_BYTES_MAX: usize = 128;
 
-impl Reporting<'_> {
+impl AbuseReportView<'_> {
     /// Reports the addresses of a blocking request that have a `<report/>`. A mistake in a report never prevents the
     /// blocking.
-    pub(super) fn report_blocked(&mut self, request: &Request<'_>) {
+    pub(super) fn report_blocked(&mut self, request: &IqRequest<'_>) {
         let items = request.payload.children().filter(|item| item.is("item", ns::BLOCKING));
         let mut reports = items.filter_map(|item| {
             let reported = Jid::parse(item.attribute("jid")?).ok()?;
             Some((reported, item.child("report", ns::REPORTING)?))
         });
         for (reported, report) in reports.by_ref().take(REPORTS_MAX) {
-            let read = self.read_report(&reported, report);
+            let read = self.parse_report(&reported, report);
             for contact in self.abuse_contacts() {
-                self.write_to_operator(contact, &written(&read));
+                self.send_to_operator(contact, &format_report(&read));
             }
             self.file_report(&read);
-            self.tell(Fact::Reported(&read));
+            self.emit(AccountFact::Reported(&read));
             let reason = match report.attribute("reason") {
                 Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
                 Some(ns::REPORTING_ABUSE) => AbuseReason::Abuse,
                 _ => AbuseReason::Other,
             };
-            let (reporter, messages) = (self.jid().clone(), ids(report).count());
+            let (reporter, messages) = (self.jid().clone(), reported_ids(report).count());
             self.out.report(AbuseReport { reporter, reported, reason, messages });
         }
         if reports.next().is_some() {
             let text = format!("All addresses are blocked, but only the first {REPORTS_MAX} were reported.");
-            self.tell_of_limit(&text);
+            self.notify_limit(&text);
         }
     }
 
@@ -63,51 +63,51 @@ impl Reporting<'_> {
     fn abuse_contacts(&self) -> Vec<Jid> {
         let contacts = self.hosts().get(self.jid().domain()).into_iter().flat_map(|host| &host.contacts);
         let abuse = contacts.filter(|(field, _)| field == "abuse-addresses");
-        abuse.flat_map(|(_, addresses)| addresses).filter_map(|address| jid_of(address)).collect()
+        abuse.flat_map(|(_, addresses)| addresses).filter_map(|address| parse_xmpp_uri(address)).collect()
     }
 
     /// The content of a `<report/>`.
-    fn read_report(&self, reported: &Jid, report: Node<'_>) -> Report {
+    fn parse_report(&self, reported: &Jid, report: ElementRef<'_>) -> UserReport {
         let reason = match report.attribute("reason") {
             Some(ns::REPORTING_SPAM) => "spam".to_owned(),
             Some(ns::REPORTING_ABUSE) => "abuse".to_owned(),
-            reason => cut(reason.unwrap_or("none"), WORD_BYTES_MAX),
+            reason => truncate_text(reason.unwrap_or("none"), WORD_BYTES_MAX),
         };
         let comments = report.children().filter(|child| child.is("text", ns::REPORTING));
         let comments: Vec<String> = comments.map(|text| text.text().trim().to_owned()).collect();
-        let messages = ids(report).take(MESSAGES_MAX).map(|id| match self.ids().parse(id) {
-            Some(id) => timestamp(time_of(id)),
-            None => cut(id, WORD_BYTES_MAX),
+        let messages = reported_ids(report).take(MESSAGES_MAX).map(|id| match self.ids().decode(id) {
+            Some(id) => timestamp(id_timestamp(id)),
+            None => truncate_text(id, WORD_BYTES_MAX),
         });
-        Report {
+        UserReport {
             v: 1,
             at: self.now.unix,
             reporter: self.jid().to_string(),
             reported: reported.to_string(),
             author: None,
             reason,
-            comment: cut(&comments.join("\n"), COMMENT_BYTES_MAX),
+            comment: truncate_text(&comments.join("\n"), COMMENT_BYTES_MAX),
             messages: messages.collect(),
-            more: ids(report).count().saturating_sub(MESSAGES_MAX) as u64,
+            more: reported_ids(report).count().saturating_sub(MESSAGES_MAX) as u64,
         }
     }
 
     /// Sends a text to the operator in the server's name. If too many of the user's messages are under way, the report
     /// is only in the log.
-    fn write_to_operator(&mut self, to: Jid, text: &str) {
+    fn send_to_operator(&mut self, to: Jid, text: &str) {
         let Some(target) = self.hosts().entity_of(&to) else { return };
         let mut message = Stanza::message(MessageType::Chat).with_from(self.jid().to_domain()).with_to(to);
         message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
-        if !self.keeps() || target == Key::User(self.jid().clone()) {
+        if !self.stores_messages() || target == EntityKey::User(self.jid().clone()) {
             self.out.relay(target, message);
-        } else if !self.mail().is_full(&self.hosts().limits, &target) {
+        } else if !self.delivery().is_full(&self.hosts().limits, &target) {
             self.post([(target, message)]);
         }
     }
 }
 
 /// The ids of the reported messages.
-fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
+fn reported_ids(report: ElementRef<'_>) -> impl Iterator<Item = &str> {
     report
         .children()
         .filter(|child| child.is("stanza-id", ns::STANZA_IDS))
@@ -115,23 +115,23 @@ fn ids(report: Node<'_>) -> impl Iterator<Item = &str> {
 }
 
 /// A report as text.
-fn written(report: &Report) -> String {
-    let Report { reporter, reported, reason, comment, messages, more, .. } = report;
-    let mut written = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
+fn format_report(report: &UserReport) -> String {
+    let UserReport { reporter, reported, reason, comment, messages, more, .. } = report;
+    let mut format_report = format!("{reporter} blocked and reported {reported}.\nReason: {reason}");
     if !comment.is_empty() {
-        written.push_str("\nComment: ");
-        written.push_str(comment);
+        format_report.push_str("\nComment: ");
+        format_report.push_str(comment);
     }
     if !messages.is_empty() {
-        written.push_str("\nMessages: ");
-        written.push_str(&messages.join(", "));
+        format_report.push_str("\nMessages: ");
+        format_report.push_str(&messages.join(", "));
     }
-    if *more == 0 { written } else { format!("{written}, and {more} more") }
+    if *more == 0 { format_report } else { format!("{format_report}, and {more} more") }
 }
 
 /// The account in an address such as `xmpp:abuse@example.org`. `None` for other addresses, and for those that ask for
 /// more than a message, such as `xmpp:room@rooms.example.org?join`. RFC 5122 2.2: bytes can be percent-encoded.
-fn jid_of(uri: &str) -> Option<Jid> {
+fn parse_xmpp_uri(uri: &str) -> Option<Jid> {
     let uri = uri.strip_prefix("xmpp:")?;
     let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
     if !query.is_empty() && !query.starts_with("message") {
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn addresses_of_contacts() {
         let check = |uri: &str, expected: Option<&str>| {
-            assert_eq!(jid_of(uri).as_ref().map(Jid::as_str), expected, "{uri}");
+            assert_eq!(parse_xmpp_uri(uri).as_ref().map(Jid::as_str), expected, "{uri}");
         };
         check("xmpp:abuse@a.example", Some("abuse@a.example"));
         check("xmpp:abuse@a.example?message;subject=Spam", Some("abuse@a.example"));

@@ -1,182 +1,210 @@
 //! The hooks of an account. A host runs `register`, and the `login` of guests.
 
-use super::event_of;
-use crate::protocol::Internal;
-use crate::protocol::scripts::{Answered, Claims, MayLogIn, MayRegister, ToScripts};
-use crate::scripts::{Case, Decision, Hook, RECORD, Runs, Script, Writes};
-use crate::state::Verdict;
+use super::event_argument;
+use crate::protocol::InternalElement;
+use crate::protocol::scripts::{
+    LoginCheck, LoginClaims, RegistrationCheck, ScriptHookRequest, ScriptServiceResponse,
+};
+use crate::scripts::{
+    HookDecision, HookInvocation, RECORD_PREFIX, Script, ScriptHook, ScriptRunner, ScriptWriter,
+};
+use crate::state::FilterVerdict;
 use crate::stored;
 use crate::user::collection::STATE;
-use crate::user::{Account, Answer, Asked, Fact, Gate, Listener, Origin, Recover, Reply, Request, Step};
+use crate::user::{
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ListenerRecoverFn, RequestOrigin,
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use stentor_engine::Outcome;
-use stentor_xmpp::{BareJid, Jid, Kind, MessageType, PresenceType, Stanza, is_guest, ns};
-use stentor_xmpp::{Condition, StanzaError};
+use stentor_engine::ForwardOutcome;
+use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind, is_guest, ns};
+use stentor_xmpp::{StanzaCondition, StanzaError};
 
 /// The record with the claims of the token with which the account has last logged in.
-const CLAIMS: &str = "claims";
+const CLAIMS_RECORD: &str = "claims";
 /// Their size. They travel in the request to enter a room.
 const CLAIMS_BYTES_MAX: usize = 8 * 1024;
 
 /// What scripts have in an account.
 #[derive(Default)]
-pub(crate) struct OfAccount {
-    runs: Runs,
+pub(crate) struct AccountScripts {
+    runner: ScriptRunner,
     claims: Value,
 }
 
-type Scripted<'a> = Account<'a, OfAccount>;
+type AccountScriptsView<'a> = AccountView<'a, AccountScripts>;
 
-impl Listener for OfAccount {
-    const RECORDS: &[(&str, Recover<Self>)] = &[
-        (RECORD, |it, record| it.runs.recover(record)),
-        (CLAIMS, |it, record| {
-            it.claims = stored::read::<[Value; 1]>(record).map(|[it]| it).unwrap_or_default()
+impl AccountListener for AccountScripts {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (RECORD_PREFIX, |it, record| it.runner.recover(record)),
+        (CLAIMS_RECORD, |it, record| {
+            it.claims = stored::decode::<[Value; 1]>(record).map(|[it]| it).unwrap_or_default()
         }),
     ];
 
     #[inline]
-    fn hear(account: &mut Scripted<'_>, fact: Fact<'_>) {
+    fn on_fact(account: &mut AccountScriptsView<'_>, fact: AccountFact<'_>) {
         match fact {
             _ if account.hosts().scripts.is_empty() => {}
             // Otherwise a script that answers each message would answer its own.
-            Fact::Announced(change)
+            AccountFact::EventEmitted(change)
                 if change
                     .data
                     .get("from")
                     .and_then(Value::as_str)
                     .is_some_and(|it| account.hosts().serves(it)) => {}
-            Fact::Announced(change) => {
-                let is_meant = |script: &Script| script.declared.events.contains(&change.kind);
-                if account.hosts().scripts.iter().any(|script| is_meant(script)) {
-                    account.run(Case {
-                        is_meant: &is_meant,
-                        ..Case::new(&[Hook::Event], None, event_of(change))
+            AccountFact::EventEmitted(change) => {
+                let predicate = |script: &Script| script.manifest.events.contains(&change.kind);
+                if account.hosts().scripts.iter().any(|script| predicate(script)) {
+                    account.run(HookInvocation {
+                        predicate: &predicate,
+                        ..HookInvocation::new(&[ScriptHook::Event], None, event_argument(change))
                     });
                 }
             }
-            Fact::EventEnds { .. } if account.runs.needs_alarm() => {
-                let (runs, to) = account.runs_and_writes();
-                runs.set_alarm(to);
+            AccountFact::EventEnd { .. } if account.runner.needs_alarm() => {
+                let (runner, to) = account.runner_and_writer();
+                runner.set_alarm(to);
             }
             _ => {}
         }
     }
 
     #[inline]
-    fn vet(account: &mut Scripted<'_>, message: &mut Stanza, may_repeat: bool) -> Verdict {
-        if !account.has(Hook::Sent) || message.is_error() {
-            return Verdict::Pass;
+    fn filter_outgoing(
+        account: &mut AccountScriptsView<'_>,
+        message: &mut Stanza,
+        may_repeat: bool,
+    ) -> FilterVerdict {
+        if !account.has_hook(ScriptHook::Sent) || message.is_error() {
+            return FilterVerdict::Pass;
         }
         // A message that comes again must not have been counted, or have caused an action.
         if may_repeat {
-            let error = StanzaError::new(Condition::ResourceConstraint);
-            return Verdict::Refuse(error.with_text("Too many errors wait for your acknowledgement."));
+            let error = StanzaError::new(StanzaCondition::ResourceConstraint);
+            return FilterVerdict::Reject(error.with_text("Too many errors wait for your acknowledgement."));
         }
-        let decision = account.run(Case::new(&[Hook::Sent], Some(message), account.about(message.to())));
+        let decision = account.run(HookInvocation::new(
+            &[ScriptHook::Sent],
+            Some(message),
+            account.hook_context(message.to()),
+        ));
         match (decision.verdict, decision.changed) {
-            (Verdict::Pass, Some(changed)) => {
+            (FilterVerdict::Pass, Some(changed)) => {
                 *message = changed;
-                Verdict::Changed
+                FilterVerdict::Changed
             }
             (verdict, _) => verdict,
         }
     }
 
     #[inline]
-    fn judge(account: &mut Scripted<'_>, gate: Gate, stanza: &Stanza) -> Step {
-        match gate {
-            Gate::First if stanza.kind() == Kind::Iq && Answered::is_in(stanza) => {
-                let waited = Answered::within(stanza).and_then(|answer| account.runs.answered(answer));
-                account.answer_request(waited);
-                Step::TAKEN
+    fn filter_incoming(
+        account: &mut AccountScriptsView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        match filter_stage {
+            FilterStage::First if stanza.kind() == StanzaKind::Iq && ScriptServiceResponse::is_in(stanza) => {
+                let waited = ScriptServiceResponse::from_stanza(stanza)
+                    .and_then(|answer| account.runner.on_response(answer));
+                account.resume_request(waited);
+                FilterStep::CONSUMED
             }
-            Gate::Last if account.has(Hook::Received) && account.is_for_scripts(stanza) => {
+            FilterStage::Last if account.has_hook(ScriptHook::Received) && account.is_for_scripts(stanza) => {
                 match account
-                    .run(Case::new(&[Hook::Received], Some(stanza), account.about(stanza.from())))
+                    .run(HookInvocation::new(
+                        &[ScriptHook::Received],
+                        Some(stanza),
+                        account.hook_context(stanza.from()),
+                    ))
                     .verdict
                 {
-                    Verdict::Pass | Verdict::Changed => Step::Continue,
-                    Verdict::Refuse(error) => Step::Done(Outcome::Refused(error)),
-                    Verdict::Wait => Step::Done(Outcome::Waiting),
+                    FilterVerdict::Pass | FilterVerdict::Changed => FilterStep::Continue,
+                    FilterVerdict::Reject(error) => FilterStep::Done(ForwardOutcome::Rejected(error)),
+                    FilterVerdict::Wait => FilterStep::Done(ForwardOutcome::Deferred),
                 }
             }
-            _ => Step::Continue,
+            _ => FilterStep::Continue,
         }
     }
 
     /// Only a room of the account's own host learns the claims.
-    fn amend(account: &mut Scripted<'_>, _: usize, stanza: &mut Stanza) {
+    fn rewrite_outgoing(account: &mut AccountScriptsView<'_>, _: usize, stanza: &mut Stanza) {
         let (hosts, domain) = (account.hosts(), account.jid().domain());
-        if (account.has(Hook::RoomEnter) || account.has(Hook::RoomCreate))
-            && stanza.kind() == Kind::Presence
+        if (account.has_hook(ScriptHook::RoomEnter) || account.has_hook(ScriptHook::RoomCreate))
+            && stanza.kind() == StanzaKind::Presence
             && stanza.has_child("x", ns::MUC)
-            && stanza.to().is_some_and(|to| hosts.rooms_of(domain) == Some(to.domain()))
+            && stanza.to().is_some_and(|to| hosts.muc_domain(domain) == Some(to.domain()))
             && let Some(claims) = account.claims()
         {
-            stanza.push(&Claims { json: claims.to_string() }.to_element());
+            stanza.push(&LoginClaims { json: claims.to_string() }.to_element());
         }
     }
 
-    fn answer(account: &mut Scripted<'_>, asked: Asked, request: &Request<'_>) -> Option<Answer> {
+    fn handle_iq(
+        account: &mut AccountScriptsView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
         let namespace = request.payload.namespace();
         let is_declared =
             || account.hosts().script_namespaces(account.jid().domain()).any(|it| it == namespace);
-        let is_meant = match asked {
-            Asked::Operator => namespace == Claims::NAMESPACE,
-            Asked::OwnAccount | Asked::Server => request.origin.client().is_some() && is_declared(),
-            Asked::Account | Asked::Uploads | Asked::Proxy => false,
+        let predicate = match iq_target {
+            IqTarget::Operator => namespace == LoginClaims::NAMESPACE,
+            IqTarget::OwnAccount | IqTarget::Server => request.origin.client().is_some() && is_declared(),
+            IqTarget::Account | IqTarget::Uploads | IqTarget::Proxy => false,
         };
-        is_meant.then(|| account.decide_request(request.stanza))
+        predicate.then(|| account.run_request_hook(request.stanza))
     }
 
-    fn go_on(account: &mut Scripted<'_>, number: u64) {
+    fn on_timer(account: &mut AccountScriptsView<'_>, number: u64) {
         let hosts = Arc::clone(account.hosts());
-        let (runs, to) = account.runs_and_writes();
-        let (timers, waited) = runs.go_on(&hosts, number, to);
-        account.answer_request(waited);
+        let (runner, to) = account.runner_and_writer();
+        let (timers, waited) = runner.on_timer(&hosts, number, to);
+        account.resume_request(waited);
         for timer in timers {
             let event = json!({ "type": "timer", "name": timer.name, "data": timer.value, "account": account.jid().as_str() });
-            account.run(Case {
-                is_meant: &|it| it.name == timer.script,
-                ..Case::new(&[Hook::Event], None, event)
+            account.run(HookInvocation {
+                predicate: &|it| it.name == timer.script,
+                ..HookInvocation::new(&[ScriptHook::Event], None, event)
             });
         }
     }
 
     fn waits_for(&self, sender: &Jid) -> bool {
-        self.runs.waits_for(sender)
+        self.runner.waits_for(sender)
     }
 
     fn is_idle(&self) -> bool {
-        self.runs.is_idle()
+        self.runner.is_idle()
     }
 }
 
-impl<'a> Scripted<'a> {
+impl<'a> AccountScriptsView<'a> {
     #[inline]
-    fn has(&self, hook: Hook) -> bool {
+    fn has_hook(&self, hook: ScriptHook) -> bool {
         self.hosts().has_hook(hook, self.jid().domain())
     }
 
-    fn runs_and_writes(&mut self) -> (&mut Runs, Writes<'_, 'a>) {
+    fn runner_and_writer(&mut self) -> (&mut ScriptRunner, ScriptWriter<'_, 'a>) {
         let now = self.now;
         let (state, _, out) = self.split();
-        (&mut state.runs, Writes { now, collection: STATE, out })
+        (&mut state.runner, ScriptWriter { now, collection: STATE, out })
     }
 
-    fn run(&mut self, case: Case<'_>) -> Decision {
+    fn run(&mut self, invocation: HookInvocation<'_>) -> HookDecision {
         let (hosts, jid) = (Arc::clone(self.hosts()), self.jid().clone());
         // The next person with this name must inherit nothing.
-        let exists = self.standing().exists || jid.local().is_none();
-        let (runs, to) = self.runs_and_writes();
-        let mut decision = runs.run(&hosts, &jid, case, to);
+        let exists = self.status().exists || jid.local().is_none();
+        let (runner, to) = self.runner_and_writer();
+        let mut decision = runner.run(&hosts, &jid, invocation, to);
         if exists {
-            let (runs, to) = self.runs_and_writes();
-            runs.keep(std::mem::take(&mut decision.changes), to);
+            let (runner, to) = self.runner_and_writer();
+            runner.store(std::mem::take(&mut decision.changes), to);
         }
-        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.announce(action));
+        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.emit_event(action));
         decision
     }
 
@@ -187,12 +215,12 @@ impl<'a> Scripted<'a> {
     }
 
     /// A hook's last argument. It describes the account, and says whether `other` is a contact.
-    fn about(&self, other: Option<&Jid>) -> Value {
+    fn hook_context(&self, other: Option<&Jid>) -> Value {
         let contact = other.and_then(|other| self.roster().get(&other.to_bare()));
         json!({
             "account": self.jid().as_str(),
             "age": self.now.unix.saturating_sub(self.created()) / 1_000,
-            "groups": self.others().groups(),
+            "groups": self.all_listeners().groups(),
             "claims": self.claims(),
             "is_contact": contact.is_some_and(|it| it.subscription.state.is_to() || it.subscription.state.is_from()),
         })
@@ -201,75 +229,83 @@ impl<'a> Scripted<'a> {
     /// True for what other people send to the account. Rooms have their own hooks.
     fn is_for_scripts(&self, stanza: &Stanza) -> bool {
         let is_content = match stanza.kind() {
-            Kind::Message => {
+            StanzaKind::Message => {
                 !matches!(stanza.message_type(), MessageType::Error | MessageType::Groupchat)
                     && !stanza.has_child("event", ns::PUBSUB_EVENT)
             }
-            Kind::Presence => stanza.presence_type() == PresenceType::Subscribe,
-            Kind::Iq => false,
+            StanzaKind::Presence => stanza.presence_type() == PresenceType::Subscribe,
+            StanzaKind::Iq => false,
         };
         let is_own = |from: &Jid| from.bare() == self.jid().as_str() || self.hosts().serves(from.bare());
-        is_content && self.standing().exists && stanza.from().is_some_and(|from| !is_own(from))
+        is_content && self.status().exists && stanza.from().is_some_and(|from| !is_own(from))
     }
 
-    fn decide_request(&mut self, request: &Stanza) -> Answer {
+    fn run_request_hook(&mut self, request: &Stanza) -> HandlerResult {
         let payload = request.payload();
         let namespace = payload.as_ref().map_or("", |payload| payload.namespace());
-        let (hook, about) = match crate::protocol::Payload::decode(payload.as_ref()) {
-            Some(ToScripts::Claims(Claims { json })) => return self.keep_claims(&json),
-            Some(ToScripts::MayRegister(MayRegister { account, address, is_invited })) => {
+        let (hook, hook_context) = match crate::protocol::IqPayload::decode(payload.as_ref()) {
+            Some(ScriptHookRequest::LoginClaims(LoginClaims { json })) => return self.store_claims(&json),
+            Some(ScriptHookRequest::RegistrationCheck(RegistrationCheck {
+                account,
+                address,
+                is_invited,
+            })) => {
                 let name = account.split('@').next();
                 (
-                    Hook::Register,
+                    ScriptHook::Register,
                     json!({ "account": account, "name": name, "address": address, "is_invited": is_invited }),
                 )
             }
-            Some(ToScripts::MayLogIn(MayLogIn { account, address, mechanism })) => {
+            Some(ScriptHookRequest::LoginCheck(LoginCheck { account, address, mechanism })) => {
                 let is_guest = BareJid::parse(&account).is_ok_and(|it| is_guest(&it));
                 let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
-                let about = json!({
+                let hook_context = json!({
                     "account": account, "address": address, "mechanism": mechanism, "is_guest": is_guest,
-                    "age": age, "groups": self.others().groups(), "claims": self.claims(),
+                    "age": age, "groups": self.all_listeners().groups(), "claims": self.claims(),
                 });
-                (Hook::Login, about)
+                (ScriptHook::Login, hook_context)
             }
-            None => (Hook::Request, self.about(None)),
+            None => (ScriptHook::Request, self.hook_context(None)),
         };
-        let is_meant =
-            |it: &Script| hook != Hook::Request || it.declared.namespaces.iter().any(|it| it == namespace);
-        let decision = self.run(Case { is_meant: &is_meant, ..Case::new(&[hook], Some(request), about) });
+        let predicate = |it: &Script| {
+            hook != ScriptHook::Request || it.manifest.namespaces.iter().any(|it| it == namespace)
+        };
+        let decision = self.run(HookInvocation {
+            predicate: &predicate,
+            ..HookInvocation::new(&[hook], Some(request), hook_context)
+        });
         match (decision.result(), decision.verdict) {
-            (_, Verdict::Refuse(error)) => Err(error),
-            (_, Verdict::Wait) => Ok(Reply::Itself),
-            (result, _) => Ok(result.map_or(Reply::Done, Reply::With)),
+            (_, FilterVerdict::Reject(error)) => Err(error),
+            (_, FilterVerdict::Wait) => Ok(HandlerResponse::Deferred),
+            (result, _) => Ok(result.map_or(HandlerResponse::Empty, HandlerResponse::Payload)),
         }
     }
 
     /// Runs a request again that has waited for a web service. The core does that for other stanzas.
-    fn answer_request(&mut self, waited: Option<Stanza>) {
-        match waited.filter(|stanza| stanza.kind() == Kind::Iq) {
+    fn resume_request(&mut self, waited: Option<Stanza>) {
+        match waited.filter(|stanza| stanza.kind() == StanzaKind::Iq) {
             Some(request) if request.from().is_some_and(|from| from.local().is_none()) => {
-                self.serve(Origin::Operator, Asked::Operator, &request);
+                self.handle_iq(RequestOrigin::Operator, IqTarget::Operator, &request);
             }
             Some(request) => {
-                let answer = self.decide_request(&request);
-                self.answer_later(&request, answer);
+                let answer = self.run_request_hook(&request);
+                self.respond_later(&request, answer);
             }
             None => {}
         }
     }
 
-    fn keep_claims(&mut self, json: &str) -> Answer {
-        let mut claims = stored::read(json.as_bytes()).unwrap_or_default();
+    fn store_claims(&mut self, json: &str) -> HandlerResult {
+        let mut claims = stored::decode(json.as_bytes()).unwrap_or_default();
         if json.len() > CLAIMS_BYTES_MAX {
             self.out.limit_reached(format!("Scripts get no claims of more than {CLAIMS_BYTES_MAX} bytes."));
             claims = Value::Null;
         }
         if self.claims != claims {
             // In a list, since a claim `v` would pass for the record's version.
-            self.out.put(STATE, CLAIMS, stored::write(&[&claims]));
+            self.out.put(STATE, CLAIMS_RECORD, stored::encode(&[&claims]));
             self.claims = claims;
         }
-        Ok(Reply::Done)
+        Ok(HandlerResponse::Empty)
     }
 }

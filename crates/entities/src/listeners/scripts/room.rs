@@ -1,52 +1,61 @@
 //! The hooks of a room.
 
-use super::event_of;
-use crate::protocol::Internal;
-use crate::protocol::scripts::{Answered, Claims};
+use super::event_argument;
+use crate::protocol::InternalElement;
+use crate::protocol::scripts::{LoginClaims, ScriptServiceResponse};
 use crate::room::collection::ROOM;
-use crate::room::{Admission, Fact, InRoom, Listener};
-use crate::scripts::{Case, Decision, Hook, RECORD, Runs, Script, Writes};
-use crate::state::Verdict;
+use crate::room::{JoinTerms, RoomFact, RoomListener, RoomView};
+use crate::scripts::{
+    HookDecision, HookInvocation, RECORD_PREFIX, Script, ScriptHook, ScriptRunner, ScriptWriter,
+};
+use crate::state::FilterVerdict;
 use crate::stored;
-use crate::user::Recover;
+use crate::user::ListenerRecoverFn;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_xmpp::{Jid, Stanza};
 
 /// What scripts have in a room.
 #[derive(Default)]
-pub(crate) struct OfRoom(Runs);
+pub(crate) struct RoomScripts(ScriptRunner);
 
-type Scripted<'a> = InRoom<'a, OfRoom>;
+type RoomScriptsView<'a> = RoomView<'a, RoomScripts>;
 
-impl Listener for OfRoom {
-    const RECORDS: &[(&str, Recover<Self>)] = &[(RECORD, |it, record| it.0.recover(record))];
+impl RoomListener for RoomScripts {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(RECORD_PREFIX, |it, record| it.0.recover(record))];
 
-    fn hear(room: &mut Scripted<'_>, fact: Fact<'_>) {
+    fn on_fact(room: &mut RoomScriptsView<'_>, fact: RoomFact<'_>) {
         match fact {
             _ if room.hosts().scripts.is_empty() => {}
-            Fact::Announced(change) => {
-                let is_meant = |script: &Script| script.declared.events.contains(&change.kind);
-                if room.hosts().scripts.iter().any(|script| is_meant(script)) {
-                    room.run(Case {
-                        is_meant: &is_meant,
-                        ..Case::new(&[Hook::Event], None, event_of(change))
+            RoomFact::EventEmitted(change) => {
+                let predicate = |script: &Script| script.manifest.events.contains(&change.kind);
+                if room.hosts().scripts.iter().any(|script| predicate(script)) {
+                    room.run(HookInvocation {
+                        predicate: &predicate,
+                        ..HookInvocation::new(&[ScriptHook::Event], None, event_argument(change))
                     });
                 }
             }
-            Fact::EventEnds if room.0.needs_alarm() => {
-                let (runs, to) = room.runs_and_writes();
+            RoomFact::EventHandled if room.0.needs_alarm() => {
+                let (runs, to) = room.runner_and_writer();
                 runs.set_alarm(to);
             }
             _ => {}
         }
     }
 
-    fn admit(room: &mut Scripted<'_>, request: &Stanza, admission: &mut Admission) -> Verdict {
-        let hooks =
-            if room.stage().exists() { &[Hook::RoomEnter][..] } else { &[Hook::RoomEnter, Hook::RoomCreate] };
-        let Some(from) = request.from().filter(|_| hooks.iter().any(|hook| room.has(*hook))) else {
-            return Verdict::Pass;
+    fn filter_join(
+        room: &mut RoomScriptsView<'_>,
+        request: &Stanza,
+        join_terms: &mut JoinTerms,
+    ) -> FilterVerdict {
+        let hooks = if room.lifecycle().exists() {
+            &[ScriptHook::RoomEnter][..]
+        } else {
+            &[ScriptHook::RoomEnter, ScriptHook::RoomCreate]
+        };
+        let Some(from) = request.from().filter(|_| hooks.iter().any(|hook| room.has_hook(*hook))) else {
+            return FilterVerdict::Pass;
         };
         let about = json!({
             "room": room.jid().as_str(),
@@ -54,17 +63,17 @@ impl Listener for OfRoom {
             "nickname": request.to().and_then(Jid::resource),
             "affiliation": room.affiliation_of(from).name(),
             "occupants": room.occupants().len(),
-            "claims": Claims::within(request).and_then(|it| stored::read::<Value>(it.json.as_bytes())),
+            "claims": LoginClaims::from_stanza(request).and_then(|it| stored::decode::<Value>(it.json.as_bytes())),
         });
-        let decision = room.run(Case::new(hooks, Some(request), about));
-        *admission = Admission::of(&decision.returned).unwrap_or_default();
+        let decision = room.run(HookInvocation::new(hooks, Some(request), about));
+        *join_terms = JoinTerms::from_hook_result(&decision.returned).unwrap_or_default();
         decision.verdict
     }
 
-    fn vet(room: &mut Scripted<'_>, message: &mut Stanza) -> Verdict {
-        let from = message.from().filter(|_| room.has(Hook::RoomMessage));
-        let speaker = from.and_then(|_| room.speaker(message));
-        let Some((from, speaker)) = from.zip(speaker) else { return Verdict::Pass };
+    fn filter_message(room: &mut RoomScriptsView<'_>, message: &mut Stanza) -> FilterVerdict {
+        let from = message.from().filter(|_| room.has_hook(ScriptHook::RoomMessage));
+        let speaker = from.and_then(|_| room.sending_occupant(message));
+        let Some((from, speaker)) = from.zip(speaker) else { return FilterVerdict::Pass };
         let about = json!({
             "room": room.jid().as_str(),
             "person": from.bare(),
@@ -72,23 +81,23 @@ impl Listener for OfRoom {
             "affiliation": room.affiliation_of(from).name(),
             "role": speaker.role.name(),
         });
-        let decision = room.run(Case::new(&[Hook::RoomMessage], Some(message), about));
+        let decision = room.run(HookInvocation::new(&[ScriptHook::RoomMessage], Some(message), about));
         decision.changed.into_iter().for_each(|changed| *message = changed);
         decision.verdict
     }
 
-    fn take(room: &mut Scripted<'_>, iq: &Stanza) -> bool {
-        Answered::within(iq).map(|answer| room.0.answered(answer)).is_some()
+    fn intercept(room: &mut RoomScriptsView<'_>, iq: &Stanza) -> bool {
+        ScriptServiceResponse::from_stanza(iq).map(|answer| room.0.on_response(answer)).is_some()
     }
 
-    fn go_on(room: &mut Scripted<'_>, number: u64) {
+    fn on_timer(room: &mut RoomScriptsView<'_>, number: u64) {
         let hosts = Arc::clone(room.hosts());
-        let (runs, to) = room.runs_and_writes();
-        for timer in runs.go_on(&hosts, number, to).0 {
+        let (runs, to) = room.runner_and_writer();
+        for timer in runs.on_timer(&hosts, number, to).0 {
             let event = json!({ "type": "timer", "name": timer.name, "data": timer.value, "room": room.jid().as_str() });
-            room.run(Case {
-                is_meant: &|it| it.name == timer.script,
-                ..Case::new(&[Hook::Event], None, event)
+            room.run(HookInvocation {
+                predicate: &|it| it.name == timer.script,
+                ..HookInvocation::new(&[ScriptHook::Event], None, event)
             });
         }
     }
@@ -102,27 +111,28 @@ impl Listener for OfRoom {
     }
 }
 
-impl<'a> Scripted<'a> {
-    fn has(&self, hook: Hook) -> bool {
+impl<'a> RoomScriptsView<'a> {
+    fn has_hook(&self, hook: ScriptHook) -> bool {
         self.hosts().has_hook(hook, self.jid().domain())
     }
 
-    fn runs_and_writes(&mut self) -> (&mut Runs, Writes<'_, 'a>) {
+    fn runner_and_writer(&mut self) -> (&mut ScriptRunner, ScriptWriter<'_, 'a>) {
         let now = self.now;
         let (state, out) = self.split();
-        (&mut state.0, Writes { now, collection: ROOM, out })
+        (&mut state.0, ScriptWriter { now, collection: ROOM, out })
     }
 
-    fn run(&mut self, case: Case<'_>) -> Decision {
-        let (hosts, jid, is_request) = (Arc::clone(self.hosts()), self.jid().clone(), case.stanza.is_some());
-        let (runs, to) = self.runs_and_writes();
-        let mut decision = runs.run(&hosts, &jid, case, to);
+    fn run(&mut self, invocation: HookInvocation<'_>) -> HookDecision {
+        let (hosts, jid, is_request) =
+            (Arc::clone(self.hosts()), self.jid().clone(), invocation.stanza.is_some());
+        let (runs, to) = self.runner_and_writer();
+        let mut decision = runs.run(&hosts, &jid, invocation, to);
         // A room that is not about to be created keeps nothing.
-        if self.stage().exists() || is_request && matches!(decision.verdict, Verdict::Pass) {
-            let (runs, to) = self.runs_and_writes();
-            runs.keep(std::mem::take(&mut decision.changes), to);
+        if self.lifecycle().exists() || is_request && matches!(decision.verdict, FilterVerdict::Pass) {
+            let (runs, to) = self.runner_and_writer();
+            runs.store(std::mem::take(&mut decision.changes), to);
         }
-        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.announce(action));
+        std::mem::take(&mut decision.actions).into_iter().for_each(|action| self.emit_event(action));
         decision
     }
 }

@@ -8,5 +8,5 @@ mod mucsub;
 mod requests;
 mod room;
 
-pub(crate) use account::OfAccount;
-pub(crate) use room::OfRoom;
+pub(crate) use account::AccountMucSub;
+pub(crate) use room::RoomMucSub;

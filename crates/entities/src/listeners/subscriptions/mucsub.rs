@@ -5,7 +5,7 @@ use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 
 /// A kind of event. Its value is its bit in a set of nodes, and is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Node {
+pub(super) enum MucSubNode {
     Messages = 1,
     Presence = 2,
     Affiliations = 4,
@@ -14,7 +14,7 @@ pub(super) enum Node {
     Subject = 32,
 }
 
-impl Node {
+impl MucSubNode {
     const ALL: [Self; 6] =
         [Self::Messages, Self::Presence, Self::Affiliations, Self::Subscribers, Self::Config, Self::Subject];
 
@@ -34,34 +34,39 @@ impl Node {
     }
 
     /// The node of a message in the room's log.
-    pub(super) fn of(message: &Stanza) -> Self {
+    pub(super) fn for_message(message: &Stanza) -> Self {
         if crate::room::is_subject(message) { Self::Subject } else { Self::Messages }
     }
 }
 
 /// The nodes that a request names. Unknown ones are left out.
-pub(super) fn nodes_in(request: &Element) -> u16 {
-    let is_named = |node: &Node| request.children().any(|event| event.attribute("node") == Some(node.name()));
-    Node::ALL.into_iter().filter(is_named).map(|node| node as u16).sum()
+pub(super) fn parse_nodes(request: &Element) -> u16 {
+    let is_named =
+        |node: &MucSubNode| request.children().any(|event| event.attribute("node") == Some(node.name()));
+    MucSubNode::ALL.into_iter().filter(is_named).map(|node| node as u16).sum()
 }
 
 /// Adds a child for each of these nodes.
 pub(super) fn with_events(parent: ElementBuilder, nodes: u16) -> ElementBuilder {
-    let wanted = Node::ALL.into_iter().filter(|node| node.is_in(nodes));
+    let wanted = MucSubNode::ALL.into_iter().filter(|node| node.is_in(nodes));
     wanted.fold(parent, |parent, node| parent.open("event", ns::MUCSUB).attr("node", node.name()).close())
 }
 
 /// A list of subscriptions, each with an address, a nickname and its nodes.
-pub(super) fn list<'a>(all: impl Iterator<Item = (Option<&'a str>, &'a str, u16)>) -> Element {
-    let add = |list: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
-        let item = jid.iter().fold(list.open("subscription", ns::MUCSUB), |item, jid| item.attr("jid", jid));
+pub(super) fn subscriptions_element<'a>(
+    all: impl Iterator<Item = (Option<&'a str>, &'a str, u16)>,
+) -> Element {
+    let add = |subscriptions_element: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
+        let item = jid
+            .iter()
+            .fold(subscriptions_element.open("subscription", ns::MUCSUB), |item, jid| item.attr("jid", jid));
         with_events(item.attr("nick", nick), nodes).close()
     };
     all.fold(ElementBuilder::new("subscriptions", ns::MUCSUB), add).build()
 }
 
 /// An event of a room. Only a message of the log has an id. Sessions read it from this form (`Heard` in `engine`).
-pub(super) fn event(room: &BareJid, node: Node, id: Option<&str>, payload: &Element) -> Stanza {
+pub(super) fn event(room: &BareJid, node: MucSubNode, id: Option<&str>, payload: &Element) -> Stanza {
     let items = ElementBuilder::new("event", ns::PUBSUB_EVENT).open("items", ns::PUBSUB_EVENT);
     let item = items.attr("node", node.name()).open("item", ns::PUBSUB_EVENT);
     let item = id.iter().fold(item, |item, id| item.attr("id", id));

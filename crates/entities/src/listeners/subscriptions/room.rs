@@ -1,107 +1,119 @@
 //! The room's side: it keeps the subscribers, and tells their accounts of each message. A notice may be lost. So a while
 //! later, the room repeats where its log ends, until each account has confirmed that.
 
-use super::mucsub::{self, Node};
-use crate::protocol::Internal;
-use crate::protocol::subscriptions::{Confirmed, Declined, LogEnds, Logged, NS};
-use crate::protocol::subscriptions::{RoomLog, Subscription, Unlogged, Unsubscribed};
+use super::mucsub::{self, MucSubNode};
+use crate::protocol::InternalElement;
+use crate::protocol::subscriptions::{
+    DeclineSubscription, NS, RoomLogPosition, RoomLogTailAck, RoomLogTailNotice,
+};
+use crate::protocol::subscriptions::{
+    RoomLogRange, RoomSubscription, RoomSubscriptionEnd, TransientEventMarker,
+};
 use crate::room::collection::ROOM;
-use crate::room::{Affiliation, Fact, InRoom, Listener, Stage, Subscriber, Subscribers};
+use crate::room::{
+    RoomAffiliation, RoomFact, RoomLifecycle, RoomListener, RoomSubscriber, RoomSubscribers, RoomView,
+};
 use crate::stanza::xep_0045_status::{absent, with_codes};
-use crate::user::Recover;
+use crate::user::ListenerRecoverFn;
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{FormatLevel, Key, LogId};
+use stentor_engine::{EntityKey, FormatLevel, LogId};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, Jid, Kind, MessageType, PresenceType, Stanza, StanzaError, ns};
+use stentor_xmpp::{
+    BareJid, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
+};
 
-/// The record of [`Progress`], and the beginning of the name of each subscriber's.
-const PROGRESS: &str = "subscribers";
-const SUBSCRIBER: &str = "subscriber ";
+/// The record of [`MucSubProgress`], and the beginning of the name of each subscriber's.
+const PROGRESS_RECORD: &str = "subscribers";
+const SUBSCRIBER_PREFIX: &str = "subscriber ";
 /// Subscribers of one room.
 const SUBSCRIBERS_MAX: usize = 10_000;
 /// Milliseconds between two questions to an account. Each question costs it one write, for all messages of that time.
-const ASK_AFTER: u64 = 5_000;
+const POLL_INTERVAL: u64 = 5_000;
 
 /// The subscribers of a room.
 #[derive(Default)]
-pub(crate) struct OfRoom {
-    all: Subscribers,
-    progress: Progress,
-    is_asking: bool,
+pub(crate) struct RoomMucSub {
+    all: RoomSubscribers,
+    progress: MucSubProgress,
+    is_polling: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Progress {
+struct MucSubProgress {
     /// All accounts have heard of the messages up to here.
     told: u64,
     /// True if the setting that subscribes members was applied to the members of that moment.
     has_members: bool,
 }
 
-pub(super) type Subscribed<'a> = InRoom<'a, OfRoom>;
+pub(super) type RoomMucSubView<'a> = RoomView<'a, RoomMucSub>;
 /// Mail to the accounts of subscribers.
-pub(super) type Letters = Vec<(Key, Stanza)>;
+pub(super) type SubscriberMessages = Vec<(EntityKey, Stanza)>;
 
-impl Listener for OfRoom {
-    const RECORDS: &[(&str, Recover<Self>)] = &[
-        (PROGRESS, |it, record| it.progress = stored::read(record).unwrap_or_default()),
-        (SUBSCRIBER, |it, record| {
-            let read = stored::read::<Subscriber>(record).map(|one| (BareJid::parse(&one.person), one));
-            if let Some((Ok(person), one)) = read {
-                it.all.insert(person, one);
+impl RoomListener for RoomMucSub {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (PROGRESS_RECORD, |it, record| it.progress = stored::decode(record).unwrap_or_default()),
+        (SUBSCRIBER_PREFIX, |it, record| {
+            let read = stored::decode::<RoomSubscriber>(record).map(|one| (BareJid::parse(&one.person), one));
+            if let Some((Ok(user), one)) = read {
+                it.all.insert(user, one);
             }
         }),
     ];
     /// The subscriptions end only after their accounts were told.
     const OUTLIVES_ROOM: bool = true;
 
-    fn hear(room: &mut Subscribed<'_>, fact: Fact<'_>) {
+    fn on_fact(room: &mut RoomMucSubView<'_>, fact: RoomFact<'_>) {
         match fact {
-            Fact::Loaded => {
-                room.follow_setting();
-                if !room.all.all().is_empty() && room.last_said().0 != room.progress.told {
-                    room.ask_after(0);
+            RoomFact::Loaded => {
+                room.apply_auto_subscribe();
+                if !room.all.all().is_empty() && room.last_message().0 != room.progress.told {
+                    room.schedule_poll(0);
                 }
             }
-            Fact::Changed => {
-                room.unsubscribe_shut_out();
-                room.follow_setting();
+            RoomFact::Changed => {
+                room.unsubscribe_excluded();
+                room.apply_auto_subscribe();
             }
-            Fact::Affiliated { person, before } => room.follow_affiliation(person, before),
+            RoomFact::Affiliated { user, before } => room.on_affiliation_change(user, before),
             _ if room.all.all().is_empty() => {}
-            Fact::Logged { by, said } => {
-                let logged = Logged { after: said.after, id: said.id, by: by.clone() };
-                room.send_all(said.stanza.clone().with(&logged.to_element()), |_, _| true);
-                room.ask_after(ASK_AFTER);
+            RoomFact::Logged { by, said } => {
+                let position = RoomLogPosition { after: said.after, id: said.id, by: by.clone() };
+                room.send_all(said.stanza.clone().with(&position.to_element()), |_, _| true);
+                room.schedule_poll(POLL_INTERVAL);
             }
-            Fact::Passed(message) => room.publish(Node::of(message), || mucsub::payload(message), |_| true),
-            Fact::Configured(codes @ [_, ..]) => {
+            RoomFact::TransientSent(message) => {
+                room.publish(MucSubNode::for_message(message), || mucsub::payload(message), |_| true)
+            }
+            RoomFact::Configured(codes @ [_, ..]) => {
                 let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), codes);
-                room.publish_notice(Node::Config, x, |_| true);
+                room.publish_notice(MucSubNode::Config, x, |_| true);
             }
-            Fact::Shown(nicks) => nicks.iter().for_each(|nick| room.publish_presence(nick)),
+            RoomFact::PresenceChanged(nicks) => nicks.iter().for_each(|nick| room.publish_presence(nick)),
             _ => {}
         }
     }
 
-    fn take(room: &mut Subscribed<'_>, stanza: &Stanza) -> bool {
-        if stanza.kind() == Kind::Iq {
-            return room.take_request(stanza);
+    fn intercept(room: &mut RoomMucSubView<'_>, stanza: &Stanza) -> bool {
+        if stanza.kind() == StanzaKind::Iq {
+            return room.handle_request(stanza);
         }
-        let Some(person) = stanza.child_in(NS).and(stanza.from()).map(Jid::to_bare) else { return false };
-        if let Some(Confirmed { id }) = Confirmed::within(stanza).filter(|_| !room.all.all().is_empty()) {
-            room.all.confirm(&person, id);
-        } else if Declined::is_in(stanza) {
-            room.unsubscribe([person]);
+        let Some(user) = stanza.child_in(NS).and(stanza.from()).map(Jid::to_bare) else { return false };
+        if let Some(RoomLogTailAck { id }) =
+            RoomLogTailAck::from_stanza(stanza).filter(|_| !room.all.all().is_empty())
+        {
+            room.all.confirm(&user, id);
+        } else if DeclineSubscription::is_in(stanza) {
+            room.unsubscribe([user]);
         }
         true
     }
 
-    fn go_on(room: &mut Subscribed<'_>, _: u64) {
-        room.is_asking = false;
-        let (last, told) = (room.last_said(), LogId(room.progress.told));
+    fn on_timer(room: &mut RoomMucSubView<'_>, _: u64) {
+        room.is_polling = false;
+        let (last, told) = (room.last_message(), LogId(room.progress.told));
         if room.all.all().is_empty() || room.hosts().is_closed(room.jid().domain()) {
             return;
         }
@@ -110,207 +122,222 @@ impl Listener for OfRoom {
             return room.put_progress();
         }
         // An account that has not got its subscription yet would decline it.
-        let awaited: BTreeSet<Key> = room.mail().sending().map(|it| it.target.clone()).collect();
-        let question = LogEnds { id: last }.to_message(room.jid(), room.jid());
-        room.send_all(question, |person, it| {
-            it.confirmed < last && !awaited.contains(&Key::User(person.clone()))
+        let awaited: BTreeSet<EntityKey> = room.mail().outbox_entries().map(|it| it.target.clone()).collect();
+        let query = RoomLogTailNotice { id: last }.to_message(room.jid(), room.jid());
+        room.send_all(query, |user, it| {
+            it.confirmed < last && !awaited.contains(&EntityKey::User(user.clone()))
         });
-        room.ask_after(ASK_AFTER);
+        room.schedule_poll(POLL_INTERVAL);
     }
 
-    fn subscribers(&self) -> Option<&Subscribers> {
+    fn subscribers(&self) -> Option<&RoomSubscribers> {
         Some(&self.all)
     }
 
     fn is_idle(&self) -> bool {
-        !self.is_asking
+        !self.is_polling
     }
 }
 
-impl Subscribed<'_> {
-    fn ask_after(&mut self, milliseconds: u64) {
-        if !std::mem::replace(&mut self.is_asking, true) {
+impl RoomMucSubView<'_> {
+    fn schedule_poll(&mut self, milliseconds: u64) {
+        if !std::mem::replace(&mut self.is_polling, true) {
             self.out.set_timer(milliseconds, 0);
         }
     }
 
     fn put_progress(&mut self) {
-        let record = stored::write(&self.progress);
-        self.out.put(ROOM, PROGRESS, record);
+        let record = stored::encode(&self.progress);
+        self.out.put(ROOM, PROGRESS_RECORD, record);
     }
 
     /// Sends a stanza to the accounts that are meant. The copies for one member of the cluster become one frame.
-    fn send_all(&mut self, mut stanza: Stanza, is_meant: impl Fn(&BareJid, &Subscriber) -> bool) {
+    fn send_all(&mut self, mut stanza: Stanza, predicate: impl Fn(&BareJid, &RoomSubscriber) -> bool) {
         let (state, out) = self.split();
-        for (person, _) in state.all.all().iter().filter(|(person, it)| is_meant(person, it)) {
-            stanza.set_to(Some(person.to_jid()));
-            out.relay(Key::User(person.clone()), stanza.clone());
+        for (user, _) in state.all.all().iter().filter(|(user, it)| predicate(user, it)) {
+            stanza.set_to(Some(user.to_jid()));
+            out.relay(EntityKey::User(user.clone()), stanza.clone());
         }
     }
 
     /// Sends an event that is not stored to the subscribers of its node.
     fn publish(
         &mut self,
-        node: Node,
+        node: MucSubNode,
         payload: impl FnOnce() -> Option<Element>,
-        is_meant: impl Fn(&BareJid) -> bool,
+        predicate: impl Fn(&BareJid) -> bool,
     ) {
         if let Some(payload) = self.all.all().values().any(|it| node.is_in(it.nodes)).then(payload).flatten()
         {
-            let event = mucsub::event(self.jid(), node, None, &payload).with(&Unlogged {}.to_element());
-            self.send_all(event, |person, it| node.is_in(it.nodes) && is_meant(person));
+            let event =
+                mucsub::event(self.jid(), node, None, &payload).with(&TransientEventMarker {}.to_element());
+            self.send_all(event, |user, it| node.is_in(it.nodes) && predicate(user));
         }
     }
 
     fn publish_presence(&mut self, nick: &str) {
-        let presence = match self.occupants().get(nick).filter(|it| it.is_shown) {
+        let presence = match self.occupants().get(nick).filter(|it| it.is_visible) {
             Some(occupant) => Some(self.presence_of(occupant)),
             None => self.jid().with_resource(nick).ok().map(|address| {
                 Stanza::presence(PresenceType::Unavailable).with_from(&address).with(&absent().build())
             }),
         };
-        self.publish(Node::Presence, || mucsub::payload(&presence?), |_| true);
+        self.publish(MucSubNode::Presence, || mucsub::payload(&presence?), |_| true);
     }
 
     /// Publishes a message of the room itself with this element.
-    fn publish_notice(&mut self, node: Node, x: ElementBuilder, is_meant: impl Fn(&BareJid) -> bool) {
-        let kind = if node == Node::Config { MessageType::Groupchat } else { MessageType::Normal };
+    fn publish_notice(&mut self, node: MucSubNode, x: ElementBuilder, predicate: impl Fn(&BareJid) -> bool) {
+        let kind = if node == MucSubNode::Config { MessageType::Groupchat } else { MessageType::Normal };
         let message = Stanza::message(kind).with_from(self.jid()).with(&x.build());
-        self.publish(node, || mucsub::payload(&message), is_meant);
+        self.publish(node, || mucsub::payload(&message), predicate);
     }
 
     /// Checks that the room can have this subscriber.
-    pub(super) fn check(&self, person: &BareJid) -> Result<(), StanzaError> {
-        let refused = |text: String| StanzaError::new(Condition::NotAllowed).with_text(text);
+    pub(super) fn check_subscriber(&self, user: &BareJid) -> Result<(), StanzaError> {
+        let refused = |text: String| StanzaError::new(StanzaCondition::NotAllowed).with_text(text);
         self.hosts()
             .level
             .require(FormatLevel::V3, "A subscription")
             .map_err(|it| refused(it.to_string()))?;
-        if person.local().is_none() || self.hosts().get(person.domain()).is_none() {
+        if user.local().is_none() || self.hosts().get(user.domain()).is_none() {
             return Err(refused("Only accounts of this server can subscribe.".to_owned()));
         }
-        match self.all.all().len() < SUBSCRIBERS_MAX || self.all.all().contains_key(person) {
+        match self.all.all().len() < SUBSCRIBERS_MAX || self.all.all().contains_key(user) {
             true => Ok(()),
             false => Err(limit::full("subscribers of a room", SUBSCRIBERS_MAX)),
         }
     }
 
     /// Begins or changes a subscription. Returns the mail for its account.
-    pub(super) fn subscribe(&mut self, person: &BareJid, nick: String, nodes: u16) -> (Key, Stanza) {
-        let last = self.last_said();
-        let confirmed = self.all.all().get(person).map_or(last, |it| it.confirmed);
-        let subscriber = Subscriber { person: person.to_string(), nick: nick.clone(), nodes, confirmed };
-        self.out.put(ROOM, format!("{SUBSCRIBER}{person}"), stored::write(&subscriber));
-        self.all.insert(person.clone(), subscriber);
-        let log =
-            RoomLog { ids: self.ids().for_reader(), nodes, start: last.0, last: last.0, position: last.0 };
-        let subscription = Subscription { room: self.jid().to_string(), nick, is_over: false, log };
-        (Key::User(person.clone()), subscription.to_message(self.jid(), person))
+    pub(super) fn subscribe(&mut self, user: &BareJid, nick: String, nodes: u16) -> (EntityKey, Stanza) {
+        let last = self.last_message();
+        let confirmed = self.all.all().get(user).map_or(last, |it| it.confirmed);
+        let subscriber = RoomSubscriber { person: user.to_string(), nick: nick.clone(), nodes, confirmed };
+        self.out.put(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"), stored::encode(&subscriber));
+        self.all.insert(user.clone(), subscriber);
+        let log = RoomLogRange {
+            ids: self.ids().for_reader(),
+            nodes,
+            start: last.0,
+            last: last.0,
+            position: last.0,
+        };
+        let subscription = RoomSubscription { room: self.jid().to_string(), nick, is_over: false, log };
+        (EntityKey::User(user.clone()), subscription.to_message(self.jid(), user))
     }
 
     /// Tells the subscribers that one has come or gone.
     pub(super) fn publish_subscriber(&mut self, change: &str, nick: &str) {
         let element = || Some(ElementBuilder::new(change, ns::MUCSUB).attr("nick", nick).build());
-        self.publish(Node::Subscribers, element, |_| true);
+        self.publish(MucSubNode::Subscribers, element, |_| true);
     }
 
     /// Ends the subscriptions of these people. They still get the messages up to now.
-    pub(super) fn unsubscribe(&mut self, people: impl IntoIterator<Item = BareJid>) {
-        let (last, mut letters) = (self.stage().exists().then(|| self.last_said()), Letters::new());
-        let people: Vec<_> = people.into_iter().filter(|it| self.all.all().contains_key(it)).collect();
-        let ended: Vec<_> = people.into_iter().filter_map(|it| Some((self.all.remove(&it)?, it))).collect();
-        for (subscriber, person) in ended {
-            self.out.delete(ROOM, format!("{SUBSCRIBER}{person}"));
+    pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>) {
+        let (last, mut messages) =
+            (self.lifecycle().exists().then(|| self.last_message()), SubscriberMessages::new());
+        let users: Vec<_> = users.into_iter().filter(|it| self.all.all().contains_key(it)).collect();
+        let ended: Vec<_> = users.into_iter().filter_map(|it| Some((self.all.remove(&it)?, it))).collect();
+        for (subscriber, user) in ended {
+            self.out.delete(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"));
             self.publish_subscriber("unsubscribe", &subscriber.nick);
-            letters.push((Key::User(person.clone()), Unsubscribed { last }.to_message(self.jid(), &person)));
+            messages.push((
+                EntityKey::User(user.clone()),
+                RoomSubscriptionEnd { last }.to_message(self.jid(), &user),
+            ));
         }
-        if !letters.is_empty() {
-            self.post(letters);
+        if !messages.is_empty() {
+            self.post(messages);
         }
     }
 
     /// True if this person could not enter any more.
-    fn is_shut_out(&self, person: &BareJid) -> bool {
-        let least = if self.config().is_members_only { Affiliation::Member } else { Affiliation::None };
-        !self.stage().exists() || self.affiliations().of(person) < least
+    fn is_excluded(&self, user: &BareJid) -> bool {
+        let least =
+            if self.config().is_members_only { RoomAffiliation::Member } else { RoomAffiliation::None };
+        !self.lifecycle().exists() || self.affiliations().effective(user) < least
     }
 
-    fn unsubscribe_shut_out(&mut self) {
-        let people: Vec<_> = self.all.all().keys().filter(|it| self.is_shut_out(it)).cloned().collect();
-        self.unsubscribe(people);
+    fn unsubscribe_excluded(&mut self) {
+        let users: Vec<_> = self.all.all().keys().filter(|it| self.is_excluded(it)).cloned().collect();
+        self.unsubscribe(users);
     }
 
     /// Subscribes all members when the setting is turned on. Those who unsubscribe afterwards stay out.
-    fn follow_setting(&mut self) {
+    fn apply_auto_subscribe(&mut self) {
         let is_on = self.subscribes_members();
         if is_on == self.progress.has_members {
             return;
         }
         self.progress.has_members = is_on;
-        if self.stage().exists() {
+        if self.lifecycle().exists() {
             self.put_progress();
         }
-        let ranks =
-            [Affiliation::Owner, Affiliation::Admin, Affiliation::Member].into_iter().filter(|_| is_on);
-        let members = ranks.flat_map(|rank| self.affiliations().list(rank)).map(|(person, _)| person.clone());
+        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member]
+            .into_iter()
+            .filter(|_| is_on);
+        let members = ranks.flat_map(|rank| self.affiliations().list(rank)).map(|(user, _)| user.clone());
         self.subscribe_members(members.collect());
     }
 
     fn subscribes_members(&self) -> bool {
         self.config().subscribes_members
-            && matches!(self.stage(), Stage::Open)
+            && matches!(self.lifecycle(), RoomLifecycle::Open)
             && self.hosts().level >= FormatLevel::V3
     }
 
     /// A member gets the reserved nickname, or else the name of the account.
     fn subscribe_members(&mut self, members: Vec<BareJid>) {
-        let mut letters = Letters::new();
-        for person in members {
-            let is_new = !self.all.all().contains_key(&person)
-                && self.affiliations().accepted(&person) > Affiliation::None;
-            if !is_new || self.hosts().are_apart(person.domain(), self.jid().domain()) {
+        let mut messages = SubscriberMessages::new();
+        for user in members {
+            let is_new = !self.all.all().contains_key(&user)
+                && self.affiliations().accepted(&user) > RoomAffiliation::None;
+            if !is_new || self.hosts().are_different_tenants(user.domain(), self.jid().domain()) {
                 continue;
             }
-            match self.check(&person) {
+            match self.check_subscriber(&user) {
                 Ok(()) => {}
-                Err(error) if error.condition == Condition::NotAllowed => continue,
+                Err(error) if error.condition == StanzaCondition::NotAllowed => continue,
                 Err(error) => {
                     self.out.limit_reached(error.text.unwrap_or_default());
                     break;
                 }
             }
-            let reserved = self.affiliations().get(&person).and_then(|it| it.nick.clone());
-            let name = reserved.unwrap_or_else(|| person.local().unwrap_or_default().to_owned());
+            let reserved = self.affiliations().get(&user).and_then(|it| it.nick.clone());
+            let name = reserved.unwrap_or_else(|| user.local().unwrap_or_default().to_owned());
             let mut nicks = [name.clone()].into_iter().chain((2..).map(|number| format!("{name} {number}")));
-            if let Some(nick) = nicks.find(|nick| !self.is_anothers(nick, &person)) {
-                letters.push(self.subscribe(&person, nick, Node::Messages as u16 | Node::Subject as u16));
+            if let Some(nick) = nicks.find(|nick| !self.is_nick_taken(nick, &user)) {
+                messages.push(self.subscribe(
+                    &user,
+                    nick,
+                    MucSubNode::Messages as u16 | MucSubNode::Subject as u16,
+                ));
             }
         }
-        if !letters.is_empty() {
-            self.post(letters);
+        if !messages.is_empty() {
+            self.post(messages);
         }
     }
 
-    fn follow_affiliation(&mut self, person: &BareJid, before: Affiliation) {
-        let affiliation = self.affiliations().accepted(person);
-        let (was_member, is_member) = (before > Affiliation::None, affiliation > Affiliation::None);
-        if person.local().is_none() {
-            self.unsubscribe_shut_out();
-        } else if self.is_shut_out(person) || self.subscribes_members() && was_member && !is_member {
-            self.unsubscribe([person.clone()]);
+    fn on_affiliation_change(&mut self, user: &BareJid, before: RoomAffiliation) {
+        let affiliation = self.affiliations().accepted(user);
+        let (was_member, is_member) = (before > RoomAffiliation::None, affiliation > RoomAffiliation::None);
+        if user.local().is_none() {
+            self.unsubscribe_excluded();
+        } else if self.is_excluded(user) || self.subscribes_members() && was_member && !is_member {
+            self.unsubscribe([user.clone()]);
         } else if self.subscribes_members() && !was_member {
-            self.subscribe_members(vec![person.clone()]);
+            self.subscribe_members(vec![user.clone()]);
         }
         if before == affiliation || self.all.all().is_empty() {
             return;
         }
-        let ranks = [Affiliation::Owner, Affiliation::Admin].into_iter();
+        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin].into_iter();
         let admins: BTreeSet<_> =
             ranks.flat_map(|rank| self.affiliations().list(rank)).map(|it| it.0.clone()).collect();
         let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
-        let x =
-            item.attr("affiliation", affiliation.name()).attr("jid", person.as_str()).attr("role", "none");
+        let x = item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
         let is_open = self.config().is_non_anonymous;
-        self.publish_notice(Node::Affiliations, x.close(), |reader| is_open || admins.contains(reader));
+        self.publish_notice(MucSubNode::Affiliations, x.close(), |reader| is_open || admins.contains(reader));
     }
 }

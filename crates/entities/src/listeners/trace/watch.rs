@@ -3,35 +3,37 @@
 //!
 //! An account without a watch only finds the list empty, once for each fact.
 
-use super::Traced;
-use crate::chores::trace::{Fate, MESSAGES_MAX, Side, Sighting, WATCH_MINUTES, reason_of};
-use crate::mail::entry::Way;
-use crate::stanza::xep_0334_hints::is_lasting;
-use crate::user::Fact;
-use stentor_engine::{LogId, Outcome};
-use stentor_xmpp::{BareJid, Jid, Kind, Stanza};
+use super::AccountTraceView;
+use crate::admin_tasks::trace::{
+    DeliveryState, MESSAGES_MAX, TraceDirection, TraceEvent, WATCH_MINUTES, describe_error,
+};
+use crate::delivery::entry::EntryDirection;
+use crate::stanza::xep_0334_hints::is_storable;
+use crate::user::AccountFact;
+use stentor_engine::{ForwardOutcome, LogId};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaKind};
 
 /// Watches of one account. A further one replaces the oldest.
 const WATCHES_MAX: usize = 8;
 /// Milliseconds for which a watch lasts.
-const LASTS: u64 = WATCH_MINUTES * 60_000;
+const WATCH_TTL: u64 = WATCH_MINUTES * 60_000;
 
 /// What was seen of the messages with one address.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct TraceWatch {
     peer: BareJid,
     /// When it ends, on the monotonic clock.
     until: u64,
     /// The oldest first.
-    sightings: Vec<Sighting>,
+    events: Vec<TraceEvent>,
 }
 
-impl Watch {
-    fn add(&mut self, sighting: Sighting) {
-        if self.sightings.len() >= 2 * MESSAGES_MAX as usize {
-            self.sightings.remove(0);
+impl TraceWatch {
+    fn push(&mut self, event: TraceEvent) {
+        if self.events.len() >= 2 * MESSAGES_MAX as usize {
+            self.events.remove(0);
         }
-        self.sightings.push(sighting);
+        self.events.push(event);
     }
 
     fn is_peer(&self, address: Option<&Jid>) -> bool {
@@ -41,80 +43,91 @@ impl Watch {
 
 /// True for a message with content. Typing notices would displace those.
 fn is_watched(stanza: &Stanza) -> bool {
-    stanza.kind() == Kind::Message && !stanza.is_error() && is_lasting(stanza)
+    stanza.kind() == StanzaKind::Message && !stanza.is_error() && is_storable(stanza)
 }
 
-impl Traced<'_> {
+impl AccountTraceView<'_> {
     /// Begins a watch, or makes it last longer.
     pub(super) fn watch(&mut self, peer: &BareJid) {
-        let (until, watches) = (self.now.monotonic + LASTS, &mut self.watches);
+        let (until, watches) = (self.now.monotonic + WATCH_TTL, &mut self.watches);
         let earlier = watches.iter().position(|watch| watch.peer == *peer).map(|at| watches.remove(at));
         if watches.len() >= WATCHES_MAX {
             watches.remove(0);
         }
-        let sightings = earlier.map(|watch| watch.sightings).unwrap_or_default();
-        watches.push(Watch { peer: peer.clone(), until, sightings });
+        let events = earlier.map(|watch| watch.events).unwrap_or_default();
+        watches.push(TraceWatch { peer: peer.clone(), until, events });
         // The event of the timer ends the watch.
-        self.out.set_timer(LASTS, 0);
+        self.out.set_timer(WATCH_TTL, 0);
     }
 
     /// The sightings of messages with this peer.
-    pub(super) fn watched(&self, peer: &BareJid) -> &[Sighting] {
-        self.watches.iter().find(|watch| watch.peer == *peer).map_or(&[], |watch| &watch.sightings)
+    pub(super) fn watched_events(&self, peer: &BareJid) -> &[TraceEvent] {
+        self.watches.iter().find(|watch| watch.peer == *peer).map_or(&[], |watch| &watch.events)
     }
 
     /// Notes the messages of a fact. At the end of an event, it notes what has become of earlier ones.
-    pub(super) fn follow(&mut self, fact: Fact<'_>) {
+    pub(super) fn record_fact(&mut self, fact: AccountFact<'_>) {
         let (at, mut watches) = (self.now.unix, std::mem::take(&mut self.watches));
-        watches.retain(|watch| watch.until > self.now.monotonic && self.standing().exists);
+        watches.retain(|watch| watch.until > self.now.monotonic && self.status().exists);
         for watch in &mut watches {
-            let sighting = match fact {
-                Fact::Stored(id, entry) => {
-                    self.sighting(&watch.peer, id, (entry.at, &entry.way, &entry.stanza))
+            let event = match fact {
+                AccountFact::Stored(id, entry) => {
+                    self.trace_event(&watch.peer, id, (entry.at, &entry.direction, &entry.stanza))
                 }
-                Fact::Sent { message, id: Some(id), .. } => {
-                    self.sighting(&watch.peer, id, (at, &Way::Out(None), message))
+                AccountFact::Sent { message, id: Some(id), .. } => {
+                    self.trace_event(&watch.peer, id, (at, &EntryDirection::Out(None), message))
                 }
-                Fact::Sent { message, .. } if watch.is_peer(message.to()) && is_watched(message) => message
-                    .from()
-                    .filter(|from| !from.is_bare())
-                    .map(|_| Sighting::of(Side::Sent, message, at, None, Fate::Passed)),
-                Fact::Decided { stanza, outcome, is_logged: false }
-                    if *outcome != Outcome::Waiting && watch.is_peer(stanza.from()) && is_watched(stanza) =>
+                AccountFact::Sent { message, .. } if watch.is_peer(message.to()) && is_watched(message) => {
+                    message.from().filter(|from| !from.is_bare()).map(|_| {
+                        TraceEvent::from_stanza(
+                            TraceDirection::Sent,
+                            message,
+                            at,
+                            None,
+                            DeliveryState::Passed,
+                        )
+                    })
+                }
+                AccountFact::Decided { stanza, outcome, is_logged: false }
+                    if *outcome != ForwardOutcome::Deferred
+                        && watch.is_peer(stanza.from())
+                        && is_watched(stanza) =>
                 {
-                    let fate = self.fate_of_unstored(stanza, outcome);
-                    Some(Sighting::of(Side::Received, stanza, at, None, fate))
+                    let state = self.transient_delivery_state(stanza, outcome);
+                    Some(TraceEvent::from_stanza(TraceDirection::Received, stanza, at, None, state))
                 }
-                Fact::EventEnds { .. } => {
-                    watch.sightings.iter_mut().for_each(|sighting| self.update(sighting));
+                AccountFact::EventEnd { .. } => {
+                    watch.events.iter_mut().for_each(|event| self.update_event(event));
                     None
                 }
                 _ => None,
             };
-            sighting.into_iter().for_each(|sighting| watch.add(sighting));
+            event.into_iter().for_each(|event| watch.push(event));
         }
         self.watches = watches;
     }
 
-    fn fate_of_unstored(&self, received: &Stanza, outcome: &Outcome) -> Fate {
-        match (outcome, received.from().and_then(|from| self.obstacle(from))) {
-            (Outcome::Refused(error), Some(why)) => {
-                Fate::Refused(format!("{}: {why}", error.condition.name()))
+    fn transient_delivery_state(&self, received: &Stanza, outcome: &ForwardOutcome) -> DeliveryState {
+        match (outcome, received.from().and_then(|from| self.rejection_reason(from))) {
+            (ForwardOutcome::Rejected(error), Some(why)) => {
+                DeliveryState::Refused(format!("{}: {why}", error.condition.name()))
             }
-            (Outcome::Refused(error), None) => Fate::Refused(reason_of(error, true)),
+            (ForwardOutcome::Rejected(error), None) => DeliveryState::Refused(describe_error(error, true)),
             _ if self.clients().is_empty() => {
-                Fate::Refused("such a message is dropped if no client is there".into())
+                DeliveryState::Refused("such a message is dropped if no client is there".into())
             }
-            _ => Fate::Passed,
+            _ => DeliveryState::Passed,
         }
     }
 
-    fn update(&self, sighting: &mut Sighting) {
-        if let (Some(entry), Fate::Waiting(_) | Fate::Done(None)) = (sighting.entry, &sighting.fate) {
-            self.note_push(sighting);
-            sighting.fate = match self.fate_of(sighting.side, LogId(entry)) {
-                Fate::Done(_) => Fate::Done(Some(self.now.unix)),
-                fate => fate,
+    fn update_event(&self, event: &mut TraceEvent) {
+        if let (Some(entry), DeliveryState::Waiting(_) | DeliveryState::Done(None)) =
+            (event.entry, &event.state)
+        {
+            self.record_push(event);
+            event.state = match self.delivery_state(event.side, LogId(entry)) {
+                DeliveryState::Done(_) => DeliveryState::Done(Some(self.now.unix)),
+                state => state,
             };
         }
     }

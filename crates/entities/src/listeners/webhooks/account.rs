@@ -1,90 +1,110 @@
 //! Events about the account itself, its messages, its items and its reports.
 
 use crate::Hosts;
-use crate::chores::reports::Report;
-use crate::mail::entry::Way;
-use crate::user::{Account, Fact, Listener, is_marker};
-use crate::webhooks::{Change, Kind, Text, message_data};
+use crate::admin_tasks::reports::UserReport;
+use crate::delivery::entry::EntryDirection;
+use crate::user::{AccountFact, AccountListener, AccountView, is_marker};
+use crate::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use serde_json::json;
 use stentor_engine::LogId;
 use stentor_xmpp::{Jid, MessageType, Stanza, is_guest};
 
 /// The source of an account's events.
 #[derive(Default)]
-pub(crate) struct OfAccount;
+pub(crate) struct AccountWebhooks;
 
-pub(super) type Source<'a> = Account<'a, OfAccount>;
+pub(super) type AccountWebhooksView<'a> = AccountView<'a, AccountWebhooks>;
 
-impl Listener for OfAccount {
+impl AccountListener for AccountWebhooks {
     #[inline]
-    fn hear(account: &mut Source<'_>, fact: Fact<'_>) {
+    fn on_fact(account: &mut AccountWebhooksView<'_>, fact: AccountFact<'_>) {
         if account.hosts().webhooks.is_empty() {
             return;
         }
         match fact {
-            Fact::Created => account.announce_account(Kind::AccountCreated),
-            Fact::StandingChanged { is_disabled: true } => account.announce_account(Kind::AccountDisabled),
-            Fact::StandingChanged { is_disabled: false } => account.announce_account(Kind::AccountEnabled),
-            Fact::Removed => account.announce_account(Kind::AccountRemoved),
-            Fact::Sent { message, id: Some(id), is_archived } => {
-                account.announce_message(Kind::MessageSent, message, is_archived.then_some(id));
+            AccountFact::Created => account.emit_account_event(WebhookEventKind::AccountCreated),
+            AccountFact::StatusChanged { is_disabled: true } => {
+                account.emit_account_event(WebhookEventKind::AccountDisabled)
+            }
+            AccountFact::StatusChanged { is_disabled: false } => {
+                account.emit_account_event(WebhookEventKind::AccountEnabled)
+            }
+            AccountFact::Removed => account.emit_account_event(WebhookEventKind::AccountRemoved),
+            AccountFact::Sent { message, id: Some(id), is_archived } => {
+                account.emit_message_event(WebhookEventKind::MessageSent, message, is_archived.then_some(id));
             }
             // A room sends a private message once for each client.
-            Fact::Stored(id, entry) if entry.same.is_none() => {
-                let kind =
-                    if matches!(entry.way, Way::Own(..)) { Kind::MessageSent } else { Kind::MessageReceived };
-                account.announce_message(kind, &entry.stanza, entry.is_archived.then_some(id));
+            AccountFact::Stored(id, entry) if entry.duplicate_of.is_none() => {
+                let kind = if matches!(entry.direction, EntryDirection::ToSelf(..)) {
+                    WebhookEventKind::MessageSent
+                } else {
+                    WebhookEventKind::MessageReceived
+                };
+                account.emit_message_event(kind, &entry.stanza, entry.is_archived.then_some(id));
             }
             // As there is no push, nobody is told to pass a message on to somebody who is locked out.
-            Fact::Missed(..) | Fact::Undeliverable { .. } if account.standing().may_act().is_err() => {}
-            Fact::Missed(message, archived) => {
-                account.announce_message(Kind::MessageOffline, message, archived)
+            AccountFact::Missed(..) | AccountFact::Undeliverable { .. }
+                if account.status().check_active().is_err() => {}
+            AccountFact::Missed(message, archived) => {
+                account.emit_message_event(WebhookEventKind::MessageOffline, message, archived)
             }
-            Fact::ItemPublished { node, id, xml } if account.has_webhook(Kind::PepPublished) => {
+            AccountFact::ItemPublished { node, id, xml }
+                if account.has_webhook(WebhookEventKind::PepPublished) =>
+            {
                 let data = json!({ "account": account.jid().as_str(), "node": node, "item_id": id });
-                account.announce(Change::new(Kind::PepPublished, data).with(Text::Field("xml", xml)));
+                account.emit_event(
+                    EventDraft::new(WebhookEventKind::PepPublished, data)
+                        .with_text(EventText::Field("xml", xml)),
+                );
             }
-            Fact::Reported(report @ Report { reporter, reported, reason, comment, .. }) => {
+            AccountFact::Reported(report @ UserReport { reporter, reported, reason, comment, .. }) => {
                 let data = json!({ "account": reporter, "reported": reported, "reason": reason, "report_id": report.id() });
-                account
-                    .announce(Change::new(Kind::ReportCreated, data).with(Text::Field("comment", comment)));
+                account.emit_event(
+                    EventDraft::new(WebhookEventKind::ReportCreated, data)
+                        .with_text(EventText::Field("comment", comment)),
+                );
             }
-            _ if !account.has_webhook(Kind::RoomMessageOffline) => {}
-            Fact::Passed(message) => account.announce_missed_in_room(message),
-            Fact::Undeliverable { message, room } => account.announce_for_lost_client(message, room),
-            Fact::ClientDetached { client, is_closed: false } => account.announce_lost_in_rooms(client),
+            _ if !account.has_webhook(WebhookEventKind::RoomMessageOffline) => {}
+            AccountFact::DeliveredTransient(message) => account.emit_missed_in_room(message),
+            AccountFact::Undeliverable { message, room } => account.emit_for_lost_client(message, room),
+            AccountFact::ClientDetached { client, is_closed: false } => account.emit_unacked_in_rooms(client),
             _ => {}
         }
     }
 
-    fn minds_absence(hosts: &Hosts, domain: &str) -> bool {
-        hosts.has_webhook(Kind::MessageOffline, domain)
+    fn watches_absence(hosts: &Hosts, domain: &str) -> bool {
+        hosts.has_webhook(WebhookEventKind::MessageOffline, domain)
     }
 }
 
-impl Source<'_> {
+impl AccountWebhooksView<'_> {
     /// True if a webhook gets events of this kind from the account.
-    pub(super) fn has_webhook(&self, kind: Kind) -> bool {
+    pub(super) fn has_webhook(&self, kind: WebhookEventKind) -> bool {
         self.hosts().has_webhook(kind, self.jid().domain())
     }
 
     /// The account was created, disabled, enabled or removed. A guest lasts for one login, and has no such events.
-    pub(crate) fn announce_account(&mut self, kind: Kind) {
+    pub(crate) fn emit_account_event(&mut self, kind: WebhookEventKind) {
         if self.has_webhook(kind) && !is_guest(self.jid()) {
             let data = json!({ "account": self.jid().as_str() });
-            self.announce(Change::new(kind, data));
+            self.emit_event(EventDraft::new(kind, data));
         }
     }
 
     /// The account has stored a message. `archived` is its entry in the archive. Errors, receipts and read markers
     /// have no event, and messages in rooms have the room's.
-    pub(crate) fn announce_message(&mut self, kind: Kind, message: &Stanza, archived: Option<LogId>) {
+    pub(crate) fn emit_message_event(
+        &mut self,
+        kind: WebhookEventKind,
+        message: &Stanza,
+        archived: Option<LogId>,
+    ) {
         let is_chat = matches!(message.message_type(), MessageType::Chat | MessageType::Normal);
         if !self.has_webhook(kind) || !is_chat || is_marker(message) {
             return;
         }
         let more = json!({ "account": self.jid().as_str(), "to": message.to().map(Jid::as_str) });
-        let data = message_data(message, archived.map(|id| self.ids().text(id)).as_deref(), more);
-        self.announce(Change::new(kind, data).with(Text::Message(message)));
+        let data = message_data(message, archived.map(|id| self.ids().encode(id)).as_deref(), more);
+        self.emit_event(EventDraft::new(kind, data).with_text(EventText::Message(message)));
     }
 }

@@ -1,44 +1,44 @@
 //! The event for a room's message that an occupant misses, because the stream has no connection. The room counts such
 //! a client as present, so the account makes the event.
 
-use super::account::Source;
-use crate::stanza::notable::notable;
+use super::account::AccountWebhooksView;
+use crate::stanza::notification_filter::notification_kind;
 use crate::user::Resource;
-use crate::webhooks::{Change, Kind, Text, message_data};
+use crate::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use serde_json::json;
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 
-impl Source<'_> {
+impl AccountWebhooksView<'_> {
     /// A room's message was passed to the stream in its address.
-    pub(super) fn announce_missed_in_room(&mut self, message: &Stanza) {
-        let is_of_room =
-            message.kind() == stentor_xmpp::Kind::Message && message.message_type() == MessageType::Groupchat;
+    pub(super) fn emit_missed_in_room(&mut self, message: &Stanza) {
+        let is_of_room = message.kind() == stentor_xmpp::StanzaKind::Message
+            && message.message_type() == MessageType::Groupchat;
         let Some(room) = message.from().map(Jid::bare).filter(|_| is_of_room) else { return };
-        let mut occupants = self.clients().iter().filter(|resource| resource.address_in(room).is_some());
+        let mut occupants = self.clients().iter().filter(|resource| resource.occupant_jid(room).is_some());
         // Each client in the room gets the message. Only that of the first one has an event.
         let is_first = |it: &Resource| message.to().and_then(Jid::resource) == Some(it.name());
         if occupants.clone().all(|it| it.session.is_none()) && occupants.next().is_some_and(is_first) {
-            self.announce_in_room(message);
+            self.emit_room_offline_event(message);
         }
     }
 
     /// A room's message is for a client that no longer exists, as after a crash. The room has counted it as present.
-    pub(crate) fn announce_for_lost_client(&mut self, message: &Stanza, room: &str) {
-        if self.clients().iter().all(|resource| resource.address_in(room).is_none())
-            && !self.is_of_blocked(message)
+    pub(crate) fn emit_for_lost_client(&mut self, message: &Stanza, room: &str) {
+        if self.clients().iter().all(|resource| resource.occupant_jid(room).is_none())
+            && !self.is_from_blocked(message)
         {
-            self.announce_in_room(&crate::protocol::stay::plain(message));
+            self.emit_room_offline_event(&crate::protocol::occupant_session::without_signals(message));
         }
     }
 
     /// The resource at `index` is losing its connection. Its client may not have what it has not acknowledged.
-    pub(crate) fn announce_lost_in_rooms(&mut self, index: usize) {
+    pub(crate) fn emit_unacked_in_rooms(&mut self, index: usize) {
         let Some(resource) = self.clients().get(index) else {
             return;
         };
         let is_alone = |room: &str| {
             let mut others = self.clients().iter().filter(|it| it.jid != resource.jid);
-            !others.any(|it| it.session.is_some() && it.address_in(room).is_some())
+            !others.any(|it| it.session.is_some() && it.occupant_jid(room).is_some())
         };
         let queue = resource.management.iter().flat_map(|management| management.queue.iter());
         let messages = queue.filter(|it| it.bytes.starts_with(b"<message"));
@@ -47,25 +47,26 @@ impl Source<'_> {
                 && message.from().is_some_and(|from| is_alone(from.bare()))
         });
         for message in messages.collect::<Vec<_>>() {
-            self.announce_in_room(&message);
+            self.emit_room_offline_event(&message);
         }
     }
 
     /// A stream may lose its connection twice before it acknowledges a message. So the event's id comes from the
     /// message.
-    fn announce_in_room(&mut self, message: &Stanza) {
+    fn emit_room_offline_event(&mut self, message: &Stanza) {
         let Some(from) = message.from() else { return };
         let room = from.bare();
-        let is_own = self.clients().iter().any(|resource| resource.address_in(room) == Some(from));
-        if is_own || notable(self.jid(), message).is_none() {
+        let is_own = self.clients().iter().any(|resource| resource.occupant_jid(room) == Some(from));
+        if is_own || notification_kind(self.jid(), message).is_none() {
             return;
         }
         let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
         let by_room = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(room));
         let id = by_room.as_ref().and_then(|id| id.attribute("id"));
         let more = json!({ "room": room, "author": null, "absent": [self.jid().as_str()] });
-        let change = Change::new(Kind::RoomMessageOffline, message_data(message, id, more));
-        let change = Change { identity: id.map(|id| format!("{room} {id}")), ..change };
-        self.announce(change.with(Text::Message(message)));
+        let event_draft =
+            EventDraft::new(WebhookEventKind::RoomMessageOffline, message_data(message, id, more));
+        let event_draft = EventDraft { identity: id.map(|id| format!("{room} {id}")), ..event_draft };
+        self.emit_event(event_draft.with_text(EventText::Message(message)));
     }
 }

@@ -4,5 +4,5 @@ mod account;
 mod missed_in_rooms;
 mod room;
 
-pub(crate) use account::OfAccount;
-pub(crate) use room::OfRoom;
+pub(crate) use account::AccountWebhooks;
+pub(crate) use room::RoomWebhooks;

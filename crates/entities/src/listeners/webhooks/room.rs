@@ -1,8 +1,8 @@
 //! The events of a room for webhooks.
 
-use crate::room::{Affiliation, Fact, InRoom, Listener};
-use crate::stanza::notable::notable_message;
-use crate::webhooks::{Change, Kind, Text, message_data};
+use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
+use crate::stanza::notification_filter::message_notification_kind;
+use crate::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use serde_json::json;
 use std::collections::HashSet;
 use stentor_xmpp::{BareJid, Stanza};
@@ -12,48 +12,52 @@ const ABSENT_BYTES_MAX: usize = 24 * 1024;
 
 /// The source of a room's events.
 #[derive(Default)]
-pub(crate) struct OfRoom;
+pub(crate) struct RoomWebhooks;
 
-impl Listener for OfRoom {
-    fn hear(room: &mut InRoom<'_, Self>, fact: Fact<'_>) {
+impl RoomListener for RoomWebhooks {
+    fn on_fact(room: &mut RoomView<'_, Self>, fact: RoomFact<'_>) {
         match fact {
             _ if room.hosts().webhooks.is_empty() => {}
             // An imported room is not new.
-            Fact::Opened if !room.is_imported() => {
+            RoomFact::Opened if !room.is_imported() => {
                 let owner =
-                    room.affiliations().list(Affiliation::Owner).map(|(owner, _)| owner.as_str()).next();
+                    room.affiliations().list(RoomAffiliation::Owner).map(|(owner, _)| owner.as_str()).next();
                 let data = json!({ "room": room.jid().as_str(), "owner": owner });
-                room.announce(Change::new(Kind::RoomCreated, data));
+                room.emit_event(EventDraft::new(WebhookEventKind::RoomCreated, data));
             }
-            Fact::Ended => {
-                room.announce(Change::new(Kind::RoomDestroyed, json!({ "room": room.jid().as_str() })))
-            }
-            Fact::Stored { by, message, archive_id } => room.announce_said(by, message, archive_id),
+            RoomFact::Ended => room.emit_event(EventDraft::new(
+                WebhookEventKind::RoomDestroyed,
+                json!({ "room": room.jid().as_str() }),
+            )),
+            RoomFact::Stored { by, message, archive_id } => room.emit_message_event(by, message, archive_id),
             _ => {}
         }
     }
 }
 
-impl InRoom<'_, OfRoom> {
+impl RoomView<'_, RoomWebhooks> {
     /// The room has stored a message of this person.
-    pub(super) fn announce_said(&mut self, by: &BareJid, said: &Stanza, archive_id: Option<&str>) {
+    pub(super) fn emit_message_event(&mut self, by: &BareJid, said: &Stanza, archive_id: Option<&str>) {
         // A backend may show the event to members, so an anonymous room keeps the author secret.
         let author = Some(by.as_str()).filter(|_| self.config().is_non_anonymous);
         let room = self.jid().to_string();
-        if self.hosts().has_webhook(Kind::RoomMessage, self.jid().domain()) {
+        if self.hosts().has_webhook(WebhookEventKind::RoomMessage, self.jid().domain()) {
             let data = message_data(said, archive_id, json!({ "room": room, "author": author }));
-            self.announce(Change::new(Kind::RoomMessage, data).with(Text::Message(said)));
+            self.emit_event(
+                EventDraft::new(WebhookEventKind::RoomMessage, data).with_text(EventText::Message(said)),
+            );
         }
-        if !self.hosts().has_webhook(Kind::RoomMessageOffline, self.jid().domain())
-            || notable_message(said).is_none()
+        if !self.hosts().has_webhook(WebhookEventKind::RoomMessageOffline, self.jid().domain())
+            || message_notification_kind(said).is_none()
         {
             return;
         }
         for absent in self.absent_members(by) {
             let data =
                 message_data(said, archive_id, json!({ "room": room, "author": author, "absent": absent }));
-            let change = Change::new(Kind::RoomMessageOffline, data).with(Text::Message(said));
-            self.announce(change);
+            let event_draft = EventDraft::new(WebhookEventKind::RoomMessageOffline, data)
+                .with_text(EventText::Message(said));
+            self.emit_event(event_draft);
         }
     }
 
@@ -61,24 +65,24 @@ impl InRoom<'_, OfRoom> {
     /// otherwise anybody could cause events about anybody.
     fn absent_members(&self, author: &BareJid) -> Vec<Vec<String>> {
         let mut seen = HashSet::new();
-        let ranks = [Affiliation::Owner, Affiliation::Admin, Affiliation::Member];
+        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member];
         let members = ranks.into_iter().flat_map(|rank| self.affiliations().list(rank));
-        let members = members.filter(|(_, it)| !it.is_invited).map(|(person, _)| person);
-        let (mut portions, mut bytes) = (Vec::<Vec<String>>::new(), 0);
-        for person in members.chain(self.subscribers().all().keys()) {
-            let is_there = self.occupants().clients().of(person).next().is_some();
-            if person.local().is_none() || person == author || is_there || !seen.insert(person) {
+        let members = members.filter(|(_, it)| !it.is_invited).map(|(user, _)| user);
+        let (mut batches, mut bytes) = (Vec::<Vec<String>>::new(), 0);
+        for user in members.chain(self.subscribers().all().keys()) {
+            let is_there = self.occupants().clients().of_user(user).next().is_some();
+            if user.local().is_none() || user == author || is_there || !seen.insert(user) {
                 continue;
             }
-            bytes += person.as_str().len();
-            match portions.last_mut().filter(|_| bytes <= ABSENT_BYTES_MAX) {
-                Some(portion) => portion.push(person.to_string()),
+            bytes += user.as_str().len();
+            match batches.last_mut().filter(|_| bytes <= ABSENT_BYTES_MAX) {
+                Some(batch) => batch.push(user.to_string()),
                 None => {
-                    bytes = person.as_str().len();
-                    portions.push(vec![person.to_string()]);
+                    bytes = user.as_str().len();
+                    batches.push(vec![user.to_string()]);
                 }
             }
         }
-        portions
+        batches
     }
 }

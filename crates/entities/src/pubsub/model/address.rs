@@ -1,19 +1,19 @@
 //! Addresses of nodes at a publish-subscribe service. People name a node in their requests (XEP-0060 4.6.2). The
 //! entity of the node has an address that is made from this name: `princely_musings@pubsub.example`.
 
-use super::verb_of;
+use super::action_element;
 use crate::pubsub::service::is_command;
-use crate::stanza::xep_0004_forms::Submitted;
+use crate::stanza::xep_0004_forms::SubmittedForm;
 use std::fmt::Write as _;
-use stentor_xmpp::{BareJid, IqType, Kind, Stanza, ns};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaKind, ns};
 
 /// Starts an escaped byte. Two hexadecimal digits follow.
 const ESCAPE: char = '=';
 /// Stands between a node and the number of its relay. No node's address has it.
-const RELAY: char = '+';
+const RELAY_SEPARATOR: char = '+';
 
 /// The address of a node. `None` if the name is empty, or too long for an address.
-pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
+pub(crate) fn node_address(service: &BareJid, name: &str) -> Option<BareJid> {
     let mut local = String::with_capacity(name.len());
     for byte in name.bytes() {
         match byte {
@@ -24,25 +24,25 @@ pub(crate) fn of(service: &BareJid, name: &str) -> Option<BareJid> {
     if local.is_empty() { None } else { BareJid::new(Some(&local), service.domain()).ok() }
 }
 
-/// The name of the node with this address. `None` if [`of`] does not make such an address.
-pub(crate) fn name_of(address: &BareJid) -> Option<Box<str>> {
+/// The name of the node with this address. `None` if [`node_address`] does not make such an address.
+pub(crate) fn node_name(address: &BareJid) -> Option<Box<str>> {
     let local = address.local().filter(|local| local.is_ascii())?;
-    unescaped(local).map(Into::into)
+    unescape(local).map(Into::into)
 }
 
 /// The address of a node's relay. `None` if it would be too long.
-pub(crate) fn relay(node: &BareJid, number: u16) -> Option<BareJid> {
-    BareJid::new(Some(&format!("{}{RELAY}{number:03}", node.local()?)), node.domain()).ok()
+pub(crate) fn relay_address(node: &BareJid, number: u16) -> Option<BareJid> {
+    BareJid::new(Some(&format!("{}{RELAY_SEPARATOR}{number:03}", node.local()?)), node.domain()).ok()
 }
 
 /// The node of the relay with this address. `None` for other addresses.
 pub(crate) fn node_of_relay(address: &BareJid) -> Option<BareJid> {
-    BareJid::new(Some(address.local()?.split_once(RELAY)?.0), address.domain()).ok()
+    BareJid::new(Some(address.local()?.split_once(RELAY_SEPARATOR)?.0), address.domain()).ok()
 }
 
 /// Replaces [`ESCAPE`] and two hexadecimal digits by the byte that they stand for. `None` if the digits are missing, or the
 /// result is not UTF-8.
-fn unescaped(text: &str) -> Option<String> {
+fn unescape(text: &str) -> Option<String> {
     let mut parts = text.split(ESCAPE);
     let mut bytes = parts.next()?.as_bytes().to_vec();
     for part in parts {
@@ -55,25 +55,25 @@ fn unescaped(text: &str) -> Option<String> {
 
 /// The node that handles a stanza to the service. `None` if the stanza names no possible node. Requests to create a
 /// node are handled by the service.
-pub(crate) fn named_in(service: &BareJid, stanza: &Stanza) -> Option<BareJid> {
+pub(crate) fn target_node(service: &BareJid, stanza: &Stanza) -> Option<BareJid> {
     match (stanza.kind(), stanza.iq_type()) {
-        (Kind::Iq, IqType::Get | IqType::Set) => {
+        (StanzaKind::Iq, IqType::Get | IqType::Set) => {
             let payload = stanza.payload()?;
             let name = match payload.namespace() {
                 ns::PUBSUB | ns::PUBSUB_OWNER => {
-                    verb_of(&payload).filter(|verb| verb.name() != "create")?.attribute("node")
+                    action_element(&payload).filter(|verb| verb.name() != "create")?.attribute("node")
                 }
                 ns::DISCO_INFO | ns::DISCO_ITEMS => {
                     payload.attribute("node").filter(|name| !is_command(name))
                 }
                 _ => None,
             };
-            of(service, name?)
+            node_address(service, name?)
         }
         // 8.6: an owner's answer to a request for a subscription.
-        (Kind::Message, _) => {
-            let form = Submitted::read(stanza.child("x", ns::DATA_FORMS)?.root())?;
-            of(service, form.value("pubsub#node")?)
+        (StanzaKind::Message, _) => {
+            let form = SubmittedForm::parse(stanza.child("x", ns::DATA_FORMS)?.root())?;
+            node_address(service, form.value("pubsub#node")?)
         }
         _ => None,
     }
@@ -87,13 +87,13 @@ mod tests {
     fn each_node_name_has_its_own_address() {
         let service = BareJid::parse("pubsub.example").unwrap();
         let names = ["princely_musings", "Princely Musings", "http://a.example/x?y=1&z", "grüße", "=41", "A"];
-        let addresses: Vec<_> = names.iter().map(|name| of(&service, name).unwrap()).collect();
+        let addresses: Vec<_> = names.iter().map(|name| node_address(&service, name).unwrap()).collect();
         for (place, (name, address)) in names.iter().zip(&addresses).enumerate() {
-            assert_eq!(name_of(address).as_deref(), Some(*name), "{address}");
+            assert_eq!(node_name(address).as_deref(), Some(*name), "{address}");
             assert!(!addresses[..place].contains(address), "{address} is there twice");
             assert_eq!(BareJid::parse(address.as_str()).as_ref(), Ok(address));
         }
         assert_eq!(addresses[0].as_str(), "princely_musings@pubsub.example");
-        assert_eq!((of(&service, ""), of(&service, &"ü".repeat(400))), (None, None));
+        assert_eq!((node_address(&service, ""), node_address(&service, &"ü".repeat(400))), (None, None));
     }
 }

@@ -1,36 +1,39 @@
 //! An owner's changes of affiliations and subscriptions (XEP-0060 8.8, 8.9), at a service and in an account. If some
 //! changes of a request are not possible, the others are still made, and the error lists those that were not.
 
-use super::{Affiliation, Refusal};
-use stentor_xml::{Element, ElementBuilder, Node as Xml};
-use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
+use super::{NodeAffiliation, PubSubError};
+use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The affiliations that a request asks for (8.9.2).
-pub(crate) fn affiliations(verb: Xml<'_>) -> Result<Vec<(BareJid, Option<Affiliation>)>, StanzaError> {
+pub(crate) fn parse_affiliations(
+    verb: Xml<'_>,
+) -> Result<Vec<(BareJid, Option<NodeAffiliation>)>, StanzaError> {
     let mut changes = Vec::new();
     for entity in verb.children() {
         let who = entity.attribute("jid").and_then(|jid| BareJid::parse(jid).ok());
-        let who = who.ok_or(Refusal::InvalidJid)?;
+        let who = who.ok_or(PubSubError::InvalidJid)?;
         // 8.9.2.1: without the attribute nothing changes.
         let Some(affiliation) = entity.attribute("affiliation") else { continue };
-        let affiliation = Affiliation::read(affiliation).ok_or(Condition::BadRequest)?;
+        let affiliation = NodeAffiliation::parse(affiliation).ok_or(StanzaCondition::BadRequest)?;
         if changes.iter().any(|(other, _)| *other == who) {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
         changes.push((who, affiliation));
     }
     Ok(changes)
 }
 
-/// A list of people with their states at a node. `one` is the name of an entry.
+/// A list of people with their states at a node. `entry_name` is the name of an entry.
 pub(crate) fn list<'a>(
     node: &str,
-    one: &str,
-    people: impl IntoIterator<Item = (&'a str, &'a str)>,
+    entry_name: &str,
+    users: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Element {
-    let list = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(&format!("{one}s"), ns::PUBSUB_OWNER);
-    let list = people.into_iter().fold(list.attr("node", node), |list, (jid, state)| {
-        list.open(one, ns::PUBSUB_OWNER).attr("jid", jid).attr(one, state).close()
+    let list =
+        ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open(&format!("{entry_name}s"), ns::PUBSUB_OWNER);
+    let list = users.into_iter().fold(list.attr("node", node), |list, (jid, state)| {
+        list.open(entry_name, ns::PUBSUB_OWNER).attr("jid", jid).attr(entry_name, state).close()
     });
     list.build()
 }
@@ -40,13 +43,13 @@ pub(crate) fn list<'a>(
 pub(crate) fn error(
     request: &Stanza,
     node: &str,
-    one: &str,
-    refused: &[(String, &str)],
-    limit: Option<Refusal>,
+    entry_name: &str,
+    rejected: &[(String, &str)],
+    limit: Option<PubSubError>,
 ) -> Option<Stanza> {
-    refused.first()?;
+    rejected.first()?;
     let text = limit.and_then(|limit| StanzaError::from(limit).text);
-    let mut reply = request.error_reply(StanzaError { text, ..Condition::NotAcceptable.into() })?;
-    reply.push(&list(node, one, refused.iter().map(|(jid, state)| (jid.as_str(), *state))));
+    let mut reply = request.error_reply(StanzaError { text, ..StanzaCondition::NotAcceptable.into() })?;
+    reply.push(&list(node, entry_name, rejected.iter().map(|(jid, state)| (jid.as_str(), *state))));
     Some(reply)
 }

@@ -1,19 +1,21 @@
 //! A node's configuration (XEP-0060 8.2): values for the table of [`options`](super::options). Each value has one
 //! normal form, so publishing options (7.1.5) are compared by their meaning.
 
-use super::item::Item;
-use super::options::{Home, ITEMS_MAX, MAX, PAYLOAD_MAX, Text, Unfit, asks_for_nothing, normalised, row};
-use crate::stanza::xep_0004_forms::Submitted;
+use super::item::ItemRecord;
+use super::options::{
+    ITEMS_MAX, MAX, NodeHost, NodeOptionError, OptionText, PAYLOAD_MAX, is_noop_option, normalise, row,
+};
+use crate::stanza::xep_0004_forms::SubmittedForm;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The beginnings of node types that name a kind of feed, and not a namespace (XEP-0277, XEP-0472).
-const FEEDS: &[&str] = &["urn:xmpp:microblog:", "urn:xmpp:pubsub-social-feed:"];
+const FEED_PREFIXES: &[&str] = &["urn:xmpp:microblog:", "urn:xmpp:pubsub-social-feed:"];
 
 /// The people who may read a node (4.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Access {
+pub(crate) enum AccessModel {
     /// Anybody.
     Open,
     /// People who see the owner's presence.
@@ -28,7 +30,7 @@ pub(crate) enum Access {
 
 /// The people who may publish, besides owners and publishers (16.4.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Publishers {
+pub(crate) enum PublishModel {
     /// Nobody else.
     Named,
     /// Subscribers.
@@ -40,10 +42,10 @@ pub(crate) enum Publishers {
 /// A configuration: the values that differ from the defaults in the table. Each has the name of its option, by which
 /// they are sorted. Every node has a configuration in memory, and reads it for each item, so it is in one piece.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Config(Vec<(Text, Text)>);
+pub(crate) struct NodeConfig(Vec<(OptionText, OptionText)>);
 
 /// A map of names and lists of values.
-impl Serialize for Config {
+impl Serialize for NodeConfig {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut options = BTreeMap::<&str, Vec<&str>>::new();
         for (name, value) in &self.0 {
@@ -53,12 +55,12 @@ impl Serialize for Config {
     }
 }
 
-impl<'de> Deserialize<'de> for Config {
+impl<'de> Deserialize<'de> for NodeConfig {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let stored = BTreeMap::<Box<str>, Vec<Box<str>>>::deserialize(deserializer)?;
         let read = |(name, values): (Box<str>, Vec<Box<str>>)| {
             let row = row(&name);
-            let name: Text = row.map_or_else(|| Cow::Owned(name.into()), |row| Cow::Borrowed(row.0));
+            let name: OptionText = row.map_or_else(|| Cow::Owned(name.into()), |row| Cow::Borrowed(row.0));
             let text = move |value: Box<str>| match row {
                 Some(row) => row.text(value),
                 None => Cow::Owned(value.into()),
@@ -69,18 +71,18 @@ impl<'de> Deserialize<'de> for Config {
     }
 }
 
-impl Config {
+impl NodeConfig {
     /// The defaults, except for these options.
-    pub(crate) fn with(options: &[(&str, &str)]) -> Self {
-        Self::at(Home::Account, options)
+    pub(crate) fn with_options(options: &[(&str, &str)]) -> Self {
+        Self::for_host(NodeHost::Account, options)
     }
 
-    /// The same for a node in `home`.
-    pub(crate) fn at(home: Home, options: &[(&str, &str)]) -> Self {
+    /// The same for a node in `node_host`.
+    pub(crate) fn for_host(node_host: NodeHost, options: &[(&str, &str)]) -> Self {
         let mut config = Self::default();
         for (name, value) in options {
             // An invalid option here would be a bug. The tests read all of them.
-            let _ = config.set(home, name, &[(*value).to_owned()]);
+            let _ = config.set(node_host, name, &[(*value).to_owned()]);
         }
         config
     }
@@ -98,29 +100,29 @@ impl Config {
     }
 
     /// True if a boolean option is on.
-    fn is(&self, name: &str) -> bool {
+    fn is_enabled(&self, name: &str) -> bool {
         self.value(name) == "1"
     }
 
     /// The people who may read.
-    pub(crate) fn access(&self) -> Access {
+    pub(crate) fn access_model(&self) -> AccessModel {
         match self.value("access_model") {
-            "open" => Access::Open,
-            "presence" => Access::Presence,
-            "roster" => Access::Roster,
-            "authorize" => Access::Authorize,
-            _ => Access::Whitelist,
+            "open" => AccessModel::Open,
+            "presence" => AccessModel::Presence,
+            "roster" => AccessModel::Roster,
+            "authorize" => AccessModel::Authorize,
+            _ => AccessModel::Whitelist,
         }
     }
 
-    /// Groups that may read, with [`Access::Roster`].
+    /// Groups that may read, with [`AccessModel::Roster`].
     pub(crate) fn groups(&self) -> Vec<&str> {
         self.values("roster_groups_allowed")
     }
 
     /// How many items the node keeps.
     pub(crate) fn items_max(&self) -> u32 {
-        if !self.is("persist_items") {
+        if !self.is_enabled("persist_items") {
             // The last item is kept for subscribers who come online later (4.3, "Event Types").
             return 1;
         }
@@ -129,10 +131,10 @@ impl Config {
 
     /// True if a full node refuses further items. A node that should keep as many as possible must not drop any
     /// silently.
-    pub(crate) fn refuses_when_full(&self) -> bool {
+    pub(crate) fn rejects_when_full(&self) -> bool {
         match self.value("publish_node_full") {
             "reject" => true,
-            "" => self.is("persist_items") && self.value("max_items") == MAX,
+            "" => self.is_enabled("persist_items") && self.value("max_items") == MAX,
             _ => false,
         }
     }
@@ -141,7 +143,7 @@ impl Config {
     pub(crate) fn discard_oldest_by_default(&mut self) {
         if self.value("publish_node_full").is_empty() {
             // The value is one of those in the table of options.
-            let _ = self.set(Home::Account, "publish_node_full", &["discard-oldest".to_owned()]);
+            let _ = self.set(NodeHost::Account, "publish_node_full", &["discard-oldest".to_owned()]);
         }
     }
 
@@ -151,38 +153,38 @@ impl Config {
     }
 
     /// The people who may publish, besides those with an affiliation.
-    pub(crate) fn publishers(&self) -> Publishers {
+    pub(crate) fn publish_model(&self) -> PublishModel {
         match self.value("publish_model") {
-            "open" => Publishers::Anybody,
-            "subscribers" => Publishers::Subscribers,
-            _ => Publishers::Named,
+            "open" => PublishModel::Anybody,
+            "subscribers" => PublishModel::Subscribers,
+            _ => PublishModel::Named,
         }
     }
 
     /// True if people may subscribe.
-    pub(crate) fn takes_subscribers(&self) -> bool {
-        self.is("subscribe")
+    pub(crate) fn allows_subscriptions(&self) -> bool {
+        self.is_enabled("subscribe")
     }
 
     /// True if the node keeps more than the last item.
-    pub(crate) fn keeps_items(&self) -> bool {
-        self.is("persist_items")
+    pub(crate) fn persists_items(&self) -> bool {
+        self.is_enabled("persist_items")
     }
 
     /// The namespace that payloads must have, if one is named.
     pub(crate) fn payload_namespace(&self) -> Option<&str> {
-        let is_feed = |kind: &str| FEEDS.iter().any(|feed| kind.starts_with(feed));
+        let is_feed = |kind: &str| FEED_PREFIXES.iter().any(|feed| kind.starts_with(feed));
         Some(self.value("type")).filter(|kind| !kind.is_empty() && !is_feed(kind))
     }
 
     /// The largest payload in bytes. By default, an account takes whatever fits into a stanza: pictures need that.
-    pub(crate) fn payload_max(&self, home: Home) -> Option<usize> {
-        let default = (home == Home::Service).then_some(PAYLOAD_MAX as usize);
+    pub(crate) fn payload_max(&self, node_host: NodeHost) -> Option<usize> {
+        let default = (node_host == NodeHost::Service).then_some(PAYLOAD_MAX as usize);
         self.value("max_payload_size").parse().ok().or(default)
     }
 
     /// The address that an item names as its publisher, if items do that (7.1.2.3).
-    pub(crate) fn publisher_of<'a>(&self, item: &'a Item, owner: &'a str) -> Option<&'a str> {
+    pub(crate) fn publisher_of<'a>(&self, item: &'a ItemRecord, owner: &'a str) -> Option<&'a str> {
         match self.value("itemreply") {
             "publisher" => Some(item.by.as_deref().unwrap_or(owner)),
             "owner" => Some(owner),
@@ -196,7 +198,7 @@ impl Config {
     }
 
     /// True if an item's time has run out. `unix` is the current time.
-    pub(crate) fn has_expired(&self, item: &Item, unix: u64) -> bool {
+    pub(crate) fn has_expired(&self, item: &ItemRecord, unix: u64) -> bool {
         self.expiry().is_some_and(|expiry| item.at.saturating_add(expiry) <= unix)
     }
 
@@ -223,32 +225,32 @@ impl Config {
 
     /// True if the node sends notifications.
     pub(crate) fn notifies(&self) -> bool {
-        self.is("deliver_notifications")
+        self.is_enabled("deliver_notifications")
     }
 
     /// True if notifications contain the payload.
     pub(crate) fn sends_payloads(&self) -> bool {
-        self.is("deliver_payloads")
+        self.is_enabled("deliver_payloads")
     }
 
     /// True if subscribers are notified when items are removed.
     pub(crate) fn notifies_retract(&self) -> bool {
-        self.notifies() && self.is("notify_retract")
+        self.notifies() && self.is_enabled("notify_retract")
     }
 
     /// True if subscribers are notified when the node is deleted.
     pub(crate) fn notifies_delete(&self) -> bool {
-        self.notifies() && self.is("notify_delete")
+        self.notifies() && self.is_enabled("notify_delete")
     }
 
     /// True if subscribers are notified when the configuration changes.
     pub(crate) fn notifies_config(&self) -> bool {
-        self.notifies() && self.is("notify_config")
+        self.notifies() && self.is_enabled("notify_config")
     }
 
     /// True if owners are notified when a subscription begins or ends.
     pub(crate) fn notifies_owners(&self) -> bool {
-        self.is("notify_sub")
+        self.is_enabled("notify_sub")
     }
 
     /// True if the last item is sent to people who come online.
@@ -256,12 +258,17 @@ impl Config {
         self.notifies() && self.value("send_last_published_item") == "on_sub_and_presence"
     }
 
-    pub(super) fn set(&mut self, home: Home, name: &str, values: &[String]) -> Result<(), Unfit> {
+    pub(super) fn set(
+        &mut self,
+        node_host: NodeHost,
+        name: &str,
+        values: &[String],
+    ) -> Result<(), NodeOptionError> {
         let name = name.strip_prefix("pubsub#").unwrap_or(name);
         let Some(row) = row(name) else {
-            return if asks_for_nothing(name, values) { Ok(()) } else { Err(Unfit::Unknown) };
+            return if is_noop_option(name, values) { Ok(()) } else { Err(NodeOptionError::Unknown) };
         };
-        let values = normalised(row, home, values)?;
+        let values = normalise(row, node_host, values)?;
         let is_default = match values.as_slice() {
             [] => row.3.is_empty(),
             [value] => *value == row.3,
@@ -276,27 +283,31 @@ impl Config {
     }
 
     /// Applies a submitted form. Fields that are not options here are ignored (XEP-0004 3.1).
-    pub(crate) fn submit(&self, home: Home, form: &Submitted) -> Result<Self, Unfit> {
+    pub(crate) fn submit(&self, node_host: NodeHost, form: &SubmittedForm) -> Result<Self, NodeOptionError> {
         // XEP-0248 7.1.3.1: a collection must not silently become another node.
         let asks_for = |name: &str| form.value(name).unwrap_or_default();
         if asks_for("pubsub#node_type") == "collection" || !asks_for("pubsub#collection").is_empty() {
-            return Err(Unfit::Collection);
+            return Err(NodeOptionError::Collection);
         }
         let mut config = self.clone();
         for (name, values) in form.fields() {
-            match config.set(home, name, values) {
-                Ok(()) | Err(Unfit::Unknown) => {}
-                Err(unfit) => return Err(unfit),
+            match config.set(node_host, name, values) {
+                Ok(()) | Err(NodeOptionError::Unknown) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(config)
     }
 
     /// This configuration with the values of a form. Every field must be an option (7.1.5).
-    pub(crate) fn changed_by(&self, home: Home, form: &Submitted) -> Result<Self, Unfit> {
+    pub(crate) fn with_publish_options(
+        &self,
+        node_host: NodeHost,
+        form: &SubmittedForm,
+    ) -> Result<Self, NodeOptionError> {
         let mut config = self.clone();
         for (name, values) in form.fields() {
-            config.set(home, name, values)?;
+            config.set(node_host, name, values)?;
         }
         Ok(config)
     }
@@ -306,19 +317,22 @@ impl Config {
 mod tests {
     use super::super::form::NODE_CONFIG;
     use super::*;
-    use crate::stanza::xep_0004_forms::{self as forms, Field};
+    use crate::stanza::xep_0004_forms::{self as forms, FormField};
 
-    fn submitted(fields: &[(&str, &str)]) -> Submitted {
-        let fields =
-            fields.iter().map(|(name, value)| Field { name, values: vec![value], ..Field::default() });
-        Submitted::read(forms::write("submit", NODE_CONFIG, fields).root()).unwrap()
+    fn submitted(fields: &[(&str, &str)]) -> SubmittedForm {
+        let fields = fields.iter().map(|(name, value)| FormField {
+            name,
+            values: vec![value],
+            ..FormField::default()
+        });
+        SubmittedForm::parse(forms::write("submit", NODE_CONFIG, fields).root()).unwrap()
     }
 
     /// 7.1.5: (configuration of the node, options of the publisher, whether they mean the same).
     #[test]
     fn publish_options_are_compared_by_meaning() {
-        type Options<'a> = &'a [(&'a str, &'a str)];
-        let cases: &[(Options<'_>, Options<'_>, bool)] = &[
+        type OptionPairs<'a> = &'a [(&'a str, &'a str)];
+        let cases: &[(OptionPairs<'_>, OptionPairs<'_>, bool)] = &[
             (&[], &[("pubsub#persist_items", "true"), ("pubsub#access_model", "presence")], true),
             (&[], &[("pubsub#persist_items", "1"), ("pubsub#max_items", "1")], true),
             (&[], &[("pubsub#access_model", "open")], false),
@@ -331,8 +345,8 @@ mod tests {
             (&[], &[("pubsub#itemreply", "none")], true),
         ];
         for (has, asked, is_same) in cases {
-            let config = Config::with(has);
-            let changed = config.changed_by(Home::Account, &submitted(asked)).unwrap();
+            let config = NodeConfig::with_options(has);
+            let changed = config.with_publish_options(NodeHost::Account, &submitted(asked)).unwrap();
             assert_eq!(changed == config, *is_same, "{has:?} {asked:?}");
         }
     }
@@ -340,22 +354,22 @@ mod tests {
     #[test]
     fn invalid_option_is_named() {
         let cases = [
-            ("pubsub#access_model", "authorize", Unfit::AccessModel),
-            ("pubsub#max_items", "-1", Unfit::Value("max_items", Home::Account)),
-            ("pubsub#persist_items", "maybe", Unfit::Value("persist_items", Home::Account)),
-            ("pubsub#no_such_option", "1", Unfit::Unknown),
+            ("pubsub#access_model", "authorize", NodeOptionError::AccessModel),
+            ("pubsub#max_items", "-1", NodeOptionError::Value("max_items", NodeHost::Account)),
+            ("pubsub#persist_items", "maybe", NodeOptionError::Value("persist_items", NodeHost::Account)),
+            ("pubsub#no_such_option", "1", NodeOptionError::Unknown),
         ];
-        for (name, value, unfit) in cases {
+        for (name, value, error) in cases {
             assert_eq!(
-                Config::default().changed_by(Home::Account, &submitted(&[(name, value)])),
-                Err(unfit),
+                NodeConfig::default().with_publish_options(NodeHost::Account, &submitted(&[(name, value)])),
+                Err(error),
                 "{name}"
             );
         }
         let mixed = submitted(&[("pubsub#no_such_option", "1"), ("pubsub#title", "Musings")]);
         assert_eq!(
-            Config::default().submit(Home::Account, &mixed),
-            Ok(Config::with(&[("title", "Musings")]))
+            NodeConfig::default().submit(NodeHost::Account, &mixed),
+            Ok(NodeConfig::with_options(&[("title", "Musings")]))
         );
     }
 
@@ -363,16 +377,17 @@ mod tests {
     #[test]
     fn stored_configuration_stays_the_same() {
         let stored = r#"{"access_model":["open"],"contact":["a@b","c@d"],"max_items":["10"],"other":["x"]}"#;
-        let config: Config = serde_json::from_str(stored).unwrap();
-        assert_eq!((config.access(), config.items_max()), (Access::Open, 10));
+        let config: NodeConfig = serde_json::from_str(stored).unwrap();
+        assert_eq!((config.access_model(), config.items_max()), (AccessModel::Open, 10));
         assert_eq!(config.values("contact"), ["a@b", "c@d"]);
         assert_eq!(serde_json::to_string(&config).unwrap(), stored);
     }
 
     #[test]
     fn returned_form_changes_nothing() {
-        let config = Config::with(&[("access_model", "roster"), ("roster_groups_allowed", "Friends")]);
-        let form = Submitted::read(config.to_form(Home::Account, "form", &[]).root()).unwrap();
-        assert_eq!(config.changed_by(Home::Account, &form), Ok(config));
+        let config =
+            NodeConfig::with_options(&[("access_model", "roster"), ("roster_groups_allowed", "Friends")]);
+        let form = SubmittedForm::parse(config.to_form(NodeHost::Account, "form", &[]).root()).unwrap();
+        assert_eq!(config.with_publish_options(NodeHost::Account, &form), Ok(config));
     }
 }

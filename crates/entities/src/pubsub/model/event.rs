@@ -1,23 +1,29 @@
 //! Notifications to the subscribers of a node (XEP-0060 7.1.2, 7.2.2, 8.2, 8.4, 8.5).
 
-use super::Config;
-use super::item::{self, Item};
-use crate::mail::Mark;
-use stentor_xml::{Element, ElementBuilder, Node};
+use super::NodeConfig;
+use super::item::{self, ItemRecord};
+use crate::delivery::DedupKey;
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::ns::PUBSUB_EVENT;
 
 /// The beginning of the ids of a node's notifications. Errors repeat these ids, and often nothing else (12.4).
-pub(crate) fn id_start(node: &str) -> String {
-    format!("{}-", Mark::of_texts([node]))
+pub(crate) fn id_prefix(node: &str) -> String {
+    format!("{}-", DedupKey::from_parts([node]))
 }
 
 /// An item was published at a node with this configuration and this owner.
-pub(crate) fn published(node: &str, id: &str, item: &Item, config: &Config, owner: &str) -> Element {
+pub(crate) fn published(
+    node: &str,
+    id: &str,
+    item: &ItemRecord,
+    config: &NodeConfig,
+    owner: &str,
+) -> Element {
     let items = ElementBuilder::new("event", PUBSUB_EVENT).open("items", PUBSUB_EVENT).attr("node", node);
     let publisher = config.publisher_of(item, owner);
     match config.sends_payloads() {
         true => item.write(id, publisher, PUBSUB_EVENT, items).build(),
-        false => item::open(id, publisher, PUBSUB_EVENT, items).build(),
+        false => item::open_element(id, publisher, PUBSUB_EVENT, items).build(),
     }
 }
 
@@ -30,13 +36,13 @@ pub(crate) fn retracted<'a>(node: &str, ids: impl IntoIterator<Item = &'a str>) 
 
 /// All items were removed at once (`purge`), the node was deleted (`delete`), or its configuration changed
 /// (`configuration`).
-pub(crate) fn of_node(node: &str, what: &str) -> Element {
+pub(crate) fn node_event(node: &str, what: &str) -> Element {
     ElementBuilder::new("event", PUBSUB_EVENT).open(what, PUBSUB_EVENT).attr("node", node).build()
 }
 
 /// A notification of a node without items (4.3).
-pub(crate) fn happened(node: &str) -> Element {
-    of_node(node, "items")
+pub(crate) fn itemless(node: &str) -> Element {
+    node_event(node, "items")
 }
 
 /// The node was deleted. Another place may replace it (8.4.2).
@@ -49,7 +55,7 @@ pub(crate) fn deleted(node: &str, redirect: Option<&str>) -> Element {
 }
 
 /// The place that an owner's request names as the replacement of a deleted node (8.4.1).
-pub(crate) fn redirect_of(verb: Node<'_>) -> Option<&str> {
+pub(crate) fn redirect_uri(verb: ElementRef<'_>) -> Option<&str> {
     verb.children().find(|child| child.name() == "redirect")?.attribute("uri").filter(|uri| !uri.is_empty())
 }
 
@@ -66,7 +72,7 @@ pub(crate) fn subscription(node: &str, subscriber: &str, state: &str) -> Element
 }
 
 /// The node that an event is about.
-pub(crate) fn node_of(event: &Element) -> Option<&str> {
+pub(crate) fn node_name(event: &Element) -> Option<&str> {
     event.children().next()?.attribute("node")
 }
 

@@ -1,10 +1,10 @@
 //! Items as records of the store. The key of a record is made of the names of the node and the item.
 
-use super::{NAME_MAX, Refusal};
+use super::{NAME_MAX, PubSubError};
 use crate::stored;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, Query, Record, Rows};
-use stentor_xml::{Element, ElementBuilder, Node};
+use stentor_engine::{Collection, QueryResult, StoreQuery, StoredRecord};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 
 /// One record for each node.
 pub(crate) const NODES: Collection = Collection("nodes");
@@ -16,7 +16,7 @@ const SEPARATOR: char = '\u{1}';
 
 /// An item as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Item {
+pub(crate) struct ItemRecord {
     v: u8,
     /// Its position in the order of the node's items.
     #[serde(rename = "n")]
@@ -37,20 +37,20 @@ pub(crate) struct Item {
     pub round: Option<u64>,
 }
 
-impl Item {
+impl ItemRecord {
     /// An item.
     pub(crate) fn new(position: u64, at: u64, xml: Box<str>) -> Self {
         Self { v: 1, position, at, xml, by: None, request: None, round: None }
     }
 
-    /// Reads what [`Item::to_json`] wrote; `None` if it cannot be read.
+    /// Reads what [`ItemRecord::to_json`] wrote; `None` if it cannot be read.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
-        stored::read(json)
+        stored::decode(json)
     }
 
     /// As stored.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        stored::write(self)
+        stored::encode(self)
     }
 
     /// Its payload; `None` if it has none.
@@ -66,7 +66,7 @@ impl Item {
         namespace: &str,
         list: ElementBuilder,
     ) -> ElementBuilder {
-        let item = open(id, publisher, namespace, list);
+        let item = open_element(id, publisher, namespace, list);
         match self.payload() {
             Some(payload) => item.child(payload.root()).close(),
             None => item.close(),
@@ -75,21 +75,26 @@ impl Item {
 }
 
 /// Opens an `<item/>` in a list of items.
-pub(super) fn open(id: &str, publisher: Option<&str>, ns: &str, list: ElementBuilder) -> ElementBuilder {
+pub(super) fn open_element(
+    id: &str,
+    publisher: Option<&str>,
+    ns: &str,
+    list: ElementBuilder,
+) -> ElementBuilder {
     let item = list.open("item", ns).attr("id", id);
     publisher.into_iter().fold(item, |item, publisher| item.attr("publisher", publisher))
 }
 
 /// A payload as it is stored: with all namespaces that it needs.
-pub(crate) fn text_of(payload: Node<'_>) -> Box<str> {
+pub(crate) fn serialize_payload(payload: ElementRef<'_>) -> Box<str> {
     let mut text = String::new();
     payload.write_to("", &mut text);
     text.into()
 }
 
 /// Checks the length of an item's id.
-pub(crate) fn check_id(id: &str) -> Result<(), Refusal> {
-    if id.len() <= NAME_MAX { Ok(()) } else { Err(Refusal::TooBig("The id of an item", NAME_MAX)) }
+pub(crate) fn check_id(id: &str) -> Result<(), PubSubError> {
+    if id.len() <= NAME_MAX { Ok(()) } else { Err(PubSubError::TooBig("The id of an item", NAME_MAX)) }
 }
 
 /// The key of an item's record.
@@ -98,7 +103,7 @@ pub(crate) fn key(node: &str, id: &str) -> Box<str> {
 }
 
 /// The id of an item, by the name of its node and the key of its record.
-pub(crate) fn id_of<'a>(node: &str, key: &'a str) -> Option<&'a str> {
+pub(crate) fn id_from_key<'a>(node: &str, key: &'a str) -> Option<&'a str> {
     key.strip_prefix(node)?.strip_prefix(SEPARATOR)
 }
 
@@ -108,28 +113,30 @@ pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
 }
 
 /// Asks for an item.
-pub(crate) fn query(node: &str, id: &str) -> Query {
-    Query::Record { collection: ITEMS, key: key(node, id) }
+pub(crate) fn query(node: &str, id: &str) -> StoreQuery {
+    StoreQuery::Record { collection: ITEMS, key: key(node, id) }
 }
 
 /// Asks for all items of a node. `count` is their number.
-pub(crate) fn query_all(node: &str, count: u32) -> Query {
-    Query::Records { collection: ITEMS, after: Some(key(node, "")), limit: count }
+pub(crate) fn query_all(node: &str, count: u32) -> StoreQuery {
+    StoreQuery::Records { collection: ITEMS, after: Some(key(node, "")), limit: count }
 }
 
 /// The answer to [`query`].
-pub(crate) fn read(rows: Option<&Rows>) -> Option<Item> {
-    match rows? {
-        Rows::Record(record) => Item::parse(&record.as_ref()?.value),
+pub(crate) fn parse_item(query_result: Option<&QueryResult>) -> Option<ItemRecord> {
+    match query_result? {
+        QueryResult::Record(record) => ItemRecord::parse(&record.as_ref()?.value),
         _ => None,
     }
 }
 
 /// The answer to [`query_all`]: ids and items, the oldest first.
-pub(crate) fn read_all(node: &str, rows: Option<Rows>) -> Vec<(Box<str>, Item)> {
-    let Some(Rows::Records(records)) = rows else { return Vec::new() };
-    let read = |record: Record| Some((id_of(node, &record.key)?.into(), Item::parse(&record.value)?));
-    let mut items: Vec<(Box<str>, Item)> = records.into_iter().filter_map(read).collect();
+pub(crate) fn parse_items(node: &str, query_result: Option<QueryResult>) -> Vec<(Box<str>, ItemRecord)> {
+    let Some(QueryResult::Records(records)) = query_result else { return Vec::new() };
+    let parse_item = |record: StoredRecord| {
+        Some((id_from_key(node, &record.key)?.into(), ItemRecord::parse(&record.value)?))
+    };
+    let mut items: Vec<(Box<str>, ItemRecord)> = records.into_iter().filter_map(parse_item).collect();
     items.sort_by_key(|(_, item)| item.position);
     items
 }

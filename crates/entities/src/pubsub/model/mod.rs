@@ -13,18 +13,18 @@ mod form;
 pub(crate) mod item;
 pub(crate) mod options;
 pub(crate) mod page;
-mod refusal;
+mod rejection;
 pub(crate) mod transfer;
 
-pub(crate) use config::{Access, Config, Publishers};
-pub(crate) use form::named_groups;
-pub(crate) use options::Home;
-pub(crate) use refusal::Refusal;
+pub(crate) use config::{AccessModel, NodeConfig, PublishModel};
+pub(crate) use form::roster_groups;
+pub(crate) use options::NodeHost;
+pub(crate) use rejection::PubSubError;
 
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_xml::{Element, Node as Xml};
+use stentor_xml::{Element, ElementRef as Xml};
 use stentor_xmpp::ns;
 
 /// Bytes of a node's name, and of an item's id: both are part of a key of the store.
@@ -36,7 +36,7 @@ const ENTITIES_MAX: usize = 5_000;
 
 /// The child of `<pubsub/>` that says what is requested. Clients write it before or after the elements that go with it,
 /// such as `<set/>` and `<publish-options/>`.
-pub(crate) fn verb_of(payload: &Element) -> Option<Xml<'_>> {
+pub(crate) fn action_element(payload: &Element) -> Option<Xml<'_>> {
     let own = || payload.children().filter(|child| child.namespace() == payload.namespace());
     let is_companion = |child: &Xml<'_>| {
         child.namespace() == ns::PUBSUB && matches!(child.name(), "publish-options" | "configure" | "options")
@@ -46,10 +46,10 @@ pub(crate) fn verb_of(payload: &Element) -> Option<Xml<'_>> {
 
 /// A node as it is stored. The record has the node's name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Node {
+pub(crate) struct NodeRecord {
     v: u8,
     #[serde(default)]
-    pub config: Config,
+    pub config: NodeConfig,
     /// The number of its items.
     #[serde(default)]
     pub count: u32,
@@ -64,7 +64,7 @@ pub(crate) struct Node {
     pub last: Option<Box<str>>,
     /// Affiliations that an owner has given, by bare JID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    affiliations: BTreeMap<Box<str>, Affiliation>,
+    affiliations: BTreeMap<Box<str>, NodeAffiliation>,
     /// The addresses of subscribers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     subscribers: Vec<Box<str>>,
@@ -74,7 +74,7 @@ pub(crate) struct Node {
 /// else publishes there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Affiliation {
+pub(crate) enum NodeAffiliation {
     /// May do everything.
     Owner,
     /// May publish and read.
@@ -89,77 +89,87 @@ pub(crate) enum Affiliation {
 
 /// The relation of somebody who asks to the owner, according to the owner's roster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Relation<'a> {
+pub(crate) enum OwnerRelation<'a> {
     /// The owner.
     Owner,
     /// Sees the owner's presence, and is in these groups of the owner's roster.
     Contact(&'a [Box<str>]),
     /// Anybody else.
-    Stranger,
+    NonContact,
 }
 
 /// The place of a published item, and the number of items that it displaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ItemPlacement {
     /// The number by which items are ordered.
     pub position: u64,
     /// How many of the oldest items have to be removed.
-    pub removes: u32,
+    pub evictions: u32,
 }
 
-impl Node {
+impl NodeRecord {
     /// An empty node.
-    pub(crate) fn new(config: Config) -> Self {
+    pub(crate) fn new(config: NodeConfig) -> Self {
         Self { v: 1, config, ..Self::default() }
     }
 
-    /// Reads what [`Node::to_json`] wrote; `None` if it cannot be read.
+    /// Reads what [`NodeRecord::to_json`] wrote; `None` if it cannot be read.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
-        stored::read(json)
+        stored::decode(json)
     }
 
     /// As stored.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        stored::write(self)
+        stored::encode(self)
     }
 
     /// Checks that `who`, a bare JID, may read the node and get its notifications (4.5).
-    pub(crate) fn admits(&self, who: &str, relation: &Relation<'_>) -> Result<(), Refusal> {
+    pub(crate) fn check_access(&self, who: &str, relation: &OwnerRelation<'_>) -> Result<(), PubSubError> {
         let affiliation = self.affiliations.get(who);
         match (relation, affiliation) {
-            (Relation::Owner, _) => return Ok(()),
-            (_, Some(Affiliation::Owner | Affiliation::Publisher | Affiliation::Member)) => return Ok(()),
-            (_, Some(Affiliation::Outcast | Affiliation::PublishOnly)) => return Err(Refusal::Forbidden),
+            (OwnerRelation::Owner, _) => return Ok(()),
+            (_, Some(NodeAffiliation::Owner | NodeAffiliation::Publisher | NodeAffiliation::Member)) => {
+                return Ok(());
+            }
+            (_, Some(NodeAffiliation::Outcast | NodeAffiliation::PublishOnly)) => {
+                return Err(PubSubError::Forbidden);
+            }
             (_, None) => {}
         }
-        match (self.config.access(), relation) {
-            (Access::Open, _) | (Access::Presence, Relation::Contact(_)) => Ok(()),
-            (Access::Presence, _) => Err(Refusal::PresenceRequired),
-            (Access::Roster, Relation::Contact(groups)) => {
+        match (self.config.access_model(), relation) {
+            (AccessModel::Open, _) | (AccessModel::Presence, OwnerRelation::Contact(_)) => Ok(()),
+            (AccessModel::Presence, _) => Err(PubSubError::PresenceRequired),
+            (AccessModel::Roster, OwnerRelation::Contact(groups)) => {
                 let allowed = self.config.groups();
                 let is_allowed = groups.iter().any(|group| allowed.contains(&&**group));
-                if is_allowed { Ok(()) } else { Err(Refusal::NotInGroup) }
+                if is_allowed { Ok(()) } else { Err(PubSubError::NotInGroup) }
             }
-            (Access::Roster, _) => Err(Refusal::NotInGroup),
-            (Access::Authorize, _) => Err(Refusal::SubscriptionRequired),
-            (Access::Whitelist, _) => Err(Refusal::Closed),
+            (AccessModel::Roster, _) => Err(PubSubError::NotInGroup),
+            (AccessModel::Authorize, _) => Err(PubSubError::SubscriptionRequired),
+            (AccessModel::Whitelist, _) => Err(PubSubError::Closed),
         }
     }
 
     /// Checks that `who`, a bare JID, may publish here (4.1, 16.4.4).
-    pub(crate) fn takes_from(&self, who: &str, is_subscribed: impl FnOnce() -> bool) -> Result<(), Refusal> {
-        let is_allowed = match (self.affiliation(who), self.config.publishers()) {
-            (Some(Affiliation::Owner | Affiliation::Publisher | Affiliation::PublishOnly), _) => true,
-            (Some(Affiliation::Outcast), _) => false,
-            (_, Publishers::Anybody) => true,
-            (_, Publishers::Subscribers) => is_subscribed(),
-            (_, Publishers::Named) => false,
+    pub(crate) fn check_publisher(
+        &self,
+        who: &str,
+        is_subscribed: impl FnOnce() -> bool,
+    ) -> Result<(), PubSubError> {
+        let is_allowed = match (self.affiliation(who), self.config.publish_model()) {
+            (Some(NodeAffiliation::Owner | NodeAffiliation::Publisher | NodeAffiliation::PublishOnly), _) => {
+                true
+            }
+            (Some(NodeAffiliation::Outcast), _) => false,
+            (_, PublishModel::Anybody) => true,
+            (_, PublishModel::Subscribers) => is_subscribed(),
+            (_, PublishModel::Named) => false,
         };
-        if is_allowed { Ok(()) } else { Err(Refusal::Forbidden) }
+        if is_allowed { Ok(()) } else { Err(PubSubError::Forbidden) }
     }
 
     /// The affiliation that an owner has given to somebody.
-    pub(crate) fn affiliation(&self, who: &str) -> Option<Affiliation> {
+    pub(crate) fn affiliation(&self, who: &str) -> Option<NodeAffiliation> {
         self.affiliations.get(who).copied()
     }
 
@@ -177,26 +187,31 @@ impl Node {
 
     /// Adds an item with this id and size (7.1.2). `replaced` is the size of the item that had the same id, if there
     /// was one.
-    pub(crate) fn publish(&mut self, id: &str, size: usize, replaced: Option<u64>) -> Result<Place, Refusal> {
+    pub(crate) fn publish(
+        &mut self,
+        id: &str,
+        size: usize,
+        replaced: Option<u64>,
+    ) -> Result<ItemPlacement, PubSubError> {
         let (before, size) = (replaced.unwrap_or(0), size as u64);
         let count = self.count + u32::from(replaced.is_none());
-        let removes = count.saturating_sub(self.config.items_max());
-        if removes > 0 && self.config.refuses_when_full() {
-            return Err(Refusal::Full(self.config.items_max().into(), "items"));
+        let evictions = count.saturating_sub(self.config.items_max());
+        if evictions > 0 && self.config.rejects_when_full() {
+            return Err(PubSubError::Full(self.config.items_max().into(), "items"));
         }
         let bytes = self.bytes.saturating_sub(before) + size;
         // If other items have to be removed, their sizes are not known yet, so this limit is not checked.
-        if bytes > BYTES_MAX && removes == 0 {
-            return Err(Refusal::Full(BYTES_MAX, "bytes"));
+        if bytes > BYTES_MAX && evictions == 0 {
+            return Err(PubSubError::Full(BYTES_MAX, "bytes"));
         }
         (self.count, self.bytes) = (count, bytes);
         self.published += 1;
         self.last = Some(id.into());
-        Ok(Place { position: self.published, removes })
+        Ok(ItemPlacement { position: self.published, evictions })
     }
 
     /// An item of this size was removed.
-    pub(crate) fn removed(&mut self, id: &str, size: u64) {
+    pub(crate) fn on_item_removed(&mut self, id: &str, size: u64) {
         self.count = self.count.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(size);
         if self.last.as_deref() == Some(id) {
@@ -215,44 +230,48 @@ impl Node {
     }
 
     /// Subscribes an address (6.1). A repeated request changes nothing.
-    pub(crate) fn subscribe(&mut self, who: &str) -> Result<(), Refusal> {
+    pub(crate) fn subscribe(&mut self, who: &str) -> Result<(), PubSubError> {
         if self.subscribers.iter().any(|subscriber| **subscriber == *who) {
             return Ok(());
         }
         if self.subscribers.len() >= ENTITIES_MAX {
-            return Err(Refusal::TooManySubscriptions("This node", ENTITIES_MAX));
+            return Err(PubSubError::TooManySubscriptions("This node", ENTITIES_MAX));
         }
         self.subscribers.push(who.into());
         Ok(())
     }
 
     /// Ends the subscription of an address (6.2).
-    pub(crate) fn unsubscribe(&mut self, who: &str) -> Result<(), Refusal> {
+    pub(crate) fn unsubscribe(&mut self, who: &str) -> Result<(), PubSubError> {
         let place = self.subscribers.iter().position(|subscriber| **subscriber == *who);
-        self.subscribers.remove(place.ok_or(Refusal::NotSubscribed)?);
+        self.subscribers.remove(place.ok_or(PubSubError::NotSubscribed)?);
         Ok(())
     }
 
     /// Ends the affiliation and all subscriptions of a bare JID. Returns whether it had any.
-    pub(crate) fn forget(&mut self, who: &str) -> bool {
+    pub(crate) fn remove_user(&mut self, who: &str) -> bool {
         let before = self.subscribers.len();
         self.subscribers.retain(|subscriber| subscriber.split('/').next() != Some(who));
         self.affiliations.remove(who).is_some() || self.subscribers.len() < before
     }
 
     /// People with an affiliation, and which one they have.
-    pub(crate) fn affiliations(&self) -> impl Iterator<Item = (&str, Affiliation)> {
+    pub(crate) fn affiliations(&self) -> impl Iterator<Item = (&str, NodeAffiliation)> {
         self.affiliations.iter().map(|(who, affiliation)| (&**who, *affiliation))
     }
 
     /// Gives somebody an affiliation, by bare JID, or takes it away (8.9.2).
-    pub(crate) fn affiliate(&mut self, who: &str, affiliation: Option<Affiliation>) -> Result<(), Refusal> {
+    pub(crate) fn set_affiliation(
+        &mut self,
+        who: &str,
+        affiliation: Option<NodeAffiliation>,
+    ) -> Result<(), PubSubError> {
         match affiliation {
             None => {
                 self.affiliations.remove(who);
             }
             Some(_) if self.affiliations.len() >= ENTITIES_MAX && !self.affiliations.contains_key(who) => {
-                return Err(Refusal::NoRoom("A node", ENTITIES_MAX as u64, "affiliations"));
+                return Err(PubSubError::QuotaExceeded("A node", ENTITIES_MAX as u64, "affiliations"));
             }
             Some(affiliation) => {
                 self.affiliations.insert(who.into(), affiliation);
@@ -262,7 +281,7 @@ impl Node {
     }
 }
 
-impl Affiliation {
+impl NodeAffiliation {
     const ALL: [Self; 5] = [Self::Owner, Self::Publisher, Self::PublishOnly, Self::Member, Self::Outcast];
 
     /// Its name in XML (4.1).
@@ -277,7 +296,7 @@ impl Affiliation {
     }
 
     /// The affiliation with this name in XML. `none` gives `Some(None)`, an unknown name gives `None`.
-    pub(crate) fn read(name: &str) -> Option<Option<Self>> {
+    pub(crate) fn parse(name: &str) -> Option<Option<Self>> {
         let known = Self::ALL.into_iter().find(|affiliation| affiliation.name() == name);
         if name == "none" { Some(None) } else { known.map(Some) }
     }
@@ -290,7 +309,7 @@ mod tests {
     /// 4.5: (access model, what is answered to a friend, to a servant, to a stranger).
     #[test]
     fn access_model_decides_who_may_read() {
-        use Refusal::{Closed, NotInGroup, PresenceRequired};
+        use PubSubError::{Closed, NotInGroup, PresenceRequired};
         let cases = [
             ("open", Ok(()), Ok(()), Ok(())),
             ("presence", Ok(()), Ok(()), Err(PresenceRequired)),
@@ -299,42 +318,48 @@ mod tests {
         ];
         let (friends, servants) = (["Friends".into()], ["Servants".into()]);
         for (model, friend, servant, stranger) in cases {
-            let mut node =
-                Node::new(Config::with(&[("access_model", model), ("roster_groups_allowed", "Friends")]));
-            assert_eq!(node.admits("a@b", &Relation::Contact(&friends)), friend, "{model}");
-            assert_eq!(node.admits("a@b", &Relation::Contact(&servants)), servant, "{model}");
-            assert_eq!(node.admits("a@b", &Relation::Stranger), stranger, "{model}");
-            assert_eq!(node.admits("a@b", &Relation::Owner), Ok(()), "{model}");
-            node.affiliate("a@b", Some(Affiliation::Member)).unwrap();
-            node.affiliate("c@d", Some(Affiliation::Outcast)).unwrap();
-            assert_eq!(node.admits("a@b", &Relation::Stranger), Ok(()), "{model}: a member");
-            assert_eq!(node.admits("c@d", &Relation::Contact(&friends)), Err(Refusal::Forbidden), "{model}");
+            let mut node = NodeRecord::new(NodeConfig::with_options(&[
+                ("access_model", model),
+                ("roster_groups_allowed", "Friends"),
+            ]));
+            assert_eq!(node.check_access("a@b", &OwnerRelation::Contact(&friends)), friend, "{model}");
+            assert_eq!(node.check_access("a@b", &OwnerRelation::Contact(&servants)), servant, "{model}");
+            assert_eq!(node.check_access("a@b", &OwnerRelation::NonContact), stranger, "{model}");
+            assert_eq!(node.check_access("a@b", &OwnerRelation::Owner), Ok(()), "{model}");
+            node.set_affiliation("a@b", Some(NodeAffiliation::Member)).unwrap();
+            node.set_affiliation("c@d", Some(NodeAffiliation::Outcast)).unwrap();
+            assert_eq!(node.check_access("a@b", &OwnerRelation::NonContact), Ok(()), "{model}: a member");
+            assert_eq!(
+                node.check_access("c@d", &OwnerRelation::Contact(&friends)),
+                Err(PubSubError::Forbidden),
+                "{model}"
+            );
         }
     }
 
     #[test]
     fn full_node_drops_the_oldest_or_refuses() {
-        let mut singleton = Node::new(Config::default());
-        assert_eq!(singleton.publish("a", 10, None), Ok(Place { position: 1, removes: 0 }));
-        assert_eq!(singleton.publish("a", 12, Some(10)), Ok(Place { position: 2, removes: 0 }));
-        assert_eq!(singleton.publish("b", 5, None), Ok(Place { position: 3, removes: 1 }));
-        singleton.removed("a", 12);
+        let mut singleton = NodeRecord::new(NodeConfig::default());
+        assert_eq!(singleton.publish("a", 10, None), Ok(ItemPlacement { position: 1, evictions: 0 }));
+        assert_eq!(singleton.publish("a", 12, Some(10)), Ok(ItemPlacement { position: 2, evictions: 0 }));
+        assert_eq!(singleton.publish("b", 5, None), Ok(ItemPlacement { position: 3, evictions: 1 }));
+        singleton.on_item_removed("a", 12);
         assert_eq!((singleton.count, singleton.bytes, singleton.last.as_deref()), (1, 5, Some("b")));
 
-        let mut keeps_all = Node::new(Config::with(&[("max_items", "max")]));
+        let mut keeps_all = NodeRecord::new(NodeConfig::with_options(&[("max_items", "max")]));
         for number in 0..options::ITEMS_MAX {
             keeps_all.publish(&number.to_string(), 1, None).unwrap();
         }
-        assert_eq!(keeps_all.publish("one more", 1, None), Err(Refusal::Full(10_000, "items")));
+        assert_eq!(keeps_all.publish("one more", 1, None), Err(PubSubError::Full(10_000, "items")));
         assert!(keeps_all.publish("7", 1, Some(1)).is_ok(), "one that is there can change");
     }
 
     #[test]
     fn stored_node_is_read_back() {
-        let mut node = Node::new(Config::with(&[("title", "Princely Musings")]));
+        let mut node = NodeRecord::new(NodeConfig::with_options(&[("title", "Princely Musings")]));
         node.publish("a", 3, None).unwrap();
         node.subscribe("romeo@example.net").unwrap();
-        node.affiliate("a@b", Some(Affiliation::Member)).unwrap();
-        assert_eq!(Node::parse(&node.to_json()), Some(node));
+        node.set_affiliation("a@b", Some(NodeAffiliation::Member)).unwrap();
+        assert_eq!(NodeRecord::parse(&node.to_json()), Some(node));
     }
 }

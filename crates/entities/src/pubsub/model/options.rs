@@ -3,7 +3,7 @@
 //!
 //! Values are normalised when they are read. So `true` equals `1`, and a number above the limit equals `max`.
 
-use crate::stanza::xep_0004_forms::boolean;
+use crate::stanza::xep_0004_forms::parse_bool;
 use std::borrow::Cow;
 use stentor_xmpp::Jid;
 
@@ -25,7 +25,7 @@ pub(super) const MAX: &str = "max";
 
 /// Where a node is. Some options exist in only one of these places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Home {
+pub(crate) enum NodeHost {
     /// In an account (XEP-0163).
     Account,
     /// At a publish-subscribe service.
@@ -34,7 +34,7 @@ pub(crate) enum Home {
 
 /// The kind of value that an option has.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum OptionType {
     Boolean,
     /// A boolean that is always off here.
     Off,
@@ -52,27 +52,37 @@ pub(super) enum Kind {
 }
 
 /// The name or a value of an option. It is a copy only if the table does not have the same text.
-pub(super) type Text = Cow<'static, str>;
+pub(super) type OptionText = Cow<'static, str>;
 
 /// An option: its name after `pubsub#`, its kind in an account, its kind at a service, its default value, and its
 /// meaning.
-pub(super) struct Row(pub &'static str, pub Kind, pub Kind, pub &'static str, pub &'static str);
+pub(super) struct OptionSpec(
+    pub &'static str,
+    pub OptionType,
+    pub OptionType,
+    pub &'static str,
+    pub &'static str,
+);
 
-impl Row {
-    pub(super) fn kind(&self, home: Home) -> Kind {
-        match home {
-            Home::Account => self.1,
-            Home::Service => self.2,
+impl OptionSpec {
+    pub(super) fn kind(&self, node_host: NodeHost) -> OptionType {
+        match node_host {
+            NodeHost::Account => self.1,
+            NodeHost::Service => self.2,
         }
     }
 
     /// A value that was normalised before.
-    pub(super) fn text(&self, value: Box<str>) -> Text {
-        let options = [self.1, self.2].into_iter().flat_map(|kind| match kind {
-            Kind::OneOf(options) => options,
-            Kind::Boolean => &["0", "1"][..],
-            Kind::Count(_) => &[MAX],
-            Kind::Off | Kind::Text(_) | Kind::Language | Kind::Jids | Kind::Groups => &[],
+    pub(super) fn text(&self, value: Box<str>) -> OptionText {
+        let options = [self.1, self.2].into_iter().flat_map(|option_type| match option_type {
+            OptionType::OneOf(options) => options,
+            OptionType::Boolean => &["0", "1"][..],
+            OptionType::Count(_) => &[MAX],
+            OptionType::Off
+            | OptionType::Text(_)
+            | OptionType::Language
+            | OptionType::Jids
+            | OptionType::Groups => &[],
         });
         options
             .copied()
@@ -81,73 +91,98 @@ impl Row {
     }
 }
 
-const fn both(name: &'static str, kind: Kind, default: &'static str, label: &'static str) -> Row {
-    Row(name, kind, kind, default, label)
+const fn common_option(
+    name: &'static str,
+    option_type: OptionType,
+    default: &'static str,
+    label: &'static str,
+) -> OptionSpec {
+    OptionSpec(name, option_type, option_type, default, label)
 }
 
-pub(super) const OPTIONS: &[Row] = &[
-    both("title", Kind::Text(TEXT_MAX), "", "A short name for the node"),
-    both("description", Kind::Text(DESCRIPTION_MAX), "", "A description of the node"),
-    both("type", Kind::Text(TEXT_MAX), "", "The namespace of what is published here"),
-    both("language", Kind::Language, "", "The language of what is published here"),
-    both("contact", Kind::Jids, "", "Whom to ask"),
-    Row(
+pub(super) const OPTIONS: &[OptionSpec] = &[
+    common_option("title", OptionType::Text(TEXT_MAX), "", "A short name for the node"),
+    common_option("description", OptionType::Text(DESCRIPTION_MAX), "", "A description of the node"),
+    common_option("type", OptionType::Text(TEXT_MAX), "", "The namespace of what is published here"),
+    common_option("language", OptionType::Language, "", "The language of what is published here"),
+    common_option("contact", OptionType::Jids, "", "Whom to ask"),
+    OptionSpec(
         "access_model",
-        Kind::OneOf(&["open", "presence", "roster", "whitelist"]),
-        Kind::OneOf(&["open", "presence", "roster", "authorize", "whitelist"]),
+        OptionType::OneOf(&["open", "presence", "roster", "whitelist"]),
+        OptionType::OneOf(&["open", "presence", "roster", "authorize", "whitelist"]),
         "presence",
         "Who may read",
     ),
-    both(
+    common_option(
         "roster_groups_allowed",
-        Kind::Groups,
+        OptionType::Groups,
         "",
         "Groups of the roster that may read, with the model roster",
     ),
-    Row(
+    OptionSpec(
         "publish_model",
-        Kind::OneOf(&["publishers"]),
-        Kind::OneOf(&["publishers", "subscribers", "open"]),
+        OptionType::OneOf(&["publishers"]),
+        OptionType::OneOf(&["publishers", "subscribers", "open"]),
         "publishers",
         "Who may publish",
     ),
-    both("subscribe", Kind::Boolean, "1", "Let people subscribe"),
-    both("persist_items", Kind::Boolean, "1", "Keep items"),
-    both("max_items", Kind::Count(ITEMS_MAX), "1", "Items to keep"),
-    both(
+    common_option("subscribe", OptionType::Boolean, "1", "Let people subscribe"),
+    common_option("persist_items", OptionType::Boolean, "1", "Keep items"),
+    common_option("max_items", OptionType::Count(ITEMS_MAX), "1", "Items to keep"),
+    common_option(
         "publish_node_full",
-        Kind::OneOf(&["retract-oldest", "discard-oldest", "reject"]),
+        OptionType::OneOf(&["retract-oldest", "discard-oldest", "reject"]),
         "",
         "What to do when the node is full",
     ),
-    both("max_payload_size", Kind::Count(PAYLOAD_MAX), MAX, "Bytes of one item"),
-    both("deliver_notifications", Kind::Boolean, "1", "Send notifications"),
-    both("deliver_payloads", Kind::Boolean, "1", "Send items with their notifications"),
-    both("notify_retract", Kind::Boolean, "1", "Send a notification when items are removed"),
-    both("notify_delete", Kind::Boolean, "1", "Send a notification when the node is deleted"),
-    both("notify_config", Kind::Boolean, "0", "Send a notification when the configuration changes"),
-    both("notify_sub", Kind::Boolean, "0", "Notify owners when somebody subscribes or unsubscribes"),
-    both("itemreply", Kind::OneOf(&["owner", "publisher"]), "", "Whom items name as their publisher"),
-    both(
+    common_option("max_payload_size", OptionType::Count(PAYLOAD_MAX), MAX, "Bytes of one item"),
+    common_option("deliver_notifications", OptionType::Boolean, "1", "Send notifications"),
+    common_option("deliver_payloads", OptionType::Boolean, "1", "Send items with their notifications"),
+    common_option("notify_retract", OptionType::Boolean, "1", "Send a notification when items are removed"),
+    common_option("notify_delete", OptionType::Boolean, "1", "Send a notification when the node is deleted"),
+    common_option(
+        "notify_config",
+        OptionType::Boolean,
+        "0",
+        "Send a notification when the configuration changes",
+    ),
+    common_option(
+        "notify_sub",
+        OptionType::Boolean,
+        "0",
+        "Notify owners when somebody subscribes or unsubscribes",
+    ),
+    common_option(
+        "itemreply",
+        OptionType::OneOf(&["owner", "publisher"]),
+        "",
+        "Whom items name as their publisher",
+    ),
+    common_option(
         "send_last_published_item",
-        Kind::OneOf(&["never", "on_sub", "on_sub_and_presence"]),
+        OptionType::OneOf(&["never", "on_sub", "on_sub_and_presence"]),
         "on_sub_and_presence",
         "When to send the last item",
     ),
-    Row(
+    OptionSpec(
         "notification_type",
-        Kind::OneOf(&["headline"]),
-        Kind::OneOf(&["headline", "normal"]),
+        OptionType::OneOf(&["headline"]),
+        OptionType::OneOf(&["headline", "normal"]),
         "headline",
         "The type of messages that carry notifications: normal ones wait for who is away",
     ),
-    both("purge_offline", Kind::Off, "0", "Remove the items when their publisher goes offline"),
-    both("item_expire", Kind::Count(EXPIRY_MAX), MAX, "Seconds until an item is removed"),
+    common_option(
+        "purge_offline",
+        OptionType::Off,
+        "0",
+        "Remove the items when their publisher goes offline",
+    ),
+    common_option("item_expire", OptionType::Count(EXPIRY_MAX), MAX, "Seconds until an item is removed"),
 ];
 
 /// Registered options for things that no node here does, with the values that ask for none of it. Publishing options may
 /// have these values.
-const UNUSED: &[(&str, &[&str])] = &[
+const UNSUPPORTED: &[(&str, &[&str])] = &[
     ("presence_based_delivery", &["0", "false"]),
     ("tempsub", &["0", "false"]),
     ("node_type", &["leaf"]),
@@ -158,7 +193,7 @@ const UNUSED: &[(&str, &[&str])] = &[
 
 /// Why an option was not accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unfit {
+pub(crate) enum NodeOptionError {
     /// The access model does not exist.
     AccessModel,
     /// The node would contain other nodes (XEP-0248).
@@ -166,67 +201,73 @@ pub(crate) enum Unfit {
     /// There is no such option.
     Unknown,
     /// This option cannot have the value.
-    Value(&'static str, Home),
+    Value(&'static str, NodeHost),
 }
 
-pub(super) fn row(name: &str) -> Option<&'static Row> {
-    OPTIONS.iter().find(|row| row.0 == name)
+pub(super) fn row(name: &str) -> Option<&'static OptionSpec> {
+    OPTIONS.iter().find(|option_spec| option_spec.0 == name)
 }
 
 /// True if the values ask for nothing that a node lacks, although the table does not have the option.
-pub(super) fn asks_for_nothing(name: &str, values: &[String]) -> bool {
-    let harmless = UNUSED.iter().find(|(unused, _)| *unused == name).map(|(_, harmless)| harmless);
+pub(super) fn is_noop_option(name: &str, values: &[String]) -> bool {
+    let harmless = UNSUPPORTED.iter().find(|(unused, _)| *unused == name).map(|(_, harmless)| harmless);
     harmless.is_some_and(|harmless| {
         values.iter().all(|value| value.is_empty() || harmless.contains(&value.trim()))
     })
 }
 
 /// The values that an option can have, in words.
-pub(super) fn rule(name: &str, home: Home) -> Option<String> {
-    let values = match row(name)?.kind(home) {
-        Kind::Boolean => "true or false".to_owned(),
-        Kind::Off => "false".to_owned(),
-        Kind::Count(_) => format!("a number, or {MAX}"),
-        Kind::OneOf(options) => options.join(" or "),
-        Kind::Text(max) => format!("a text of at most {max} characters"),
-        Kind::Language => format!("a text of at most {TEXT_MAX} characters"),
-        Kind::Jids => format!("at most {TEXTS_MAX} XMPP addresses"),
-        Kind::Groups => format!("at most {TEXTS_MAX} names of at most {TEXT_MAX} characters"),
+pub(super) fn describe_allowed_values(name: &str, node_host: NodeHost) -> Option<String> {
+    let values = match row(name)?.kind(node_host) {
+        OptionType::Boolean => "true or false".to_owned(),
+        OptionType::Off => "false".to_owned(),
+        OptionType::Count(_) => format!("a number, or {MAX}"),
+        OptionType::OneOf(options) => options.join(" or "),
+        OptionType::Text(max) => format!("a text of at most {max} characters"),
+        OptionType::Language => format!("a text of at most {TEXT_MAX} characters"),
+        OptionType::Jids => format!("at most {TEXTS_MAX} XMPP addresses"),
+        OptionType::Groups => format!("at most {TEXTS_MAX} names of at most {TEXT_MAX} characters"),
     };
     Some(format!("pubsub#{name} must be {values}."))
 }
 
 /// The values in the normal form, in which they are stored and compared.
-pub(super) fn normalised(row: &Row, home: Home, values: &[String]) -> Result<Vec<Text>, Unfit> {
+pub(super) fn normalise(
+    option_spec: &OptionSpec,
+    node_host: NodeHost,
+    values: &[String],
+) -> Result<Vec<OptionText>, NodeOptionError> {
     let value = values.first().map_or("", |value| value.trim());
-    let unfit = Unfit::Value(row.0, home);
+    let error = NodeOptionError::Value(option_spec.0, node_host);
     let is_within = |value: &str, max| value.chars().count() <= max;
     let list = |is_fit: &dyn Fn(&str) -> bool| {
         let values = values.iter().filter(|value| !value.is_empty());
         let is_fit = values.clone().count() <= TEXTS_MAX && values.clone().all(|value| is_fit(value));
-        if is_fit { Ok(values.map(|value| Cow::Owned(value.clone())).collect()) } else { Err(unfit) }
+        if is_fit { Ok(values.map(|value| Cow::Owned(value.clone())).collect()) } else { Err(error) }
     };
-    let one: Text = match row.kind(home) {
-        Kind::Jids => return list(&|value| Jid::parse(value).is_ok()),
-        Kind::Groups => return list(&|value| is_within(value, TEXT_MAX)),
+    let one: OptionText = match option_spec.kind(node_host) {
+        OptionType::Jids => return list(&|value| Jid::parse(value).is_ok()),
+        OptionType::Groups => return list(&|value| is_within(value, TEXT_MAX)),
         // The text of XEP-0060 allows `none` for this option, but the registry does not have it, so forms do not offer it.
-        _ if row.0 == "itemreply" && value == "none" => return Ok(Vec::new()),
-        _ if value.is_empty() && row.3.is_empty() => return Ok(Vec::new()),
-        Kind::Text(max) if is_within(value, max) => Cow::Owned(value.to_owned()),
-        Kind::Language if is_within(value, TEXT_MAX) => Cow::Owned(value.to_owned()),
-        Kind::Boolean if boolean(value) == Some(true) => "1".into(),
-        Kind::Boolean | Kind::Off if boolean(value) == Some(false) => "0".into(),
-        Kind::Text(_) | Kind::Language | Kind::Boolean | Kind::Off => return Err(unfit),
-        Kind::Count(_) if value == MAX => MAX.into(),
-        Kind::Count(most) => match value.parse::<u64>() {
+        _ if option_spec.0 == "itemreply" && value == "none" => return Ok(Vec::new()),
+        _ if value.is_empty() && option_spec.3.is_empty() => return Ok(Vec::new()),
+        OptionType::Text(max) if is_within(value, max) => Cow::Owned(value.to_owned()),
+        OptionType::Language if is_within(value, TEXT_MAX) => Cow::Owned(value.to_owned()),
+        OptionType::Boolean if parse_bool(value) == Some(true) => "1".into(),
+        OptionType::Boolean | OptionType::Off if parse_bool(value) == Some(false) => "0".into(),
+        OptionType::Text(_) | OptionType::Language | OptionType::Boolean | OptionType::Off => {
+            return Err(error);
+        }
+        OptionType::Count(_) if value == MAX => MAX.into(),
+        OptionType::Count(most) => match value.parse::<u64>() {
             Ok(count) if count >= u64::from(most) => MAX.into(),
             Ok(count) => count.to_string().into(),
-            Err(_) => return Err(unfit),
+            Err(_) => return Err(error),
         },
-        Kind::OneOf(options) => match options.iter().find(|option| **option == value) {
+        OptionType::OneOf(options) => match options.iter().find(|option| **option == value) {
             Some(option) => Cow::Borrowed(*option),
-            None if row.0 == "access_model" => return Err(Unfit::AccessModel),
-            None => return Err(unfit),
+            None if option_spec.0 == "access_model" => return Err(NodeOptionError::AccessModel),
+            None => return Err(error),
         },
     };
     Ok(vec![one])

@@ -5,22 +5,22 @@
 //! because a timer loads the node. In any case, it asks its service to wake it, which also holds after a restart.
 
 use super::{NODE, ServiceNode, timer};
-use crate::protocol::{Internal, nodes::Due};
+use crate::protocol::{InternalElement, nodes::WakeTimeChange};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now};
 
 /// The record with the time at which the service wakes the node.
-pub(super) const DUE: &str = "due";
+pub(super) const DUE_RECORD: &str = "due";
 /// The service wakes a node at most once in so many milliseconds. The node's own timer is never longer.
-const HOUR: u64 = 3_600_000;
+const WAKE_INTERVAL: u64 = 3_600_000;
 /// The shortest time in milliseconds between two timers.
-const PAUSE: u64 = 1_000;
+const TIMER_INTERVAL_MIN: u64 = 1_000;
 /// The milliseconds by which clocks and timers may differ.
-const EARLY: u64 = 100;
+const CLOCK_TOLERANCE: u64 = 100;
 
 #[derive(Debug, Default)]
-pub(super) struct Expiry {
+pub(super) struct NodeExpiry {
     /// When the node's timer runs out, on the monotonic clock.
     timer: Option<u64>,
     /// When the service wakes the node, in milliseconds since 1970 UTC.
@@ -28,19 +28,19 @@ pub(super) struct Expiry {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct WakeTimeRecord {
     v: u8,
     at: u64,
 }
 
-impl Expiry {
-    /// Restores the record [`DUE`].
+impl NodeExpiry {
+    /// Restores the record [`DUE_RECORD`].
     pub(super) fn recover(&mut self, value: &[u8]) {
-        self.due = stored::read::<Stored>(value).map(|stored| stored.at);
+        self.due = stored::decode::<WakeTimeRecord>(value).map(|record| record.at);
     }
 
     /// The items may now expire at other times.
-    pub(super) fn forget_timer(&mut self) {
+    pub(super) fn reset_timer(&mut self) {
         self.timer = None;
     }
 }
@@ -51,9 +51,9 @@ impl ServiceNode {
         self.drop_expired(now, effects);
         let Some(at) = self.next_expiry() else { return };
         let left = at.saturating_sub(now.unix);
-        if left <= HOUR && self.expiry.timer.is_none() {
-            self.expiry.timer = Some(now.monotonic + left.max(PAUSE));
-            effects.timer(left.max(PAUSE), timer::EXPIRE);
+        if left <= WAKE_INTERVAL && self.expiry.timer.is_none() {
+            self.expiry.timer = Some(now.monotonic + left.max(TIMER_INTERVAL_MIN));
+            effects.set_timer(left.max(TIMER_INTERVAL_MIN), timer::EXPIRE);
         }
         if self.expiry.due.is_none_or(|due| self.next_hour(at) < due) {
             self.report_due(now, self.expiry.due, effects);
@@ -62,8 +62,8 @@ impl ServiceNode {
 
     /// The timer has run out. A timer that was set before the entity was reloaded expires at another time, and is
     /// ignored. Otherwise, each reload would add one more timer.
-    pub(super) fn expiry_runs_out(&mut self, now: Now, effects: &mut Effects) {
-        if self.expiry.timer.take_if(|due| *due <= now.monotonic + EARLY).is_some() {
+    pub(super) fn on_expiry_timer(&mut self, now: Now, effects: &mut Effects) {
+        if self.expiry.timer.take_if(|due| *due <= now.monotonic + CLOCK_TOLERANCE).is_some() {
             self.expire(now, effects);
         }
     }
@@ -80,11 +80,13 @@ impl ServiceNode {
         let after = self.next_expiry().map(|at| self.next_hour(at));
         match after {
             _ if after == self.expiry.due => {}
-            Some(at) => effects.put(NODE, DUE, serde_json::json!(Stored { v: 1, at }).to_string()),
-            None => effects.delete(NODE, DUE),
+            Some(at) => {
+                effects.put(NODE, DUE_RECORD, serde_json::json!(WakeTimeRecord { v: 1, at }).to_string())
+            }
+            None => effects.delete(NODE, DUE_RECORD),
         }
         self.expiry.due = after;
-        self.tell_service(now, None, Due { before, after }.to_element(), effects);
+        self.send_to_service(now, None, WakeTimeChange { before, after }.to_element(), effects);
     }
 
     fn drop_expired(&mut self, now: Now, effects: &mut Effects) {
@@ -100,7 +102,7 @@ impl ServiceNode {
 
     /// The first full hour of the node's age from this time on. So nodes are woken at different times.
     fn next_hour(&self, at: u64) -> u64 {
-        let age = at.saturating_sub(self.founded.as_ref().map_or(0, |founded| founded.at));
-        at.saturating_add((HOUR - age % HOUR) % HOUR)
+        let age = at.saturating_sub(self.creation.as_ref().map_or(0, |creation| creation.at));
+        at.saturating_add((WAKE_INTERVAL - age % WAKE_INTERVAL) % WAKE_INTERVAL)
     }
 }

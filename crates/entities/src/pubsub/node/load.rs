@@ -1,24 +1,24 @@
 //! Creating, loading and deleting a node.
 
-use super::expiry::DUE;
-use super::items::{Head, Items};
+use super::expiry::DUE_RECORD;
+use super::items::{ItemHeader, ItemIndex};
 use super::{NODE, SUBSCRIBERS, ServiceNode};
-use crate::mail::entry::{Entry, Way};
-use crate::mail::{Letter, SEEN};
-use crate::pubsub::model::item::{self, ITEMS, Item};
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::delivery::{OutgoingMessage, SEEN};
+use crate::pubsub::model::item::{self, ITEMS, ItemRecord};
 use crate::pubsub::model::options::ITEMS_MAX;
-use crate::pubsub::model::{Affiliation, Config, Home, Node, Refusal, event};
-use crate::stanza::xep_0004_forms::Submitted;
+use crate::pubsub::model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, event};
+use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::stored::{self, ROWS_MAX};
-use crate::transfer::{IMPORTED, Imported, Importer};
+use crate::transfer::{IMPORT_RECORD, ImportState, Importer};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Effects, LogId, Now, Query, Record, Rows};
+use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::BareJid;
 
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
 /// Senders whose mail is remembered.
-const SEEN_READ: u32 = 20_000;
+const SENDERS_LOADED_MAX: u32 = 20_000;
 
 /// The configuration of a node of a service, unless its creator chooses another. 4.5: open to everybody.
 const DEFAULTS: &[(&str, &str)] = &[
@@ -30,13 +30,13 @@ const DEFAULTS: &[(&str, &str)] = &[
 ];
 
 /// The default configuration of a node.
-pub(crate) fn defaults() -> Config {
-    Config::at(Home::Service, DEFAULTS)
+pub(crate) fn default_config() -> NodeConfig {
+    NodeConfig::for_host(NodeHost::Service, DEFAULTS)
 }
 
 /// The record of the node's creation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Founded {
+pub(super) struct NodeCreationRecord {
     v: u8,
     /// When, milliseconds since 1970 UTC.
     pub at: u64,
@@ -48,58 +48,68 @@ pub(super) struct Founded {
 }
 
 /// The questions to the store before the first event.
-pub(super) fn queries() -> Vec<Query> {
-    let all = |collection, limit| Query::Records { collection, after: None, limit };
+pub(super) fn queries() -> Vec<StoreQuery> {
+    let all = |collection, limit| StoreQuery::Records { collection, after: None, limit };
     vec![
         all(NODE, 4),
         all(ITEMS, ITEMS_MAX),
         all(SUBSCRIBERS, ROWS_MAX),
-        all(SEEN, SEEN_READ),
-        Query::Tail,
-        Query::LogAfter { after: LogId(0), limit: ROWS_MAX },
+        all(SEEN, SENDERS_LOADED_MAX),
+        StoreQuery::Tail,
+        StoreQuery::LogAfter { after: LogId(0), limit: ROWS_MAX },
     ]
 }
 
 /// The head and the position of the item in a record.
-fn head_of(node: &str, record: &Record) -> Option<(Head, u64)> {
-    let item = Item::parse(&record.value)?;
-    Some((Head::of(item::id_of(node, &record.key)?, &item), item.position))
+fn parse_header(node: &str, record: &StoredRecord) -> Option<(ItemHeader, u64)> {
+    let item = ItemRecord::parse(&record.value)?;
+    Some((ItemHeader::from_item(item::id_from_key(node, &record.key)?, &item), item.position))
 }
 
 impl ServiceNode {
     /// Restores the state from the store's answers, in the order of [`queries`]. `None` if an answer cannot be read.
-    pub(super) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) -> Option<()> {
-        use Rows::{Log, Records, Tail};
-        let rows = <[Rows; 6]>::try_from(rows).ok()?;
-        let [Records(node), Records(items), Records(subscribers), Records(seen), Tail(tail), Log(log)] = rows
+    pub(super) fn load(
+        &mut self,
+        now: Now,
+        query_result: Vec<QueryResult>,
+        effects: &mut Effects,
+    ) -> Option<()> {
+        use QueryResult::{Log, Records, Tail};
+        let query_result = <[QueryResult; 6]>::try_from(query_result).ok()?;
+        let [Records(node), Records(items), Records(subscribers), Records(seen), Tail(tail), Log(log)] =
+            query_result
         else {
             return None;
         };
-        self.mail.recover_tail(tail);
+        self.delivery.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
-        self.founded = record("founded").and_then(|record| stored::read(&record.value));
-        self.has_parts = self.founded.as_ref().is_none_or(|founded| founded.has_parts);
-        self.imported = record(IMPORTED).and_then(|record| Imported::recover(&record.value));
-        if let Some(due) = record(DUE) {
+        self.creation = record("founded").and_then(|record| stored::decode(&record.value));
+        self.has_parts = self.creation.as_ref().is_none_or(|creation| creation.has_parts);
+        self.imported = record(IMPORT_RECORD).and_then(|record| ImportState::recover(&record.value));
+        if let Some(due) = record(DUE_RECORD) {
             self.expiry.recover(&due.value);
         }
-        if let Some(node) = record("node").and_then(|record| Node::parse(&record.value)) {
+        if let Some(node) = record("node").and_then(|record| NodeRecord::parse(&record.value)) {
             self.node = node;
         }
-        for (head, position) in items.iter().filter_map(|record| head_of(&self.name, record)) {
+        for (head, position) in items.iter().filter_map(|record| parse_header(&self.name, record)) {
             self.items.insert(position, head);
         }
-        self.node.recount(self.items.len(), self.items.bytes(), self.items.last_place());
+        self.node.recount(self.items.len(), self.items.bytes(), self.items.last_position());
         self.subscribers.recover(&subscribers, &self.hosts);
-        self.mail.recover_all_seen(&seen, &self.hosts);
+        self.delivery.recover_history(&seen, &self.hosts);
         for row in log {
-            let Ok(Entry { at, way: Way::Out(_), stanza, .. }) = Entry::parse(&row.value) else { continue };
-            let letter = Letter::own(stanza);
-            self.mail.recover_sent(row.id, at, letter, &self.hosts);
+            let Ok(LogEntry { at, direction: EntryDirection::Out(_), stanza, .. }) =
+                LogEntry::parse(&row.value)
+            else {
+                continue;
+            };
+            let message = OutgoingMessage::internal(stanza);
+            self.delivery.recover_sent(row.id, at, message, &self.hosts);
         }
-        self.remove_refused(now, effects);
-        self.tell_relays(now, effects);
-        self.mail.repeat(now, None, effects);
+        self.remove_rejected(now, effects);
+        self.sync_relays(now, effects);
+        self.delivery.retry(now, None, effects);
         self.expire(now, effects);
         Some(())
     }
@@ -109,31 +119,31 @@ impl ServiceNode {
         &mut self,
         now: Now,
         who: &BareJid,
-        form: Option<&Submitted>,
+        form: Option<&SubmittedForm>,
         effects: &mut Effects,
-    ) -> Result<(), Refusal> {
-        if self.founded.is_some() {
-            return Err(Refusal::Exists);
+    ) -> Result<(), PubSubError> {
+        if self.creation.is_some() {
+            return Err(PubSubError::Exists);
         }
-        let config = defaults();
-        let config = form.map_or(Ok(config.clone()), |form| config.submit(Home::Service, form))?;
+        let config = default_config();
+        let config = form.map_or(Ok(config.clone()), |form| config.submit(NodeHost::Service, form))?;
         self.discard_import(now, effects);
-        self.node = Node::new(config);
-        self.node.affiliate(who.as_str(), Some(Affiliation::Owner))?;
-        self.establish(now, who.as_str(), effects);
-        self.index(now, [who.clone()], effects);
+        self.node = NodeRecord::new(config);
+        self.node.set_affiliation(who.as_str(), Some(NodeAffiliation::Owner))?;
+        self.finish_creation(now, who.as_str(), effects);
+        self.report_users(now, [who.clone()], effects);
         Ok(())
     }
 
     /// Makes the node exist as it is in memory, and has it listed. `by` is its creator.
-    pub(super) fn establish(&mut self, now: Now, by: &str, effects: &mut Effects) {
-        self.mail.begin_at(now.unix);
-        let founded = Founded { v: 1, at: now.unix, by: by.into(), has_parts: true };
+    pub(super) fn finish_creation(&mut self, now: Now, by: &str, effects: &mut Effects) {
+        self.delivery.begin_at(now.unix);
+        let record = NodeCreationRecord { v: 1, at: now.unix, by: by.into(), has_parts: true };
         self.has_parts = true;
-        effects.put(NODE, "founded", serde_json::json!(founded).to_string());
-        self.founded = Some(founded);
+        effects.put(NODE, "founded", serde_json::json!(record).to_string());
+        self.creation = Some(record);
         self.put_node(effects);
-        self.list(now, effects);
+        self.report_listing(now, effects);
     }
 
     /// Stores the configuration and the affiliations.
@@ -142,38 +152,38 @@ impl ServiceNode {
     }
 
     /// Deletes the node with everything that it has (8.4). `redirect` is the URI of its replacement. Notifications that are under way still arrive.
-    pub(super) fn end(&mut self, now: Now, redirect: Option<&str>, effects: &mut Effects) {
+    pub(super) fn delete(&mut self, now: Now, redirect: Option<&str>, effects: &mut Effects) {
         if self.node.config.notifies_delete() {
             // 8.4.1: subscribers whose subscription is not approved are notified too.
             self.notify_all(now, &event::deleted(&self.name, redirect), effects);
         }
-        self.empty(effects);
+        self.purge_items(effects);
         let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
-        let mut people: Vec<BareJid> = named.chain(self.subscribers.people()).collect();
-        people.sort();
-        people.dedup();
+        let mut users: Vec<BareJid> = named.chain(self.subscribers.users()).collect();
+        users.sort();
+        users.dedup();
         self.subscribers.clear(effects);
         effects.delete(NODE, "founded");
         effects.delete(NODE, "node");
-        self.founded = None;
+        self.creation = None;
         if self.imported.take().is_some() {
-            effects.delete(NODE, IMPORTED);
+            effects.delete(NODE, IMPORT_RECORD);
         }
         if self.depends_on_roster() {
-            self.needs_no_reports(now, self.roster_owner(), effects);
+            self.cancel_relation_reports(now, self.roster_owner(), effects);
         }
         if self.node.config.sends_last_on_presence() {
-            self.tell_accounts(now, people.clone(), effects);
+            self.notify_presence_interest(now, users.clone(), effects);
         }
-        self.node = Node::new(defaults());
-        self.list(now, effects);
-        self.index(now, people, effects);
+        self.node = NodeRecord::new(default_config());
+        self.report_listing(now, effects);
+        self.report_users(now, users, effects);
         self.cancel_expiry(now, effects);
     }
 
     /// Removes all items.
-    pub(super) fn empty(&mut self, effects: &mut Effects) {
-        for (_, head) in std::mem::take::<Items>(&mut self.items).into_heads() {
+    pub(super) fn purge_items(&mut self, effects: &mut Effects) {
+        for (_, head) in std::mem::take::<ItemIndex>(&mut self.items).into_headers() {
             effects.delete(ITEMS, item::key(&self.name, &head.id));
         }
         self.node.purge();

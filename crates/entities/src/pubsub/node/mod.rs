@@ -3,7 +3,7 @@
 //!
 //! [`super::model`] has the rules for all nodes. Each item and each subscription is a record. [`items`] and
 //! [`subscribers`] keep in memory what each publication needs. Notifications that must not be lost are sent by
-//! [`Mail`], in the same write as the item. Others are sent after that write. In a large node, most subscribers get
+//! [`ReliableDelivery`], in the same write as the item. Others are sent after that write. In a large node, most subscribers get
 //! theirs from a [`relay`].
 //!
 //! Not here: collections (XEP-0248), several subscriptions of one address, delivery by presence, digests, and message
@@ -11,50 +11,54 @@
 
 mod access;
 mod affiliations;
+mod dedup;
 mod expiry;
-mod following;
 mod items;
+mod jid_interner;
 mod load;
 mod notify;
 mod other_hosts;
 mod owner;
-mod people;
+mod presence;
 mod publish;
-mod rates;
+mod rate_limit;
 mod read;
 mod relation;
 mod relay;
-mod repeats;
 mod requests;
 mod submitted;
 mod subscribe;
 mod subscribers;
 mod transfer;
 
-use super::model::{Affiliation, Node, address};
-use super::service::parts;
-use crate::mail::{Mail, REPEAT};
-use crate::protocol::nodes::{self, Removed, Wake};
-use crate::protocol::{Internal, Payload, operators::Special};
-use crate::state::Questions;
-use crate::transfer::answer;
+use super::model::{NodeAffiliation, NodeRecord, address};
+use super::service::shards;
+use crate::delivery::{RETRY_TIMER, ReliableDelivery};
+use crate::protocol::nodes::{self, NodeUserRemoval, WakeNode};
+use crate::protocol::{InternalElement, IqPayload, operators::DirectRequest};
+use crate::state::PendingQueries;
+use crate::transfer::handle_request;
 use crate::{Hosts, erasure};
-use expiry::Expiry;
-use items::Items;
-use load::Founded;
-use rates::Rates;
-use read::Read;
-use relation::Relations;
-use repeats::Signals;
+use dedup::ItemlessPublications;
+use expiry::NodeExpiry;
+use items::ItemIndex;
+use load::NodeCreationRecord;
+use rate_limit::PublishRateLimiter;
+use read::NodeQuery;
+use relation::PendingRelationRequests;
 use std::sync::Arc;
-use stentor_engine::{Collection, Command, Effects, Entity, Epoch, Event, Forward, Key};
-use stentor_engine::{Now, Outcome, Planted, Query, Reply, Retirement, Rows, Write};
-use stentor_xmpp::{BareJid, Condition, Jid, Kind, Stanza};
-use subscribers::Subscribers;
+use stentor_engine::{
+    Collection, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza,
+};
+use stentor_engine::{
+    CommandReply, ForwardOutcome, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
+};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
+use subscribers::SubscriptionTable;
 
-pub(crate) use load::defaults;
-pub(crate) use people::People;
-pub(crate) use relay::Relay;
+pub(crate) use jid_interner::JidInterner;
+pub(crate) use load::default_config;
+pub(crate) use relay::NodeRelay;
 pub(crate) use subscribers::default_options;
 pub(crate) use transfer::EXPORTED;
 
@@ -63,7 +67,7 @@ const NODE: Collection = Collection("node");
 /// One record for each subscription, by the subscribed address.
 const SUBSCRIBERS: Collection = Collection("subscribers");
 
-/// The tokens of timers. 0 is [`REPEAT`].
+/// The tokens of timers. 0 is [`RETRY_TIMER`].
 mod timer {
     /// Removes settled entries from the log.
     pub(super) const SETTLE: u64 = 1;
@@ -74,29 +78,29 @@ mod timer {
 /// The entity of one PubSub node.
 #[derive(Debug)]
 pub struct ServiceNode {
-    key: Key,
+    key: EntityKey,
     /// The address of the service, which people use in requests.
     service: BareJid,
     name: Box<str>,
     hosts: Arc<Hosts>,
     /// `None` if nobody has created the node.
-    founded: Option<Founded>,
+    creation: Option<NodeCreationRecord>,
     /// Set if the node was imported, or is being imported.
-    imported: Option<Box<crate::transfer::Imported>>,
+    imported: Option<Box<crate::transfer::ImportState>>,
     /// Set once a backend has submitted a stanza with an idempotency key.
-    receipts: Option<Box<crate::submission::Latest>>,
-    node: Node,
-    items: Items,
-    subscribers: Subscribers,
-    mail: Mail,
-    rates: Rates,
-    signals: Signals,
-    reads: Questions<Read>,
-    relations: Relations,
+    receipts: Option<Box<crate::submission::RecentReceipts>>,
+    node: NodeRecord,
+    items: ItemIndex,
+    subscribers: SubscriptionTable,
+    delivery: ReliableDelivery,
+    rates: PublishRateLimiter,
+    itemless_publications: ItemlessPublications,
+    queries: PendingQueries<NodeQuery>,
+    relations: PendingRelationRequests,
     /// The number of notifications since it was loaded.
-    events: u64,
+    event_count: u64,
     is_settle_due: bool,
-    expiry: Expiry,
+    expiry: NodeExpiry,
     /// True if the node reports people to the parts of its service, and not to the service itself.
     has_parts: bool,
     /// The store could not be read, so the node decides nothing.
@@ -106,25 +110,25 @@ pub struct ServiceNode {
 impl Entity for ServiceNode {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let node = Self {
             service: key.jid().to_domain(),
-            name: address::name_of(key.jid()).unwrap_or_default(),
+            name: address::node_name(key.jid()).unwrap_or_default(),
             hosts: Arc::clone(hosts),
-            founded: None,
+            creation: None,
             imported: None,
             receipts: None,
-            node: Node::new(defaults()),
-            items: Items::default(),
-            subscribers: Subscribers::of_node(key.jid()),
-            mail: Mail::new(key.clone(), hosts.planted),
-            rates: Rates::default(),
-            signals: Signals::default(),
-            reads: Questions::default(),
-            relations: Relations::default(),
-            events: 0,
+            node: NodeRecord::new(default_config()),
+            items: ItemIndex::default(),
+            subscribers: SubscriptionTable::for_node(key.jid()),
+            delivery: ReliableDelivery::new(key.clone(), hosts.injected_bugs),
+            rates: PublishRateLimiter::default(),
+            itemless_publications: ItemlessPublications::default(),
+            queries: PendingQueries::default(),
+            relations: PendingRelationRequests::default(),
+            event_count: 0,
             is_settle_due: false,
-            expiry: Expiry::default(),
+            expiry: NodeExpiry::default(),
             has_parts: true,
             is_unreadable: false,
             key,
@@ -132,170 +136,182 @@ impl Entity for ServiceNode {
         (node, load::queries())
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        self.is_unreadable = self.load(now, rows, effects).is_none();
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        self.is_unreadable = self.load(now, query_result, effects).is_none();
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.decline(event, effects);
+            return self.hosts.reject_unavailable(event, effects);
         }
-        if matches!(event, Event::Forward(_) | Event::Relay(_) | Event::Command(..)) {
+        if matches!(event, EntityEvent::Forward(_) | EntityEvent::Relay(_) | EntityEvent::Command(..)) {
             self.expire(now, effects);
         }
         let expired = effects.writes().len();
         match event {
-            Event::Forward(forward) => self.forwarded(now, forward, effects),
-            Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Confirm(confirm) => self.confirmed(now, confirm, effects),
-            Event::Rows(token, rows) => self.found(now, token, rows, effects),
-            Event::Timer(REPEAT) => self.mail.repeat_due(now, effects),
-            Event::Timer(timer::SETTLE) => self.settle(now, effects),
-            Event::Timer(timer::EXPIRE) => return self.expiry_runs_out(now, effects),
-            Event::Command(ask, Command::Deliver(delivery)) => {
-                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
-                    self.relayed(now, &delivery.stanza, effects);
-                    self.mail.delivered(&delivery, effects)
+            EntityEvent::Forward(forward) => self.handle_forward(now, forward, effects),
+            EntityEvent::Relay(stanza) => self.handle_stanza(now, &stanza, effects),
+            EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
+            EntityEvent::Rows(token, rows) => self.on_query_result(now, token, rows, effects),
+            EntityEvent::Timer(RETRY_TIMER) => self.delivery.on_retry_timer(now, effects),
+            EntityEvent::Timer(timer::SETTLE) => self.settle(now, effects),
+            EntityEvent::Timer(timer::EXPIRE) => return self.on_expiry_timer(now, effects),
+            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+                let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
+                    self.handle_stanza(now, &delivery.stanza, effects);
+                    self.delivery.record_inbound(&delivery, effects)
                 });
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(it)) => {
-                let reply = match Special::decode(it.payload().as_ref()) {
-                    Some(Special::Erase(_)) => self.erase(now, &it, effects),
-                    Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
-                    Some(Special::Portion(portion)) => {
-                        let reply = answer(self, now, &it, &portion, effects);
-                        self.tell_relays(now, effects);
+            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
+            EntityEvent::Command(ask, EntityCommand::Request(it)) => {
+                let reply = match DirectRequest::decode(it.payload().as_ref()) {
+                    Some(DirectRequest::EraseEntity(_)) => self.erase(now, &it, effects),
+                    Some(DirectRequest::StanzaSubmission(submission)) => {
+                        self.handle_submission(now, &it, submission, effects)
+                    }
+                    Some(DirectRequest::ImportBatch(batch)) => {
+                        let reply = handle_request(self, now, &it, &batch, effects);
+                        self.sync_relays(now, effects);
                         return effects.reply(ask, reply);
                     }
-                    _ => Reply::NotFound,
+                    _ => CommandReply::NotFound,
                 };
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
+            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
             _ => {}
         }
-        self.tell_relays(now, effects);
-        self.watch_use(expired, effects);
+        self.sync_relays(now, effects);
+        self.detect_use(expired, effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
         self.hosts = Arc::clone(hosts);
-        self.subscribers.find(hosts);
+        self.subscribers.resolve_keys(hosts);
     }
 
-    fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
-        let reads = self.reads.into_all().filter_map(Read::into_request);
-        reads.chain(self.relations.take()).map(Event::Relay).collect()
+    fn hand_over(mut self, _effects: &mut Effects) -> Vec<EntityEvent> {
+        let queries = self.queries.into_all().filter_map(NodeQuery::into_request);
+        queries.chain(self.relations.drain()).map(EntityEvent::Relay).collect()
     }
 
-    fn retire(&mut self, now: Now, _: Retirement, effects: &mut Effects) {
+    fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
         self.settle(now, effects);
     }
 
     fn is_idle(&self) -> bool {
-        self.mail.is_quiet() && self.mail.settled() == 0 && self.reads.is_empty() && self.relations.is_empty()
+        self.delivery.is_idle()
+            && self.delivery.settled_count() == 0
+            && self.queries.is_empty()
+            && self.relations.is_empty()
     }
 
     fn is_vacant(&self) -> bool {
-        self.founded.is_none() && self.mail.is_quiet()
+        self.creation.is_none() && self.delivery.is_idle()
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl ServiceNode {
     /// Handles a message that must not be lost: an owner approves a subscription. It is decided once, and each repeat
     /// gets the same answer.
-    fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
-        let Forward { name, previous, stanza } = forward;
-        let is_report = nodes::Relations::is_in(&stanza);
-        if self.founded.is_none() {
+    fn handle_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
+        let ForwardedStanza { name, previous, stanza } = forward;
+        let is_report = nodes::RosterRelations::is_in(&stanza);
+        if self.creation.is_none() {
             // The answer for a node that does not exist is always the same, so it need not be remembered.
-            let refused = Outcome::Refused(Condition::ItemNotFound.into());
-            return self.mail.confirm(name, if is_report { Outcome::Accepted } else { refused }, effects);
+            let refused = ForwardOutcome::Rejected(StanzaCondition::ItemNotFound.into());
+            return self.delivery.confirm(
+                name,
+                if is_report { ForwardOutcome::Accepted } else { refused },
+                effects,
+            );
         }
-        match self.mail.known(&name, previous) {
-            Some(outcome) => self.mail.confirm(name, outcome, effects),
+        match self.delivery.known_outcome(&name, previous) {
+            Some(outcome) => self.delivery.confirm(name, outcome, effects),
             None if is_report => {
-                self.learn_relations(now, &stanza, effects);
-                self.mail.decided(name, previous, Outcome::Accepted, effects);
+                self.on_relations_report(now, &stanza, effects);
+                self.delivery.record_and_confirm(name, previous, ForwardOutcome::Accepted, effects);
             }
             None => {
-                let outcome =
-                    self.approve(now, &stanza, effects).map_or_else(Outcome::Refused, |()| Outcome::Accepted);
-                self.mail.decided(name, previous, outcome, effects);
+                let outcome = self
+                    .handle_approval(now, &stanza, effects)
+                    .map_or_else(ForwardOutcome::Rejected, |()| ForwardOutcome::Accepted);
+                self.delivery.record_and_confirm(name, previous, outcome, effects);
             }
         }
     }
 
-    fn relayed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if self.hosts.turn_away(self.service.domain(), stanza, effects) {
+    fn handle_stanza(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.hosts.reject_if_closed(self.service.domain(), stanza, effects) {
             return;
         }
         match stanza.kind() {
-            Kind::Iq => self.asked(now, stanza, effects),
-            Kind::Message if stanza.from().is_some_and(|from| from.as_str() == self.service.as_str()) => {
-                self.obey_service(now, stanza, effects);
+            StanzaKind::Iq => self.handle_iq(now, stanza, effects),
+            StanzaKind::Message
+                if stanza.from().is_some_and(|from| from.as_str() == self.service.as_str()) =>
+            {
+                self.handle_service_message(now, stanza, effects);
             }
-            Kind::Message if !stanza.is_error() => {
-                if let Err(error) = self.approve(now, stanza, effects) {
-                    self.hosts.refuse(stanza, error, effects);
+            StanzaKind::Message if !stanza.is_error() => {
+                if let Err(error) = self.handle_approval(now, stanza, effects) {
+                    self.hosts.reject(stanza, error, effects);
                 }
             }
-            Kind::Presence => self.came_online(stanza, effects),
-            Kind::Message => {
+            StanzaKind::Presence => self.on_subscriber_available(stanza, effects),
+            StanzaKind::Message => {
                 if let Some((from, error)) = stanza.from().zip(stanza.error()) {
-                    self.bounced(now, from, &error, effects);
+                    self.on_bounce(now, from, &error, effects);
                 }
             }
         }
     }
 
     /// Handles a message of the service, or of one of its parts. Each gets a report as its answer.
-    fn obey_service(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if let Some(Wake { at }) = Wake::within(stanza) {
+    fn handle_service_message(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if let Some(WakeNode { at }) = WakeNode::from_stanza(stanza) {
             return self.report_due(now, Some(at), effects);
         }
-        let Some(Removed { jid: Some(who) }) = Removed::within(stanza) else { return };
-        self.account_removed(now, &who, effects);
+        let Some(NodeUserRemoval { jid: Some(who) }) = NodeUserRemoval::from_stanza(stanza) else { return };
+        self.on_account_removed(now, &who, effects);
         // An earlier node of this name may have reported elsewhere.
-        let asker = parts::named_in(stanza);
-        if asker != self.part_of(&who) {
-            let people = nodes::People { all: vec![self.person(who)] };
-            self.tell_service(now, asker, people.to_element(), effects);
+        let asker = shards::from_stanza(stanza);
+        if asker != self.shard_for(&who) {
+            let users = nodes::NodeUserUpdates { all: vec![self.user_relations(who)] };
+            self.send_to_service(now, asker, users.to_element(), effects);
         }
     }
 
     /// Handles a request of [`erasure`]. The node ends when its notifications have arrived.
-    fn erase(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-        if let Some(reply) = erasure::answer(&self.hosts, self.service.domain(), request, effects) {
+    fn erase(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> CommandReply {
+        if let Some(reply) = erasure::handle_request(&self.hosts, self.service.domain(), request, effects) {
             return reply;
         }
-        if !self.mail.is_quiet() {
-            return Reply::Exists;
+        if !self.delivery.is_idle() {
+            return CommandReply::Exists;
         }
-        effects.write(Write::Erase);
-        self.mail = self.mail.anew();
-        if self.founded.is_none() {
-            self.mail.keep_tail(effects);
-            return Reply::Done;
+        effects.write(StoreWrite::Erase);
+        self.delivery = self.delivery.reset();
+        if self.creation.is_none() {
+            self.delivery.preserve_tail(effects);
+            return CommandReply::Done;
         }
-        self.end(now, None, effects);
-        Reply::Exists
+        self.delete(now, None, effects);
+        CommandReply::Exists
     }
 
     /// True if a person is subscribed to this node.
     fn is_subscribed(&self, who: &BareJid) -> bool {
-        self.subscribers.of(who).any(|(_, subscription)| subscription.is_approved)
+        self.subscribers.for_user(who).any(|(_, subscription)| subscription.is_approved)
     }
 
     /// The bare JIDs of the owners.
     fn owners(&self) -> impl Iterator<Item = &str> {
-        self.node.affiliations().filter(|(_, what)| *what == Affiliation::Owner).map(|(owner, _)| owner)
+        self.node.affiliations().filter(|(_, what)| *what == NodeAffiliation::Owner).map(|(owner, _)| owner)
     }
 
     /// The owner whom items name as their publisher, if they name an owner.

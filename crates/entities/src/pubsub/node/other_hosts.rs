@@ -2,26 +2,27 @@
 //! the services that it knows of. So a node tells such an account when it has an affiliation or a subscription there.
 
 use super::ServiceNode;
-use crate::protocol::{Internal, nodes::Granted};
-use stentor_engine::{Effects, Key, Now};
+use crate::protocol::{InternalElement, nodes::GrantNotice};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, is_guest};
 
 impl ServiceNode {
     /// Tells those of these people who have a relation with the node, and an account at another host.
-    pub(super) fn tell_other_hosts(&mut self, now: Now, people: &[BareJid], effects: &mut Effects) {
+    pub(super) fn notify_other_hosts(&mut self, now: Now, users: &[BareJid], effects: &mut Effects) {
         let is_told = |who: &&BareJid| {
-            self.hosts.nodes_of(who.domain()) != Some(self.service.as_str())
+            self.hosts.pubsub_domain(who.domain()) != Some(self.service.as_str())
                 && !is_guest(who)
                 && (self.node.affiliation(who.as_str()).is_some()
-                    || self.subscribers.of(who).next().is_some())
+                    || self.subscribers.for_user(who).next().is_some())
         };
         let grant = |who: &BareJid| {
-            let account = self.hosts.entity_of(&who.to_jid()).filter(|key| matches!(key, Key::User(_)))?;
-            Some((account, Granted {}.to_message(self.key.jid(), who)))
+            let account =
+                self.hosts.entity_of(&who.to_jid()).filter(|key| matches!(key, EntityKey::User(_)))?;
+            Some((account, GrantNotice {}.to_message(self.key.jid(), who)))
         };
-        let grants: Vec<_> = people.iter().filter(is_told).filter_map(grant).collect();
+        let grants: Vec<_> = users.iter().filter(is_told).filter_map(grant).collect();
         if !grants.is_empty() {
-            self.mail.post_all(now, grants, effects);
+            self.delivery.post_all(now, grants, effects);
         }
     }
 }

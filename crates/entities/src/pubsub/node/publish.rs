@@ -1,132 +1,142 @@
 //! Publishing and retracting items (XEP-0060 7, 8.5).
 
 use super::ServiceNode;
-use super::items::Head;
-use super::requests::Request;
-use crate::mail::Mark;
-use crate::protocol::{Internal, nodes::Stamp};
-use crate::pubsub::model::item::{self, ITEMS, Item, check_id, text_of};
-use crate::pubsub::model::{Affiliation, BYTES_MAX, Home, Refusal, event};
-use crate::stanza::answer::{Answer, Answered, Decided};
-use crate::stanza::xep_0004_forms::{self as forms, Submitted};
-use crate::webhooks::{Change, Kind, Text};
+use super::items::ItemHeader;
+use super::requests::NodeRequest;
+use crate::delivery::DedupKey;
+use crate::protocol::{InternalElement, nodes::PublishRound};
+use crate::pubsub::model::item::{self, ITEMS, ItemRecord, check_id, serialize_payload};
+use crate::pubsub::model::{BYTES_MAX, NodeAffiliation, NodeHost, PubSubError, event};
+use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
+use crate::stanza::xep_0004_forms::{self as forms, SubmittedForm};
+use crate::webhooks::{EventDraft, EventText, WebhookEventKind};
 use serde_json::json;
 use stentor_engine::{Effects, Now};
-use stentor_xml::{ElementBuilder, Node as Xml};
+use stentor_xml::{ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::ns;
 
 const PUBLISH_OPTIONS: &str = "http://jabber.org/protocol/pubsub#publish-options";
 /// An item in a publication: its id, if the publisher gave one, and its payload.
-type Given = (Option<Box<str>>, Box<str>);
+type SubmittedItem = (Option<Box<str>>, Box<str>);
 
 impl ServiceNode {
     /// `<publish/>` (7.1).
-    pub(super) fn publish(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let (now, who, verb) = (request.now, request.who, request.verb()?);
-        self.node.takes_from(who.as_str(), || self.is_subscribed(who))?;
-        let given = self.read_item(verb)?;
-        let mark = mark_of(request, given.as_ref());
-        let stamp = Stamp::within(request.stanza);
-        if let Some(item) = stamp.and_then(|stamp| self.repeated(mark, stamp)) {
-            return Ok(self.published(item));
+    pub(super) fn publish(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        let (now, requester, verb) = (request.now, request.requester, request.action()?);
+        self.node.check_publisher(requester.as_str(), || self.is_subscribed(requester))?;
+        let given = self.parse_item(verb)?;
+        let mark = publication_dedup_key(request, given.as_ref());
+        let publish_round = PublishRound::from_stanza(request.stanza);
+        if let Some(item) = publish_round.and_then(|publish_round| self.find_duplicate(mark, publish_round)) {
+            return Ok(self.publish_response(item));
         }
-        if !self.hosts.unlimited.contains(who) {
-            self.rates.take(now, who, self.hosts.nodes.items_per_minute_max)?;
+        if !self.hosts.unlimited_publishers.contains(requester) {
+            self.rates.try_acquire(now, requester, self.hosts.nodes.items_per_minute_max)?;
         }
         self.check_options(request)?;
         self.check_outbox()?;
         let Some((id, xml)) = given else {
-            stamp.into_iter().for_each(|stamp| self.signals.add(mark, stamp.round));
-            self.announce(now, None, Some(who.as_str()), effects);
+            publish_round
+                .into_iter()
+                .for_each(|publish_round| self.itemless_publications.push(mark, publish_round.round));
+            self.emit_webhook_event(now, None, Some(requester.as_str()), effects);
             if self.node.config.notifies() {
-                self.notify(now, &event::happened(&self.name), effects);
+                self.notify(now, &event::itemless(&self.name), effects);
             }
-            return Ok(self.published(None));
+            return Ok(self.publish_response(None));
         };
         let id = id.unwrap_or_else(|| self.node.next_id(now.unix));
-        let mut item = Item::new(0, now.unix, xml);
-        item.by = Some(who.as_str().into());
-        (item.request, item.round) = stamp.map(|stamp| (mark.to_string().into(), stamp.round)).unzip();
-        self.take_item(now, &id, item, effects)?;
-        Ok(self.published(Some(&id)))
+        let mut item = ItemRecord::new(0, now.unix, xml);
+        item.by = Some(requester.as_str().into());
+        (item.request, item.round) =
+            publish_round.map(|publish_round| (mark.to_string().into(), publish_round.round)).unzip();
+        self.store_item(now, &id, item, effects)?;
+        Ok(self.publish_response(Some(&id)))
     }
 
     /// 7.1.2: the answer to the publisher of this item.
-    fn published(&self, id: Option<&str>) -> Answer {
+    fn publish_response(&self, id: Option<&str>) -> IqResponse {
         let result = ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB);
         let result = result.attr("node", &*self.name);
-        Answer::With(match id {
+        IqResponse::Payload(match id {
             Some(id) => result.open("item", ns::PUBSUB).attr("id", id).build(),
             None => result.build(),
         })
     }
 
     /// 7.1.5: the node must be configured as the publisher expects.
-    fn check_options(&self, request: &Request<'_>) -> Result<(), Refusal> {
-        let options = request.payload.child("publish-options", ns::PUBSUB).and_then(Submitted::within);
+    fn check_options(&self, request: &NodeRequest<'_>) -> Result<(), PubSubError> {
+        let options = request.payload.child("publish-options", ns::PUBSUB).and_then(SubmittedForm::find_in);
         let Some(options) = options else { return Ok(()) };
         if options.form_type() != Some(PUBLISH_OPTIONS) {
-            return Err(Refusal::BadForm);
+            return Err(PubSubError::BadForm);
         }
         let config = &self.node.config;
-        let is_so = config.changed_by(Home::Service, &options).as_ref() == Ok(config);
-        if is_so { Ok(()) } else { Err(Refusal::PreconditionNotMet) }
+        let is_so = config.with_publish_options(NodeHost::Service, &options).as_ref() == Ok(config);
+        if is_so { Ok(()) } else { Err(PubSubError::PreconditionNotMet) }
     }
 
     /// The id and the payload of the item. The id may be missing. `None` for a node without items (4.3, 7.1.3.6).
-    fn read_item(&self, verb: Xml<'_>) -> Result<Option<Given>, Refusal> {
+    fn parse_item(&self, verb: Xml<'_>) -> Result<Option<SubmittedItem>, PubSubError> {
         let config = &self.node.config;
-        let takes_items = config.keeps_items() || config.sends_payloads();
+        let takes_items = config.persists_items() || config.sends_payloads();
         let mut items = verb.children();
         let item = match (items.next(), items.next()) {
             (None, _) if !takes_items => return Ok(None),
-            (Some(_), _) if !takes_items => return Err(Refusal::ItemForbidden),
+            (Some(_), _) if !takes_items => return Err(PubSubError::ItemForbidden),
             (Some(item), None) => item,
-            (Some(_), Some(_)) => return Err(Refusal::SeveralItems),
-            (None, _) => return Err(Refusal::ItemRequired),
+            (Some(_), Some(_)) => return Err(PubSubError::SeveralItems),
+            (None, _) => return Err(PubSubError::ItemRequired),
         };
         let id = item.attribute("id").filter(|id| !id.is_empty());
         id.map_or(Ok(()), check_id)?;
         let mut payloads = item.children();
-        let xml = match (payloads.next(), payloads.next()) {
+        let element_ref = match (payloads.next(), payloads.next()) {
             (Some(payload), None) => {
                 let namespace = config.payload_namespace();
                 if namespace.is_some_and(|namespace| namespace != payload.namespace()) {
-                    return Err(Refusal::InvalidPayload);
+                    return Err(PubSubError::InvalidPayload);
                 }
-                text_of(payload)
+                serialize_payload(payload)
             }
-            (None, _) if config.sends_payloads() => return Err(Refusal::PayloadRequired),
+            (None, _) if config.sends_payloads() => return Err(PubSubError::PayloadRequired),
             (None, _) => Box::default(),
-            _ => return Err(Refusal::InvalidPayload),
+            _ => return Err(PubSubError::InvalidPayload),
         };
-        if let Some(max) = config.payload_max(Home::Service).filter(|max| xml.len() > *max) {
-            return Err(Refusal::TooBig("An item of this node", max));
+        if let Some(max) = config.payload_max(NodeHost::Service).filter(|max| element_ref.len() > *max) {
+            return Err(PubSubError::TooBig("An item of this node", max));
         }
-        Ok(Some((id.map(Into::into), xml)))
+        Ok(Some((id.map(Into::into), element_ref)))
     }
 
-    fn take_item(&mut self, now: Now, id: &str, mut item: Item, effects: &mut Effects) -> Decided {
-        let (size, replaced) = (item.xml.len(), self.items.get(id).map(|head| head.size as u64));
+    fn store_item(
+        &mut self,
+        now: Now,
+        id: &str,
+        mut item: ItemRecord,
+        effects: &mut Effects,
+    ) -> StanzaResult {
+        let (size, replaced) =
+            (item.xml.len(), self.items.get(id).map(|item_header| item_header.size as u64));
         let mut dropped = Vec::new();
-        if !self.node.config.refuses_when_full() {
+        if !self.node.config.rejects_when_full() {
             let needed = (size as u64).saturating_sub(replaced.unwrap_or(0));
             while self.node.bytes + needed > BYTES_MAX
-                && self.items.oldest().is_some_and(|head| *head.id != *id)
+                && self.items.oldest().is_some_and(|item_header| *item_header.id != *id)
             {
                 dropped.extend(self.drop_oldest(effects));
             }
         }
         let place = self.node.publish(id, size, replaced)?;
         self.items.remove(id);
-        for _ in 0..place.removes {
+        for _ in 0..place.evictions {
             dropped.extend(self.drop_oldest(effects));
         }
         item.position = place.position;
         effects.put(ITEMS, item::key(&self.name, id), item.to_json());
-        self.items.insert(place.position, Head::of(id, &item));
+        self.items.insert(place.position, ItemHeader::from_item(id, &item));
         self.settle(now, effects);
-        self.announce(now, Some((id, &item.xml)), item.by.as_deref(), effects);
+        self.emit_webhook_event(now, Some((id, &item.xml)), item.by.as_deref(), effects);
         if self.node.config.notifies() {
             let event = event::published(&self.name, id, &item, &self.node.config, self.first_owner());
             self.notify(now, &event, effects);
@@ -139,13 +149,19 @@ impl ServiceNode {
     }
 
     /// Makes the event for webhooks. A publication has an item's id and payload, unless its node takes no items.
-    fn announce(&mut self, now: Now, item: Option<(&str, &str)>, by: Option<&str>, effects: &mut Effects) {
-        if self.hosts.has_webhook(Kind::ItemPublished, self.service.domain()) {
+    fn emit_webhook_event(
+        &mut self,
+        now: Now,
+        item: Option<(&str, &str)>,
+        by: Option<&str>,
+        effects: &mut Effects,
+    ) {
+        if self.hosts.has_webhook(WebhookEventKind::ItemPublished, self.service.domain()) {
             let (service, (id, xml)) = (self.service.as_str(), item.unzip());
             let data = json!({ "service": service, "node": self.name, "item_id": id, "publisher": by });
-            let text = xml.map(|xml| Text::Field("xml", xml));
-            let change = Change { text, ..Change::new(Kind::ItemPublished, data) };
-            self.mail.announce(now, &self.hosts, change, effects);
+            let text = xml.map(|xml| EventText::Field("xml", xml));
+            let event_draft = EventDraft { text, ..EventDraft::new(WebhookEventKind::ItemPublished, data) };
+            self.delivery.emit_event(now, &self.hosts, event_draft, effects);
         }
     }
 
@@ -158,43 +174,43 @@ impl ServiceNode {
 
     fn drop_item(&mut self, id: &str, effects: &mut Effects) {
         if let Some(head) = self.items.remove(id) {
-            self.node.removed(id, head.size as u64);
+            self.node.on_item_removed(id, head.size as u64);
             effects.delete(ITEMS, item::key(&self.name, id));
         }
     }
 
     /// `<retract/>` (7.2): an owner may remove any item, a publisher only their own.
-    pub(super) fn retract(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let verb = request.verb()?;
-        if !self.node.config.keeps_items() {
-            return Err(Refusal::Unsupported("persistent-items").into());
+    pub(super) fn retract(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        let verb = request.action()?;
+        if !self.node.config.persists_items() {
+            return Err(PubSubError::Unsupported("persistent-items").into());
         }
-        let affiliation = self.node.affiliation(request.who.as_str());
-        self.node.takes_from(request.who.as_str(), || self.is_subscribed(request.who))?;
+        let affiliation = self.node.affiliation(request.requester.as_str());
+        self.node.check_publisher(request.requester.as_str(), || self.is_subscribed(request.requester))?;
         let ids: Vec<&str> = verb.children().filter_map(|item| item.attribute("id")).collect();
         if ids.is_empty() || ids.len() != verb.children().count() {
-            return Err(Refusal::ItemRequired.into());
+            return Err(PubSubError::ItemRequired.into());
         }
         // 12.14: either all of them are removed, or none.
         for id in &ids {
-            let head = self.items.get(id).ok_or(Refusal::NoNode)?;
-            if affiliation != Some(Affiliation::Owner) && *head.by != *request.who.as_str() {
-                return Err(Refusal::Forbidden.into());
+            let head = self.items.get(id).ok_or(PubSubError::NodeNotFound)?;
+            if affiliation != Some(NodeAffiliation::Owner) && *head.by != *request.requester.as_str() {
+                return Err(PubSubError::Forbidden.into());
             }
         }
         for id in &ids {
             self.drop_item(id, effects);
         }
-        let must_notify = verb.attribute("notify").and_then(forms::boolean).unwrap_or(false);
+        let must_notify = verb.attribute("notify").and_then(forms::parse_bool).unwrap_or(false);
         if must_notify || self.node.config.notifies_retract() {
             self.notify(request.now, &event::retracted(&self.name, ids), effects);
         }
-        Ok(Answer::Done)
+        Ok(IqResponse::Empty)
     }
 
     /// Removes the oldest items, if the configuration has become smaller.
     pub(super) fn shrink(&mut self, now: Now, effects: &mut Effects) {
-        self.expiry.forget_timer();
+        self.expiry.reset_timer();
         while self.items.len() > self.node.config.items_max() {
             self.drop_oldest(effects);
         }
@@ -203,8 +219,9 @@ impl ServiceNode {
 }
 
 /// The mark that identifies this publication. It is computed from the sender, the id of the request, and the content.
-fn mark_of(request: &Request<'_>, given: Option<&Given>) -> Mark {
+fn publication_dedup_key(request: &NodeRequest<'_>, submitted_item: Option<&SubmittedItem>) -> DedupKey {
     let id = request.stanza.id().unwrap_or_default();
-    let (item, xml) = given.map_or(("", ""), |(item, xml)| (item.as_deref().unwrap_or_default(), &**xml));
-    Mark::of_texts([request.who.as_str(), id, item, xml])
+    let (item, xml) =
+        submitted_item.map_or(("", ""), |(item, xml)| (item.as_deref().unwrap_or_default(), &**xml));
+    DedupKey::from_parts([request.requester.as_str(), id, item, xml])
 }

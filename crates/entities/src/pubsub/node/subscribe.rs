@@ -1,40 +1,40 @@
 //! Subscribing, with options and an owner's approval (XEP-0060 6.1 to 6.4, 8.6).
 
 use super::ServiceNode;
-use super::requests::Request;
-use super::subscribers::{Subscription, default_options};
-use crate::pubsub::model::{Access, Affiliation, Refusal, event};
-use crate::pubsub::service::{AUTHORIZATION, stage};
-use crate::stanza::answer::{Answer, Answered, Decided};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use super::requests::NodeRequest;
+use super::subscribers::{NodeSubscription, default_options};
+use crate::pubsub::model::{AccessModel, NodeAffiliation, PubSubError, event};
+use crate::pubsub::service::{AUTHORIZATION, command_stage};
+use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::{Effects, Now};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, Stanza, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, ns};
 
 /// The number of requests that are sent to an owner again at once.
 const PENDING_MAX: usize = 1_000;
 
 impl ServiceNode {
     /// `<subscribe/>` (6.1), which may come with options (6.3.7).
-    pub(super) fn subscribe(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let jid = Self::subscriber(request, Refusal::InvalidJid)?;
+    pub(super) fn subscribe(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        let jid = Self::subscriber(request, PubSubError::InvalidJid)?;
         // 6.1.3.6: a guest's account ends soon, and nobody would end its subscription.
-        if stentor_xmpp::is_guest(request.who) {
-            return Err(Refusal::Forbidden.into());
+        if stentor_xmpp::is_guest(request.requester) {
+            return Err(PubSubError::Forbidden.into());
         }
-        if !self.node.config.takes_subscribers() {
-            return Err(Refusal::Unsupported("subscribe").into());
+        if !self.node.config.allows_subscriptions() {
+            return Err(PubSubError::Unsupported("subscribe").into());
         }
         let options = request.payload.child("options", ns::PUBSUB);
         // 6.3.7: only the element before this one may have the node and the address.
         if options.is_some_and(|it| it.attribute("node").or(it.attribute("jid")).is_some()) {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
-        let options = options.and_then(Submitted::within);
-        let needs_approval = self.node.config.access() == Access::Authorize;
+        let options = options.and_then(SubmittedForm::find_in);
+        let needs_approval = self.node.config.access_model() == AccessModel::Authorize;
         if let Some(known) = self.subscribers.get(&jid).filter(|known| known.is_approved || needs_approval) {
             if !known.is_approved {
-                return Err(Refusal::PendingSubscription.into());
+                return Err(PubSubError::PendingSubscription.into());
             }
             let mut subscription = known.clone();
             if let Some(options) = &options {
@@ -43,120 +43,132 @@ impl ServiceNode {
             }
             // A device that reconnects subscribes again to get the current value.
             self.send_last(&jid, effects);
-            return Ok(self.subscribed(&jid, &subscription, options.is_some()));
+            return Ok(self.subscribe_response(&jid, &subscription, options.is_some()));
         }
-        let is_named = self.node.affiliation(request.who.as_str()).is_some();
+        let is_named = self.node.affiliation(request.requester.as_str()).is_some();
         let needs_approval = needs_approval && !is_named;
-        if !needs_approval && !self.admit(request, effects)? {
-            return Ok(Answer::Itself);
+        if !needs_approval && !self.authorize_read(request, effects)? {
+            return Ok(IqResponse::Deferred);
         }
-        self.subscribers.check_room(&self.hosts, &jid)?;
+        self.subscribers.check_capacity(&self.hosts, &jid)?;
         if self.subscribers.has_relays() {
             self.check_outbox()?;
         }
-        let subscription = Subscription::new(!needs_approval, options.as_ref())?;
+        let subscription = NodeSubscription::new(!needs_approval, options.as_ref())?;
         self.subscribers.put(&self.hosts, &jid, subscription.clone(), effects);
-        self.index(request.now, [request.who.clone()], effects);
+        self.report_users(request.now, [request.requester.clone()], effects);
         if needs_approval {
-            self.ask_for_approval(request.now, &jid, effects);
+            self.request_approval(request.now, &jid, effects);
         } else {
             self.notify_owners(request.now, &jid, "subscribed", effects);
             self.send_last(&jid, effects);
         }
-        Ok(self.subscribed(&jid, &subscription, options.is_some()))
+        Ok(self.subscribe_response(&jid, &subscription, options.is_some()))
     }
 
-    fn subscribed(&self, jid: &Jid, subscription: &Subscription, has_options: bool) -> Answer {
-        let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
-        let answer = answer.attr("node", &*self.name).attr("jid", jid.as_str());
-        let answer = answer.attr("subscription", subscription.state()).close();
-        Answer::With(match has_options {
-            true => answer.open("options", ns::PUBSUB).child(subscription.to_form("result").root()).build(),
-            false => answer.build(),
+    fn subscribe_response(
+        &self,
+        jid: &Jid,
+        subscription: &NodeSubscription,
+        has_options: bool,
+    ) -> IqResponse {
+        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
+        let iq_response = iq_response.attr("node", &*self.name).attr("jid", jid.as_str());
+        let iq_response = iq_response.attr("subscription", subscription.state()).close();
+        IqResponse::Payload(match has_options {
+            true => {
+                iq_response.open("options", ns::PUBSUB).child(subscription.to_form("result").root()).build()
+            }
+            false => iq_response.build(),
         })
     }
 
     /// `<unsubscribe/>` (6.2).
-    pub(super) fn unsubscribe(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let jid = Self::subscriber(request, Refusal::Forbidden)?;
-        self.subscribers.remove(&jid, effects).ok_or(Refusal::NotSubscribed)?;
+    pub(super) fn unsubscribe(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        let jid = Self::subscriber(request, PubSubError::Forbidden)?;
+        self.subscribers.remove(&jid, effects).ok_or(PubSubError::NotSubscribed)?;
         self.notify_owners(request.now, &jid, "none", effects);
-        self.index(request.now, [request.who.clone()], effects);
-        let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
-        let answer = answer.attr("node", &*self.name).attr("jid", jid.as_str()).attr("subscription", "none");
-        Ok(Answer::With(answer.build()))
+        self.report_users(request.now, [request.requester.clone()], effects);
+        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscription", ns::PUBSUB);
+        let iq_response =
+            iq_response.attr("node", &*self.name).attr("jid", jid.as_str()).attr("subscription", "none");
+        Ok(IqResponse::Payload(iq_response.build()))
     }
 
     /// `<options/>` (6.3): a request for the form, or the submitted form.
-    pub(super) fn options(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let jid = Self::subscriber(request, Refusal::Forbidden)?;
-        let mut subscription = self.subscribers.get(&jid).cloned().ok_or(Refusal::NotSubscribed)?;
+    pub(super) fn options(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        let jid = Self::subscriber(request, PubSubError::Forbidden)?;
+        let mut subscription = self.subscribers.get(&jid).cloned().ok_or(PubSubError::NotSubscribed)?;
         if request.stanza.iq_type() == IqType::Get {
-            let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
-            let answer = answer.attr("node", &*self.name).attr("jid", jid.as_str());
-            return Ok(Answer::With(answer.child(subscription.to_form("form").root()).build()));
+            let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("options", ns::PUBSUB);
+            let iq_response = iq_response.attr("node", &*self.name).attr("jid", jid.as_str());
+            return Ok(IqResponse::Payload(iq_response.child(subscription.to_form("form").root()).build()));
         }
-        let form = Submitted::within(request.verb()?).ok_or(Refusal::InvalidOptions)?;
+        let form = SubmittedForm::find_in(request.action()?).ok_or(PubSubError::InvalidOptions)?;
         if !form.is_cancelled() {
             subscription.submit(&form)?;
             self.subscribers.put(&self.hosts, &jid, subscription, effects);
         }
-        Ok(Answer::Done)
+        Ok(IqResponse::Empty)
     }
 
     /// `<default/>`: the default options of a subscription (6.4).
-    pub(super) fn default_subscription(&self) -> Answer {
-        let answer = ElementBuilder::new("pubsub", ns::PUBSUB).open("default", ns::PUBSUB);
-        Answer::With(answer.attr("node", &*self.name).child(default_options().root()).build())
+    pub(super) fn default_subscription(&self) -> IqResponse {
+        let iq_response = ElementBuilder::new("pubsub", ns::PUBSUB).open("default", ns::PUBSUB);
+        IqResponse::Payload(iq_response.attr("node", &*self.name).child(default_options().root()).build())
     }
 
     /// `<subscriptions/>`: the sender's subscriptions (5.6).
-    pub(super) fn own_subscriptions(&self, request: &Request<'_>) -> Answer {
+    pub(super) fn own_subscriptions(&self, request: &NodeRequest<'_>) -> IqResponse {
         let list = ElementBuilder::new("pubsub", ns::PUBSUB).open("subscriptions", ns::PUBSUB);
-        let own = self.subscribers.of(request.who);
+        let own = self.subscribers.for_user(request.requester);
         let list = own.fold(list.attr("node", &*self.name), |list, (jid, subscription)| {
             let one =
                 list.open("subscription", ns::PUBSUB).attr("node", &*self.name).attr("jid", jid.as_str());
             one.attr("subscription", subscription.state()).close()
         });
-        Answer::With(list.build())
+        IqResponse::Payload(list.build())
     }
 
     /// `<affiliations/>`: the sender's affiliation (5.7).
-    pub(super) fn own_affiliation(&self, request: &Request<'_>) -> Answer {
+    pub(super) fn own_affiliation(&self, request: &NodeRequest<'_>) -> IqResponse {
         let list = ElementBuilder::new("pubsub", ns::PUBSUB).open("affiliations", ns::PUBSUB);
-        let own = self.node.affiliation(request.who.as_str()).map(Affiliation::name);
+        let own = self.node.affiliation(request.requester.as_str()).map(NodeAffiliation::name);
         let list = own.into_iter().fold(list.attr("node", &*self.name), |list, own| {
             list.open("affiliation", ns::PUBSUB).attr("node", &*self.name).attr("affiliation", own).close()
         });
-        Answer::With(list.build())
+        IqResponse::Payload(list.build())
     }
 
     /// 8.6: asks every owner. The first answer counts.
-    fn ask_for_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
+    fn request_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
         let owners: Vec<Jid> = self.owners().filter_map(|owner| Jid::parse(owner).ok()).collect();
-        let form = self.approval(jid);
-        owners.iter().for_each(|owner| self.write_to(now, owner, &form, effects));
+        let form = self.approval_form(jid);
+        owners.iter().for_each(|owner| self.send_reliably(now, owner, &form, effects));
     }
 
     /// 8.7: an owner asks for open requests. Sends him all of them again.
-    pub(super) fn ask_again(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answered {
-        let owner = request.stanza.from().ok_or(Condition::BadRequest)?;
+    pub(super) fn resend_pending_approvals(
+        &mut self,
+        request: &NodeRequest<'_>,
+        effects: &mut Effects,
+    ) -> IqResult {
+        let owner = request.stanza.from().ok_or(StanzaCondition::BadRequest)?;
         let mut pending = self.subscribers.iter().filter(|(_, subscription)| !subscription.is_approved);
         let forms: Vec<Element> =
-            pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval(jid)).collect();
+            pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval_form(jid)).collect();
         let note = pending.last().map(|_| {
             let text = format!("Only {PENDING_MAX} requests are sent at once. Answer them, and ask again.");
             ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
         });
-        forms.iter().for_each(|form| self.write_to(request.now, owner, form, effects));
-        let session = self.hosts.session_of(request.stanza.payload().as_ref());
-        Ok(Answer::With(stage(&session, "completed", note.as_ref())))
+        forms.iter().for_each(|form| self.send_reliably(request.now, owner, form, effects));
+        let session = self.hosts.command_session_id(request.stanza.payload().as_ref());
+        Ok(IqResponse::Payload(command_stage(&session, "completed", note.as_ref())))
     }
 
     /// The form with which an owner approves or denies a request.
-    fn approval(&self, jid: &Jid) -> Element {
-        let field = |name, kind, label, value| Field::new(name, kind, label).with(value);
+    fn approval_form(&self, jid: &Jid) -> Element {
+        let field = |name, kind, label, value| FormField::new(name, kind, label).with_value(value);
         let fields = [
             field("pubsub#node", "text-single", "Node", &*self.name),
             field("pubsub#subscriber_jid", "jid-single", "Subscriber", jid.as_str()),
@@ -169,42 +181,53 @@ impl ServiceNode {
     ///
     /// # Errors
     /// The message is no such answer, or its sender is no owner.
-    pub(super) fn approve(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> Decided {
-        let form = stanza.child("x", ns::DATA_FORMS).and_then(|form| Submitted::read(form.root()));
-        let form = form.ok_or(Condition::ServiceUnavailable)?;
-        let who = stanza.from().map(Jid::to_bare).ok_or(Condition::Forbidden)?;
-        if self.node.affiliation(who.as_str()) != Some(Affiliation::Owner) {
-            return Err(Condition::Forbidden.into());
+    pub(super) fn handle_approval(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) -> StanzaResult {
+        let form = stanza.child("x", ns::DATA_FORMS).and_then(|form| SubmittedForm::parse(form.root()));
+        let form = form.ok_or(StanzaCondition::ServiceUnavailable)?;
+        let who = stanza.from().map(Jid::to_bare).ok_or(StanzaCondition::Forbidden)?;
+        if self.node.affiliation(who.as_str()) != Some(NodeAffiliation::Owner) {
+            return Err(StanzaCondition::Forbidden.into());
         }
         let jid = form.value("pubsub#subscriber_jid").and_then(|jid| Jid::parse(jid).ok());
-        let is_allowed = form.value("pubsub#allow").and_then(forms::boolean);
+        let is_allowed = form.value("pubsub#allow").and_then(forms::parse_bool);
         // 8.6: an owner who cancels the form leaves the decision to the others.
         if form.is_cancelled() {
             return Ok(());
         }
-        let (jid, is_allowed) = jid.zip(is_allowed).ok_or(Condition::BadRequest)?;
+        let (jid, is_allowed) = jid.zip(is_allowed).ok_or(StanzaCondition::BadRequest)?;
         // Another owner may have answered before.
         if self.subscribers.get(&jid).is_some_and(|subscription| !subscription.is_approved) {
-            self.decide(now, &jid, is_allowed, effects);
+            self.resolve_subscription(now, &jid, is_allowed, effects);
         }
         Ok(())
     }
 
     /// Approves or ends a subscription, and notifies the subscriber (12.13).
-    pub(super) fn decide(&mut self, now: Now, jid: &Jid, is_allowed: bool, effects: &mut Effects) {
+    pub(super) fn resolve_subscription(
+        &mut self,
+        now: Now,
+        jid: &Jid,
+        is_allowed: bool,
+        effects: &mut Effects,
+    ) {
         let before = self.subscribers.get(jid).cloned();
         let state = if is_allowed { "subscribed" } else { "none" };
         if is_allowed {
-            let subscription = before.map(Subscription::approved);
-            let Some(subscription) = subscription.or_else(|| Subscription::new(true, None).ok()) else {
+            let subscription = before.map(NodeSubscription::approved);
+            let Some(subscription) = subscription.or_else(|| NodeSubscription::new(true, None).ok()) else {
                 return;
             };
             self.subscribers.put(&self.hosts, jid, subscription, effects);
         } else {
             self.subscribers.remove(jid, effects);
         }
-        self.index(now, [jid.to_bare()], effects);
-        self.write_to(now, jid, &event::subscription(&self.name, jid.as_str(), state), effects);
+        self.report_users(now, [jid.to_bare()], effects);
+        self.send_reliably(now, jid, &event::subscription(&self.name, jid.as_str(), state), effects);
         self.notify_owners(now, jid, state, effects);
         if is_allowed {
             self.send_last(jid, effects);

@@ -1,14 +1,14 @@
 //! The subscriptions of a node, with their options (XEP-0060 6.3). Each is a record. Those of a
-//! [`relay`](super::relay) have a second one there.
+//! [`relay_address`](super::relay) have a second one there.
 
 use super::SUBSCRIBERS;
-use crate::protocol::nodes::{Receiver, Receivers};
-use crate::pubsub::model::{Refusal, address};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::protocol::nodes::{RelaySubscriberUpdate, RelaySubscriberUpdates};
+use crate::pubsub::model::{PubSubError, address};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, FormatLevel, Key, Record};
+use stentor_engine::{Effects, EntityKey, FormatLevel, StoredRecord};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
@@ -19,17 +19,17 @@ const DIRECT_MAX: usize = 10_000;
 /// Subscriptions of one relay. A node that notifies as many itself gives further accounts to relays.
 const RELAY_MAX: usize = 1_000;
 /// Subscriptions of one person, each by another client.
-const OF_PERSON_MAX: usize = 200;
+const PER_USER_MAX: usize = 200;
 /// Notifications in a row that a subscriber may refuse before the subscription ends (12.4).
-const REFUSED_MAX: u32 = 1_000;
+const REJECTIONS_MAX: u32 = 1_000;
 const OPTIONS: &str = "http://jabber.org/protocol/pubsub#subscribe_options";
 /// The body of the first notification behind a gap.
-const GAP: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
+const GAP_NOTICE: &str = "Earlier notifications of this node were left out, because too many were waiting for you. Read the \
                    node's items to get them.";
 
 /// A subscription.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Subscription {
+pub(super) struct NodeSubscription {
     v: u8,
     /// True if an owner has approved the subscription, or no approval is needed.
     #[serde(rename = "approved")]
@@ -44,15 +44,15 @@ pub(super) struct Subscription {
     relay: Option<u16>,
     /// The entity that receives the notifications.
     #[serde(skip)]
-    pub key: Option<Key>,
+    pub key: Option<EntityKey>,
     /// The number of notifications that were refused in a row.
     #[serde(skip)]
     refused: u32,
 }
 
-impl Subscription {
+impl NodeSubscription {
     /// A subscription with these options.
-    pub(super) fn new(is_approved: bool, options: Option<&Submitted>) -> Result<Self, Refusal> {
+    pub(super) fn new(is_approved: bool, options: Option<&SubmittedForm>) -> Result<Self, PubSubError> {
         let mut subscription =
             Self { v: 1, is_approved, delivers: true, has_gap: false, relay: None, key: None, refused: 0 };
         if let Some(options) = options {
@@ -62,8 +62,8 @@ impl Subscription {
     }
 
     /// A relay's copy of a subscription.
-    pub(super) fn of(it: &Receiver, had_gap: bool) -> Self {
-        let Receiver { is_approved, delivers, has_gap, .. } = *it;
+    pub(super) fn from_receiver(it: &RelaySubscriberUpdate, had_gap: bool) -> Self {
+        let RelaySubscriberUpdate { is_approved, delivers, has_gap, .. } = *it;
         Self { v: 1, is_approved, delivers, has_gap: has_gap || had_gap, relay: None, key: None, refused: 0 }
     }
 
@@ -78,9 +78,9 @@ impl Subscription {
     }
 
     /// Applies a submitted form. Unknown options are ignored (XEP-0004 3.1).
-    pub(super) fn submit(&mut self, options: &Submitted) -> Result<(), Refusal> {
+    pub(super) fn submit(&mut self, options: &SubmittedForm) -> Result<(), PubSubError> {
         if let Some(value) = options.value("pubsub#deliver") {
-            self.delivers = forms::boolean(value).ok_or(Refusal::InvalidOptions)?;
+            self.delivers = forms::parse_bool(value).ok_or(PubSubError::InvalidOptions)?;
         }
         Ok(())
     }
@@ -88,7 +88,7 @@ impl Subscription {
     /// The options as a form: to be filled in, or as a result.
     pub(super) fn to_form(&self, kind: &str) -> Element {
         let value = if self.delivers { "1" } else { "0" };
-        let deliver = Field::new("pubsub#deliver", "boolean", "Get notifications").with(value);
+        let deliver = FormField::new("pubsub#deliver", "boolean", "Get notifications").with_value(value);
         forms::write(kind, OPTIONS, [deliver])
     }
 
@@ -100,68 +100,68 @@ impl Subscription {
 
 /// The default options of a subscription (6.4).
 pub(crate) fn default_options() -> Element {
-    Subscription::new(true, None)
+    NodeSubscription::new(true, None)
         .map_or_else(|_| forms::write("result", OPTIONS, []), |it| it.to_form("result"))
 }
 
 /// A durable notification for this subscription. It says so if earlier ones were left out.
-pub(super) fn with_gap_notice(mut stanza: Stanza, subscription: &Subscription) -> Stanza {
+pub(super) fn with_gap_notice(mut stanza: Stanza, subscription: &NodeSubscription) -> Stanza {
     if subscription.has_gap {
-        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP).build());
+        stanza.push(&ElementBuilder::new("body", ns::CLIENT).text(GAP_NOTICE).build());
     }
     stanza
 }
 
 /// The subscriptions of a node or of a relay, by the subscribed address.
 #[derive(Debug, Default)]
-pub(super) struct Subscribers {
-    direct: BTreeMap<Jid, Subscription>,
-    relayed: BTreeMap<Jid, Subscription>,
+pub(super) struct SubscriptionTable {
+    direct: BTreeMap<Jid, NodeSubscription>,
+    relayed: BTreeMap<Jid, NodeSubscription>,
     /// The number of subscriptions of each relay that has some.
     relays: BTreeMap<u16, usize>,
     /// The changes of subscriptions that were not sent to their relays yet.
-    changes: BTreeMap<u16, Receivers>,
+    changes: BTreeMap<u16, RelaySubscriberUpdates>,
     can_have_relays: bool,
 }
 
-impl Subscribers {
+impl SubscriptionTable {
     /// Those of the node with this address.
-    pub(super) fn of_node(node: &BareJid) -> Self {
-        Self { can_have_relays: address::relay(node, 0).is_some(), ..Self::default() }
+    pub(super) fn for_node(node: &BareJid) -> Self {
+        Self { can_have_relays: address::relay_address(node, 0).is_some(), ..Self::default() }
     }
 
     /// Restores the subscriptions from their records.
-    pub(super) fn recover(&mut self, records: &[Record], hosts: &Hosts) {
+    pub(super) fn recover(&mut self, records: &[StoredRecord], hosts: &Hosts) {
         for record in records {
-            if let Some((jid, it)) = Jid::parse(&record.key).ok().zip(stored::read(&record.value)) {
+            if let Some((jid, it)) = Jid::parse(&record.key).ok().zip(stored::decode(&record.value)) {
                 self.insert(hosts, &jid, it);
             }
         }
     }
 
-    fn insert(&mut self, hosts: &Hosts, jid: &Jid, mut it: Subscription) {
+    fn insert(&mut self, hosts: &Hosts, jid: &Jid, mut it: NodeSubscription) {
         if let Some(relay) = it.relay {
             *self.relays.entry(relay).or_default() +=
                 usize::from(self.relayed.insert(jid.clone(), it).is_none());
         } else {
-            let jid = hosts.subscribers.address(jid);
-            it.key = hosts.reader_of(&jid);
+            let jid = hosts.subscribers.intern(jid);
+            it.key = hosts.entity_or_host(&jid);
             self.direct.insert(jid, it);
         }
     }
 
     /// Finds the entities that receive the notifications.
-    pub(super) fn find(&mut self, hosts: &Hosts) {
-        self.direct.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.reader_of(jid));
+    pub(super) fn resolve_keys(&mut self, hosts: &Hosts) {
+        self.direct.iter_mut().for_each(|(jid, subscription)| subscription.key = hosts.entity_or_host(jid));
     }
 
     /// All of them.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Jid, &Subscription)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Jid, &NodeSubscription)> {
         self.direct.iter().chain(&self.relayed)
     }
 
     /// Those without a relay.
-    pub(super) fn direct(&self) -> impl ExactSizeIterator<Item = (&Jid, &Subscription)> {
+    pub(super) fn direct(&self) -> impl ExactSizeIterator<Item = (&Jid, &NodeSubscription)> {
         self.direct.iter()
     }
 
@@ -176,13 +176,13 @@ impl Subscribers {
     }
 
     /// The changes since the last call, by relay.
-    pub(super) fn take_changes(&mut self) -> BTreeMap<u16, Receivers> {
+    pub(super) fn take_changes(&mut self) -> BTreeMap<u16, RelaySubscriberUpdates> {
         std::mem::take(&mut self.changes)
     }
 
-    fn tell_relay(&mut self, jid: &Jid, it: &Subscription, has_ended: bool) {
-        let Subscription { is_approved, delivers, has_gap, relay: Some(relay), .. } = *it else { return };
-        let change = Receiver { jid: jid.clone(), has_ended, is_approved, delivers, has_gap };
+    fn queue_relay_change(&mut self, jid: &Jid, it: &NodeSubscription, has_ended: bool) {
+        let NodeSubscription { is_approved, delivers, has_gap, relay: Some(relay), .. } = *it else { return };
+        let change = RelaySubscriberUpdate { jid: jid.clone(), has_ended, is_approved, delivers, has_gap };
         self.changes.entry(relay).or_default().all.push(change);
     }
 
@@ -192,12 +192,12 @@ impl Subscribers {
     }
 
     /// The subscription of an address.
-    pub(super) fn get(&self, jid: &Jid) -> Option<&Subscription> {
+    pub(super) fn get(&self, jid: &Jid) -> Option<&NodeSubscription> {
         self.direct.get(jid).or_else(|| self.relayed.get(jid))
     }
 
     /// The subscriptions of a person.
-    pub(super) fn of(&self, who: &BareJid) -> impl Iterator<Item = (&Jid, &Subscription)> {
+    pub(super) fn for_user(&self, who: &BareJid) -> impl Iterator<Item = (&Jid, &NodeSubscription)> {
         // Addresses sort by their text, so those of one person are adjacent, and the bare one comes first.
         [&self.direct, &self.relayed].into_iter().flat_map(move |all| {
             all.range(who.to_jid()..)
@@ -207,31 +207,31 @@ impl Subscribers {
     }
 
     /// The subscribers. A person with several subscriptions is listed several times.
-    pub(super) fn people(&self) -> impl Iterator<Item = BareJid> {
+    pub(super) fn users(&self) -> impl Iterator<Item = BareJid> {
         self.iter().map(|(jid, _)| jid.to_bare())
     }
 
     /// The relay for a new subscription, if it gets one: the first with room, and without another of this person.
     fn relay_for(&self, hosts: &Hosts, jid: &Jid) -> Option<u16> {
         let is_due = self.can_have_relays && self.direct.len() >= RELAY_MAX && hosts.level >= FormatLevel::V3;
-        if !is_due || !matches!(hosts.entity_of(jid), Some(Key::User(_))) {
+        if !is_due || !matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
             return None;
         }
-        let own: Vec<u16> = self.of(&jid.to_bare()).filter_map(|(_, it)| it.relay).collect();
+        let own: Vec<u16> = self.for_user(&jid.to_bare()).filter_map(|(_, it)| it.relay).collect();
         (0..=u16::MAX)
             .find(|it| self.relays.get(it).is_none_or(|count| *count < RELAY_MAX) && !own.contains(it))
     }
 
     /// Checks that this address has a subscription, or that there is room for one.
-    pub(super) fn check_room(&self, hosts: &Hosts, jid: &Jid) -> Result<(), Refusal> {
+    pub(super) fn check_capacity(&self, hosts: &Hosts, jid: &Jid) -> Result<(), PubSubError> {
         if self.get(jid).is_some() {
             Ok(())
         } else if self.len() >= SUBSCRIBERS_MAX {
-            Err(Refusal::TooManySubscriptions("This node", SUBSCRIBERS_MAX))
+            Err(PubSubError::TooManySubscriptions("This node", SUBSCRIBERS_MAX))
         } else if self.direct.len() >= DIRECT_MAX && self.relay_for(hosts, jid).is_none() {
-            Err(Refusal::TooManySubscriptions("This node", DIRECT_MAX))
-        } else if self.of(&jid.to_bare()).count() >= OF_PERSON_MAX {
-            Err(Refusal::TooManySubscriptions("At one node, an account", OF_PERSON_MAX))
+            Err(PubSubError::TooManySubscriptions("This node", DIRECT_MAX))
+        } else if self.for_user(&jid.to_bare()).count() >= PER_USER_MAX {
+            Err(PubSubError::TooManySubscriptions("At one node, an account", PER_USER_MAX))
         } else {
             Ok(())
         }
@@ -243,23 +243,29 @@ impl Subscribers {
             subscription.has_gap = has_gap;
             effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
         } else if let Some(subscription) = self.relayed.get(jid).filter(|_| has_gap).cloned() {
-            self.tell_relay(jid, &Subscription { has_gap, ..subscription }, false);
+            self.queue_relay_change(jid, &NodeSubscription { has_gap, ..subscription }, false);
         }
     }
 
     /// Sets a subscription, and stores it.
-    pub(super) fn put(&mut self, hosts: &Hosts, jid: &Jid, mut given: Subscription, effects: &mut Effects) {
+    pub(super) fn put(
+        &mut self,
+        hosts: &Hosts,
+        jid: &Jid,
+        mut given: NodeSubscription,
+        effects: &mut Effects,
+    ) {
         given.relay = self.get(jid).map_or_else(|| self.relay_for(hosts, jid), |known| known.relay);
-        effects.put(SUBSCRIBERS, jid.as_str(), stored::write_sorted(&given));
-        self.tell_relay(jid, &given, false);
+        effects.put(SUBSCRIBERS, jid.as_str(), stored::encode_sorted(&given));
+        self.queue_relay_change(jid, &given, false);
         self.insert(hosts, jid, given);
     }
 
     /// Ends a subscription.
-    pub(super) fn remove(&mut self, jid: &Jid, effects: &mut Effects) -> Option<Subscription> {
+    pub(super) fn remove(&mut self, jid: &Jid, effects: &mut Effects) -> Option<NodeSubscription> {
         let removed = self.direct.remove(jid).or_else(|| self.relayed.remove(jid))?;
         effects.delete(SUBSCRIBERS, jid.as_str());
-        self.tell_relay(jid, &removed, true);
+        self.queue_relay_change(jid, &removed, true);
         if let Some(count) = removed.relay.and_then(|relay| self.relays.get_mut(&relay)) {
             *count -= 1;
             self.relays.retain(|_, count| *count > 0);
@@ -274,15 +280,15 @@ impl Subscribers {
             effects.delete(SUBSCRIBERS, jid.as_str());
         }
         for relay in std::mem::take(&mut self.relays).into_keys() {
-            self.changes.insert(relay, Receivers { is_cleared: true, all: Vec::new() });
+            self.changes.insert(relay, RelaySubscriberUpdates { is_cleared: true, all: Vec::new() });
         }
     }
 
     /// Counts a notification that arrived or was refused. Returns whether the subscription must end, because too many
     /// were refused in a row.
-    pub(super) fn note(&mut self, jid: &Jid, has_arrived: bool) -> bool {
+    pub(super) fn record_delivery(&mut self, jid: &Jid, has_arrived: bool) -> bool {
         let Some(it) = self.direct.get_mut(jid).or_else(|| self.relayed.get_mut(jid)) else { return false };
         it.refused = if has_arrived { 0 } else { it.refused + 1 };
-        it.refused >= REFUSED_MAX
+        it.refused >= REJECTIONS_MAX
     }
 }

@@ -1,131 +1,139 @@
 //! The import and export of a service's node.
 
-use super::items::Head;
-use super::subscribers::Subscription;
-use super::{NODE, SUBSCRIBERS, ServiceNode, defaults};
+use super::items::ItemHeader;
+use super::subscribers::NodeSubscription;
+use super::{NODE, SUBSCRIBERS, ServiceNode, default_config};
 use crate::pubsub::model::item::{self, ITEMS};
-use crate::pubsub::model::transfer::{exported_item, in_words, read_affiliation};
-use crate::pubsub::model::{Config, Home, Node};
+use crate::pubsub::model::transfer::{describe_error, exported_item, parse_affiliation};
+use crate::pubsub::model::{NodeConfig, NodeHost, NodeRecord};
 use crate::stored;
-use crate::transfer::{IMPORTED, Imported, Importer, Notes, Stage, Taken, invalid_address};
+use crate::transfer::{
+    ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
+};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, Effects, Now, Write};
-use stentor_transfer::{Kind, Piece, Renewal};
+use stentor_engine::{Collection, Effects, Now, StoreWrite};
+use stentor_transfer::{ReimportDelta, TransferRecord, TransferRecordKind};
 use stentor_xmpp::{BareJid, Jid};
 
 /// The data that a node exports.
-pub(crate) const EXPORTED: &[Stage] = &[
-    Stage::Records(NODE, |record| match &*record.key {
-        "node" => Some(Node::parse(&record.value)?.exported("")),
+pub(crate) const EXPORTED: &[ExportStage] = &[
+    ExportStage::Records(NODE, |record| match &*record.key {
+        "node" => Some(NodeRecord::parse(&record.value)?.export("")),
         _ => Some(Vec::new()),
     }),
-    Stage::Records(SUBSCRIBERS, |record| {
-        let subscription: Subscription = stored::read(&record.value)?;
+    ExportStage::Records(SUBSCRIBERS, |record| {
+        let subscription: NodeSubscription = stored::decode(&record.value)?;
         let (is_pending, is_paused) = (!subscription.is_approved, !subscription.delivers);
         let (node, jid) = (String::new(), record.key.to_string());
-        Some(vec![(0, Piece::Subscription { node, jid, is_pending, is_paused })])
+        Some(vec![(0, TransferRecord::Subscription { node, jid, is_pending, is_paused })])
     }),
-    Stage::Records(ITEMS, |record| exported_item(Home::Service, record)),
+    ExportStage::Records(ITEMS, |record| exported_item(NodeHost::Service, record)),
 ];
 
 impl Importer for ServiceNode {
     const COLLECTION: Collection = NODE;
 
-    fn imported(&mut self) -> &mut Option<Box<Imported>> {
+    fn import_state(&mut self) -> &mut Option<Box<ImportState>> {
         &mut self.imported
     }
 
-    fn is_taken(&self) -> bool {
-        self.founded.is_some()
+    fn already_exists(&self) -> bool {
+        self.creation.is_some()
     }
 
     fn discard_import(&mut self, _: Now, effects: &mut Effects) {
         if self.imported.take_if(|imported| !imported.is_finished).is_some() {
-            self.empty(effects);
+            self.purge_items(effects);
             self.subscribers.clear(effects);
-            self.node = Node::new(defaults());
-            effects.delete(NODE, IMPORTED);
+            self.node = NodeRecord::new(default_config());
+            effects.delete(NODE, IMPORT_RECORD);
         }
     }
 
-    fn take_piece(&mut self, now: Now, piece: &Piece, notes: &mut Notes, effects: &mut Effects) -> Taken {
-        match piece {
-            Piece::Settings { fields, .. } => {
-                self.node.config = Config::imported(Home::Service, fields, notes)
+    fn import_piece(
+        &mut self,
+        now: Now,
+        record: &TransferRecord,
+        notes: &mut ImportNotes,
+        effects: &mut Effects,
+    ) -> ImportResult {
+        match record {
+            TransferRecord::Settings { fields, .. } => {
+                self.node.config = NodeConfig::from_import(NodeHost::Service, fields, notes)
             }
-            Piece::Affiliation { jid, affiliation, .. } => {
-                let (who, affiliation) = read_affiliation(jid, affiliation)?;
-                self.node.affiliate(who.as_str(), affiliation).map_err(in_words)?;
+            TransferRecord::Affiliation { jid, affiliation, .. } => {
+                let (who, affiliation) = parse_affiliation(jid, affiliation)?;
+                self.node.set_affiliation(who.as_str(), affiliation).map_err(describe_error)?;
             }
-            Piece::Subscription { jid, is_pending, is_paused, .. } => {
+            TransferRecord::Subscription { jid, is_pending, is_paused, .. } => {
                 let jid = Jid::parse(jid).map_err(invalid_address)?;
-                self.subscribers.check_room(&self.hosts, &jid).map_err(in_words)?;
-                let mut subscription = Subscription::new(!is_pending, None).map_err(in_words)?;
+                self.subscribers.check_capacity(&self.hosts, &jid).map_err(describe_error)?;
+                let mut subscription = NodeSubscription::new(!is_pending, None).map_err(describe_error)?;
                 subscription.delivers = !is_paused;
                 self.subscribers.put(&self.hosts, &jid, subscription, effects);
             }
-            Piece::Item(given) => {
+            TransferRecord::Item(given) => {
                 let mut item = self.node.import_item(now, given)?;
                 let publisher = given.publisher.as_deref().and_then(|jid| Jid::parse(jid).ok());
                 item.by = publisher.map(|jid| jid.bare().into());
                 effects.put(ITEMS, item::key(&self.name, &given.id), item.to_json());
-                self.items.insert(item.position, Head::of(&given.id, &item));
+                self.items.insert(item.position, ItemHeader::from_item(&given.id, &item));
             }
             _ => return Err("a node has no such data".to_owned()),
         }
         Ok(())
     }
 
-    fn end_portion(&mut self, _: Now, effects: &mut Effects) {
+    fn end_batch(&mut self, _: Now, effects: &mut Effects) {
         self.put_node(effects);
     }
 
-    fn finish(&mut self, now: Now, _: Option<&Piece>, _: &mut Vec<String>, effects: &mut Effects) {
+    fn finish(&mut self, now: Now, _: Option<&TransferRecord>, _: &mut Vec<String>, effects: &mut Effects) {
         let founder = self.owners().next().unwrap_or(self.service.as_str()).to_owned();
-        self.establish(now, &founder, effects);
-        self.index(now, self.named_people(), effects);
+        self.finish_creation(now, &founder, effects);
+        self.report_users(now, self.related_users(), effects);
         if self.depends_on_roster() {
-            self.ask_about_strangers(now, effects);
+            self.request_all_relations(now, effects);
         }
         self.expire(now, effects);
     }
 
-    fn clear(&mut self, now: Now, _: Kind, _: &Renewal, effects: &mut Effects) {
-        let people = self.named_people();
+    fn clear(&mut self, now: Now, _: TransferRecordKind, _: &ReimportDelta, effects: &mut Effects) {
+        let users = self.related_users();
         if self.depends_on_roster() {
-            self.needs_no_reports(now, self.roster_owner(), effects);
+            self.cancel_relation_reports(now, self.roster_owner(), effects);
         }
-        self.empty(effects);
+        self.purge_items(effects);
         self.subscribers.clear(effects);
-        self.node = Node::new(self.node.config.clone());
-        self.index(now, people, effects);
+        self.node = NodeRecord::new(self.node.config.clone());
+        self.report_users(now, users, effects);
     }
 
-    fn end_quietly(&mut self, now: Now, effects: &mut Effects) {
-        self.clear(now, Kind::Nodes, &Renewal::default(), effects);
-        self.node = Node::new(defaults());
-        self.end(now, None, effects);
+    fn remove_silently(&mut self, now: Now, effects: &mut Effects) {
+        self.clear(now, TransferRecordKind::Nodes, &ReimportDelta::default(), effects);
+        self.node = NodeRecord::new(default_config());
+        self.delete(now, None, effects);
     }
 }
 
 impl ServiceNode {
     /// Everybody with an affiliation or a subscription.
-    fn named_people(&self) -> Vec<BareJid> {
+    fn related_users(&self) -> Vec<BareJid> {
         let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
-        Vec::from_iter(named.chain(self.subscribers.people()).collect::<BTreeSet<_>>())
+        Vec::from_iter(named.chain(self.subscribers.users()).collect::<BTreeSet<_>>())
     }
 
     /// Notes a use if the writes from this position on change the node.
-    pub(super) fn watch_use(&mut self, from: usize, effects: &mut Effects) {
-        let is_change = |write: &Write| match write {
-            Write::Put { collection: NODE, key, .. } => &**key == "node",
-            Write::Put { collection, .. } | Write::Delete { collection, .. } => {
+    pub(super) fn detect_use(&mut self, from: usize, effects: &mut Effects) {
+        let is_change = |write: &StoreWrite| match write {
+            StoreWrite::Put { collection: NODE, key, .. } => &**key == "node",
+            StoreWrite::Put { collection, .. } | StoreWrite::Delete { collection, .. } => {
                 [ITEMS, SUBSCRIBERS].contains(collection)
             }
             _ => false,
         };
         if self.imported.is_some() && effects.writes().iter().skip(from).any(is_change) {
-            self.note_use(effects);
+            self.record_use(effects);
         }
     }
 }

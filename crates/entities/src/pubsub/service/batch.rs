@@ -3,27 +3,27 @@
 //! The first question reads the listings that the batch touches, and the counts of the creators that it names. The
 //! listings may name further creators. Then a second question reads their counts.
 
-use super::creation::{CREATED, Counts, Creation};
-use super::people::{self, PEOPLE};
-use super::reports::Listing;
-use super::{NodeService, Work};
-use crate::directory::{self, LISTED};
-use crate::protocol::Internal;
-use crate::protocol::nodes::{Due, People, Removed};
+use super::creation::{CreateNodeRequest, CreatorNodeCounts, NODE_COUNTS};
+use super::reports::NodeListing;
+use super::user_relations::{self, USER_RELATIONS};
+use super::{NodeService, ServiceQuery};
+use crate::directory::{self, LISTINGS};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::{NodeUserRemoval, NodeUserUpdates, WakeTimeChange};
 use crate::pubsub::model::address;
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Forward, Now, Outcome, Record, Rows};
+use stentor_engine::{Effects, ForwardOutcome, ForwardedStanza, Now, QueryResult, StoredRecord};
 use stentor_xmpp::Stanza;
 
 /// The state of the batch that is under way, besides its reports.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
-    pub creations: Vec<Creation>,
-    counts: Counts,
+pub(super) struct ServiceBatch {
+    pub creations: Vec<CreateNodeRequest>,
+    counts: CreatorNodeCounts,
     /// The current listings of the nodes in the reports and creations.
-    listed: BTreeMap<Box<str>, Listing>,
+    listings: BTreeMap<Box<str>, NodeListing>,
     /// The next portion, while the index is built.
-    portion: Option<Vec<Record>>,
+    index_batch: Option<Vec<StoredRecord>>,
 }
 
 impl NodeService {
@@ -35,45 +35,59 @@ impl NodeService {
         }
         let mut names: Vec<Box<str>> = creations.iter().map(|creation| creation.name.clone()).collect();
         let mut creators: Vec<Box<str>> =
-            creations.iter().map(|creation| creation.who.as_str().into()).collect();
-        for Forward { name, stanza, .. } in self.reports.upcoming() {
-            if let Some(listing) = Listing::of(stanza) {
-                names.extend(address::name_of(name.sender.jid()));
+            creations.iter().map(|creation| creation.creator.as_str().into()).collect();
+        for ForwardedStanza { name, stanza, .. } in self.reports.next_batch() {
+            if let Some(listing) = NodeListing::from_stanza(stanza) {
+                names.extend(address::node_name(name.sender.jid()));
                 creators.extend(listing.map(|listing| listing.by));
             }
         }
-        self.batch = Batch { creations, ..Batch::default() };
-        let counts = directory::named(CREATED, self.batch.counts.add_unknown(creators));
-        let queries = self.reports.begin([directory::named(LISTED, names), counts, self.index.portion()]);
-        self.requests.ask_own(Work::Batch, queries, effects);
+        self.batch = ServiceBatch { creations, ..ServiceBatch::default() };
+        let counts = directory::query_by_names(NODE_COUNTS, self.batch.counts.add_unknown(creators));
+        let queries = self.reports.begin_batch([
+            directory::query_by_names(LISTINGS, names),
+            counts,
+            self.index.next_batch_query(),
+        ]);
+        self.requests.query_internal(ServiceQuery::Batch, queries, effects);
     }
 
     /// Handles the answer to the first question.
-    pub(super) fn take_batch_rows(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Some([listed, counts, portion]) = self.reports.take_rows(rows) else {
+    pub(super) fn on_batch_result(
+        &mut self,
+        now: Now,
+        query_result: Vec<QueryResult>,
+        effects: &mut Effects,
+    ) {
+        let Some([listings, counts, index_batch]) = self.reports.on_query_result(query_result) else {
             return self.discard_batch(effects);
         };
         let batch = &mut self.batch;
         batch.counts.recover(&counts.unwrap_or_default());
-        batch.listed = directory::listings(&listed.unwrap_or_default());
-        let unindexed = directory::listings::<Listing>(portion.as_deref().unwrap_or_default());
-        batch.portion = portion;
-        let creators = batch.listed.values().chain(unindexed.values()).map(|listing| listing.by.clone());
-        match directory::named(CREATED, batch.counts.add_unknown(creators)) {
-            Some(query) => self.requests.ask_own(Work::Counts, vec![query], effects),
+        batch.listings = directory::parse_listings(&listings.unwrap_or_default());
+        let unindexed = directory::parse_listings::<NodeListing>(index_batch.as_deref().unwrap_or_default());
+        batch.index_batch = index_batch;
+        let creators = batch.listings.values().chain(unindexed.values()).map(|listing| listing.by.clone());
+        match directory::query_by_names(NODE_COUNTS, batch.counts.add_unknown(creators)) {
+            Some(query) => self.requests.query_internal(ServiceQuery::Counts, vec![query], effects),
             None => self.apply_batch(now, effects),
         }
     }
 
     /// Handles the answer to the second question.
-    pub(super) fn take_counts(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let [Rows::Records(counts)] = &rows[..] else { return self.discard_batch(effects) };
+    pub(super) fn on_counts_result(
+        &mut self,
+        now: Now,
+        query_result: Vec<QueryResult>,
+        effects: &mut Effects,
+    ) {
+        let [QueryResult::Records(counts)] = &query_result[..] else { return self.discard_batch(effects) };
         self.batch.counts.recover(counts);
         self.apply_batch(now, effects);
     }
 
     fn discard_batch(&mut self, effects: &mut Effects) {
-        self.reports.discard();
+        self.reports.discard_batch();
         self.index.retry_later(effects);
         for creation in std::mem::take(&mut self.batch).creations {
             self.reply_failed(&creation.stanza, effects);
@@ -81,31 +95,37 @@ impl NodeService {
     }
 
     fn apply_batch(&mut self, now: Now, effects: &mut Effects) {
-        if let Some(portion) = self.batch.portion.take() {
-            self.index.build::<Listing>(&portion, effects);
-            for (node, listing) in directory::listings::<Listing>(&portion) {
-                self.batch.counts.change(&listing.by, 1);
+        if let Some(index_batch) = self.batch.index_batch.take() {
+            self.index.index_batch::<NodeListing>(&index_batch, effects);
+            for (node, listing) in directory::parse_listings::<NodeListing>(&index_batch) {
+                self.batch.counts.adjust(&listing.by, 1);
                 if listing.expires {
                     // The node is woken at once, and then reports its time.
-                    self.change_due(now, &node, Due { before: None, after: Some(0) }, effects);
+                    self.change_due(now, &node, WakeTimeChange { before: None, after: Some(0) }, effects);
                 }
             }
         }
-        for forward in self.reports.finish(&mut self.mail) {
-            if Removed::is_in(&forward.stanza) {
-                self.take_removal(forward, effects);
-            } else if let Some(outcome) = self.mail.known(&forward.name, forward.previous) {
-                self.mail.confirm(forward.name, outcome, effects);
+        for forward in self.reports.finish_batch(&mut self.delivery) {
+            if NodeUserRemoval::is_in(&forward.stanza) {
+                self.handle_removal(forward, effects);
+            } else if let Some(outcome) = self.delivery.known_outcome(&forward.name, forward.previous) {
+                self.delivery.confirm(forward.name, outcome, effects);
             } else {
-                if let Some(node) = address::name_of(forward.name.sender.jid()) {
+                if let Some(node) = address::node_name(forward.name.sender.jid()) {
                     self.apply_report(now, node, &forward.stanza, effects);
                 }
-                self.mail.decided(forward.name, forward.previous, Outcome::Accepted, effects);
+                self.delivery.record_and_confirm(
+                    forward.name,
+                    forward.previous,
+                    ForwardOutcome::Accepted,
+                    effects,
+                );
             }
         }
-        let Batch { creations, counts, listed, .. } = std::mem::take(&mut self.batch);
+        let ServiceBatch { creations, counts, listings, .. } = std::mem::take(&mut self.batch);
         for creation in creations {
-            let (exists, created) = (listed.contains_key(&creation.name), counts.of(creation.who.as_str()));
+            let (exists, created) =
+                (listings.contains_key(&creation.name), counts.count_for(creation.creator.as_str()));
             self.decide_creation(now, creation, exists, created, effects);
         }
         counts.store(effects);
@@ -113,27 +133,27 @@ impl NodeService {
     }
 
     fn apply_report(&mut self, now: Now, node: Box<str>, stanza: &Stanza, effects: &mut Effects) {
-        for person in People::within(stanza).into_iter().flat_map(|people| people.all) {
-            let key = people::key(&person.jid, &node);
-            if person.is_somebody() {
-                self.has_people = true;
-                effects.put(PEOPLE, key, person.to_json());
+        for user in NodeUserUpdates::from_stanza(stanza).into_iter().flat_map(|users| users.all) {
+            let key = user_relations::key(&user.jid, &node);
+            if user.has_relation() {
+                self.has_users = true;
+                effects.put(USER_RELATIONS, key, user.to_json());
             } else {
-                self.leaving.ended(&key, effects);
-                effects.delete(PEOPLE, key);
+                self.removals.on_removal_done(&key, effects);
+                effects.delete(USER_RELATIONS, key);
             }
         }
-        if let Some(due) = Due::within(stanza) {
-            self.change_due(now, &node, due, effects);
+        if let Some(change) = WakeTimeChange::from_stanza(stanza) {
+            self.change_due(now, &node, change, effects);
         }
-        let Some(after) = Listing::of(stanza) else { return };
-        let before = self.batch.listed.remove(&node);
-        self.index.change(&node, before.as_ref(), after.as_ref(), effects);
+        let Some(after) = NodeListing::from_stanza(stanza) else { return };
+        let before = self.batch.listings.remove(&node);
+        self.index.update(&node, before.as_ref(), after.as_ref(), effects);
         if self.index.covers(&node) {
-            after.iter().for_each(|listing| self.batch.counts.change(&listing.by, 1));
-            before.iter().for_each(|listing| self.batch.counts.change(&listing.by, -1));
+            after.iter().for_each(|listing| self.batch.counts.adjust(&listing.by, 1));
+            before.iter().for_each(|listing| self.batch.counts.adjust(&listing.by, -1));
         }
-        self.creations.arrived(&node);
-        self.batch.listed.extend(after.map(|listing| (node, listing)));
+        self.creations.on_listed(&node);
+        self.batch.listings.extend(after.map(|listing| (node, listing)));
     }
 }

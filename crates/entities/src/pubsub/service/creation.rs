@@ -5,72 +5,72 @@
 
 use super::NodeService;
 use super::requests::names_node;
-use crate::directory::WAITING_MAX;
-use crate::pubsub::model::{Home, Refusal, address, verb_of};
-use crate::pubsub::node::defaults;
-use crate::stanza::xep_0004_forms::Submitted;
+use crate::directory::QUEUED_MAX;
+use crate::pubsub::model::{NodeHost, PubSubError, action_element, address};
+use crate::pubsub::node::default_config;
+use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use stentor_engine::{Collection, Effects, Event, Key, Now, Record};
+use stentor_engine::{Collection, Effects, EntityEvent, EntityKey, Now, StoredRecord};
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// One record for each creator, with the number of the nodes.
-pub(crate) const CREATED: Collection = Collection("created");
+pub(crate) const NODE_COUNTS: Collection = Collection("created");
 /// Bytes of a name that is sure to fit into the address of a node. Names of small letters and digits can be longer.
 const NAME_BYTES_MAX: usize = 341;
 /// Milliseconds that the service waits for a node that is being created.
-const COMING_TIME: u64 = 60_000;
+const CREATION_TIMEOUT: u64 = 60_000;
 /// Requests that wait for a batch. Programs create nodes in bursts.
-const CREATIONS_MAX: usize = 4 * WAITING_MAX;
+const CREATIONS_MAX: usize = 4 * QUEUED_MAX;
 /// Requests in one batch.
 const BATCH_MAX: usize = 256;
 
 /// A request to create a node.
 #[derive(Debug)]
-pub(super) struct Creation {
+pub(super) struct CreateNodeRequest {
     pub stanza: Stanza,
     pub name: Box<str>,
-    pub who: BareJid,
+    pub creator: BareJid,
     node: BareJid,
     /// The number of reports that arrived before it.
-    behind: u64,
+    reports_before: u64,
 }
 
 /// Nodes that are not listed yet.
 #[derive(Debug, Default)]
-pub(super) struct Creations {
-    waiting: VecDeque<Creation>,
+pub(super) struct PendingCreations {
+    queued: VecDeque<CreateNodeRequest>,
     /// Nodes that are being created: by whom, and since when on the monotonic clock.
-    coming: HashMap<Box<str>, (BareJid, u64)>,
+    in_flight: HashMap<Box<str>, (BareJid, u64)>,
     /// The number of nodes whose names the service chose.
-    named: u64,
+    generated_names: u64,
 }
 
-impl Creations {
+impl PendingCreations {
     /// Removes and returns the requests that wait.
-    pub(super) fn take_all(&mut self) -> VecDeque<Creation> {
-        std::mem::take(&mut self.waiting)
+    pub(super) fn take_all(&mut self) -> VecDeque<CreateNodeRequest> {
+        std::mem::take(&mut self.queued)
     }
 
     /// A node has reported how it is listed.
-    pub(super) fn arrived(&mut self, name: &str) {
-        self.coming.remove(name);
+    pub(super) fn on_listed(&mut self, name: &str) {
+        self.in_flight.remove(name);
     }
 }
 
 #[derive(Serialize, Deserialize)]
-struct Count {
+struct NodeCountRecord {
     v: u8,
     nodes: u32,
 }
 
 /// The numbers of nodes of the creators in one batch: as stored, and now.
 #[derive(Debug, Default)]
-pub(super) struct Counts(BTreeMap<Box<str>, (u32, u32)>);
+pub(super) struct CreatorNodeCounts(BTreeMap<Box<str>, (u32, u32)>);
 
-impl Counts {
+impl CreatorNodeCounts {
     /// Adds creators. Returns the new ones, whose records must be read.
     pub(super) fn add_unknown(&mut self, creators: impl IntoIterator<Item = Box<str>>) -> Vec<Box<str>> {
         let unknown: Vec<Box<str>> = creators.into_iter().filter(|who| !self.0.contains_key(who)).collect();
@@ -78,19 +78,19 @@ impl Counts {
         unknown
     }
 
-    /// Takes records of [`CREATED`].
-    pub(super) fn recover(&mut self, records: &[Record]) {
+    /// Takes records of [`NODE_COUNTS`].
+    pub(super) fn recover(&mut self, records: &[StoredRecord]) {
         for record in records {
-            let nodes = stored::read::<Count>(&record.value).map_or(0, |count| count.nodes);
+            let nodes = stored::decode::<NodeCountRecord>(&record.value).map_or(0, |count| count.nodes);
             self.0.insert(record.key.clone(), (nodes, nodes));
         }
     }
 
-    pub(super) fn of(&self, who: &str) -> u32 {
+    pub(super) fn count_for(&self, who: &str) -> u32 {
         self.0.get(who).map_or(0, |(_, nodes)| *nodes)
     }
 
-    pub(super) fn change(&mut self, who: &str, by: i32) {
+    pub(super) fn adjust(&mut self, who: &str, by: i32) {
         if let Some((_, nodes)) = self.0.get_mut(who) {
             *nodes = nodes.saturating_add_signed(by);
         }
@@ -100,8 +100,12 @@ impl Counts {
     pub(super) fn store(self, effects: &mut Effects) {
         for (who, (_, nodes)) in self.0.into_iter().filter(|(_, (stored, nodes))| stored != nodes) {
             match nodes {
-                0 => effects.delete(CREATED, who),
-                _ => effects.put(CREATED, who, serde_json::json!(Count { v: 1, nodes }).to_string()),
+                0 => effects.delete(NODE_COUNTS, who),
+                _ => effects.put(
+                    NODE_COUNTS,
+                    who,
+                    serde_json::json!(NodeCountRecord { v: 1, nodes }).to_string(),
+                ),
             }
         }
     }
@@ -110,44 +114,50 @@ impl Counts {
 impl NodeService {
     /// Checks what needs no records, and keeps the request for the next batch.
     pub(super) fn create(&mut self, now: Now, stanza: &Stanza, payload: &Element) -> Result<(), StanzaError> {
-        let from = stanza.from().ok_or(Condition::BadRequest)?;
-        let who = from.to_bare();
+        let from = stanza.from().ok_or(StanzaCondition::BadRequest)?;
+        let creator = from.to_bare();
         let is_account = from.local().is_some() && self.hosts.get(from.domain()).is_some();
         if !is_account
-            || self.hosts.are_apart(from.domain(), self.service.domain())
-            || stentor_xmpp::is_guest(&who)
+            || self.hosts.are_different_tenants(from.domain(), self.service.domain())
+            || stentor_xmpp::is_guest(&creator)
         {
-            return Err(Refusal::Forbidden.into());
+            return Err(PubSubError::Forbidden.into());
         }
-        let name = verb_of(payload).filter(|verb| names_node(*verb));
+        let name = action_element(payload).filter(|verb| names_node(*verb));
         let name: Box<str> = match name.and_then(|verb| verb.attribute("node")) {
             Some(name) => name.into(),
             None => {
-                self.creations.named += 1;
-                format!("{:x}-{:x}", now.unix, self.creations.named).into()
+                self.creations.generated_names += 1;
+                format!("{:x}-{:x}", now.unix, self.creations.generated_names).into()
             }
         };
-        let node =
-            address::of(&self.service, &name).ok_or(Refusal::TooBig("The name of a node", NAME_BYTES_MAX))?;
-        if self.creations.waiting.len() >= CREATIONS_MAX {
-            return Err(Refusal::Busy(CREATIONS_MAX).into());
+        let node = address::node_address(&self.service, &name)
+            .ok_or(PubSubError::TooBig("The name of a node", NAME_BYTES_MAX))?;
+        if self.creations.queued.len() >= CREATIONS_MAX {
+            return Err(PubSubError::Busy(CREATIONS_MAX).into());
         }
-        let behind = self.reports.arrived();
-        self.creations.waiting.push_back(Creation { stanza: stanza.clone(), name, who, node, behind });
+        let reports_before = self.reports.received_count();
+        self.creations.queued.push_back(CreateNodeRequest {
+            stanza: stanza.clone(),
+            name,
+            creator,
+            node,
+            reports_before,
+        });
         Ok(())
     }
 
     /// The requests for the next batch. While the index is built, they wait, because the counts are not complete. If
     /// the build has stopped, they fail.
-    pub(super) fn next_creations(&mut self, effects: &mut Effects) -> Vec<Creation> {
+    pub(super) fn next_creations(&mut self, effects: &mut Effects) -> Vec<CreateNodeRequest> {
         if !self.index.is_built() {
             if !self.index.is_building() {
                 self.creations.take_all().iter().for_each(|it| self.reply_failed(&it.stanza, effects));
             }
             return Vec::new();
         }
-        let applied = self.reports.finished() + self.reports.upcoming().len() as u64;
-        let next = || self.creations.waiting.pop_front_if(|creation| creation.behind <= applied);
+        let applied = self.reports.finished() + self.reports.next_batch().len() as u64;
+        let next = || self.creations.queued.pop_front_if(|request| request.reports_before <= applied);
         std::iter::from_fn(next).take(BATCH_MAX).collect()
     }
 
@@ -156,32 +166,32 @@ impl NodeService {
     pub(super) fn decide_creation(
         &mut self,
         now: Now,
-        creation: Creation,
+        request: CreateNodeRequest,
         is_listed: bool,
         created: u32,
         effects: &mut Effects,
     ) {
-        let checked = if is_listed { Ok(()) } else { self.reserve(now, &creation, created) };
+        let checked = if is_listed { Ok(()) } else { self.reserve(now, &request, created) };
         match checked {
-            Ok(()) => effects.send(Key::Node(creation.node), Event::Relay(creation.stanza)),
-            Err(refusal) => self.hosts.refuse(&creation.stanza, refusal, effects),
+            Ok(()) => effects.send(EntityKey::Node(request.node), EntityEvent::Relay(request.stanza)),
+            Err(refusal) => self.hosts.reject(&request.stanza, refusal, effects),
         }
     }
 
-    fn reserve(&mut self, now: Now, creation: &Creation, created: u32) -> Result<(), Refusal> {
-        let Creation { stanza, name, who, .. } = creation;
+    fn reserve(&mut self, now: Now, request: &CreateNodeRequest, created: u32) -> Result<(), PubSubError> {
+        let CreateNodeRequest { stanza, name, creator, .. } = request;
         let payload = stanza.payload();
         let configure = payload.as_ref().and_then(|payload| payload.child("configure", ns::PUBSUB));
-        if let Some(form) = configure.and_then(Submitted::within) {
-            defaults().submit(Home::Service, &form)?;
+        if let Some(form) = configure.and_then(SubmittedForm::find_in) {
+            default_config().submit(NodeHost::Service, &form)?;
         }
-        let (coming, max) = (&mut self.creations.coming, self.hosts.nodes.nodes_per_account_max);
-        coming.retain(|_, (_, since)| *since + COMING_TIME > now.monotonic);
-        let own = coming.iter().filter(|(other, (by, _))| by == who && *other != name).count();
+        let (in_flight, max) = (&mut self.creations.in_flight, self.hosts.nodes.nodes_per_account_max);
+        in_flight.retain(|_, (_, since)| *since + CREATION_TIMEOUT > now.monotonic);
+        let own = in_flight.iter().filter(|(other, (by, _))| by == creator && *other != name).count();
         if created as usize + own >= max as usize {
-            return Err(Refusal::TooManyNodes(max));
+            return Err(PubSubError::TooManyNodes(max));
         }
-        coming.insert(name.clone(), (who.clone(), now.monotonic));
+        in_flight.insert(name.clone(), (creator.clone(), now.monotonic));
         Ok(())
     }
 }

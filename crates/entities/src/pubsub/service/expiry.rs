@@ -4,27 +4,27 @@
 //! records that are due. A woken node reports its next time, and that report removes the record. If a node does not
 //! answer, the next run wakes it again.
 
-use super::{NodeService, Work, timer};
-use crate::directory::{self, between, following};
-use crate::protocol::nodes::Due;
-use crate::protocol::{Internal, nodes::Wake};
+use super::{NodeService, ServiceQuery, timer};
+use crate::directory::{self, query_after, query_between};
+use crate::protocol::nodes::WakeTimeChange;
+use crate::protocol::{InternalElement, nodes::WakeNode};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, Effects, Now, Rows};
+use stentor_engine::{Collection, Effects, Now, QueryResult};
 
 /// An empty record for each node that wants to be woken. Its name is the time, a space, and the name of the node.
 const DUE: Collection = Collection("due");
 /// The number of nodes that are woken at once. The next ones follow when these have answered.
-const PORTION: usize = 64;
+const BATCH_SIZE: usize = 64;
 /// Milliseconds that a portion has for its answers.
-const ANSWER_TIME: u64 = 5_000;
+const RESPONSE_TIMEOUT: u64 = 5_000;
 /// Milliseconds between the end of a run that has woken nodes, or has failed, and the next one.
-const PAUSE: u64 = 60_000;
+const RUN_INTERVAL: u64 = 60_000;
 /// The longest wait in milliseconds. The clock may be set meanwhile.
 const WAIT_MAX: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Expiry {
-    stage: Stage,
+pub(super) struct ExpiryScheduler {
+    stage: WakeRunPhase,
     /// The next run must begin by this time, in milliseconds since 1970 UTC.
     next: Option<u64>,
     /// The number of timers that were set. Only the last one counts.
@@ -32,10 +32,10 @@ pub(super) struct Expiry {
 }
 
 #[derive(Debug, Default)]
-enum Stage {
+enum WakeRunPhase {
     /// No run is under way.
     #[default]
-    Resting,
+    Idle,
     /// The store is asked for the next portion.
     Reading,
     /// The nodes of a portion were woken.
@@ -47,14 +47,14 @@ enum Stage {
     },
 }
 
-impl Expiry {
+impl ExpiryScheduler {
     /// True if no node wants to be woken. Otherwise the service stays loaded, so that it has only one timer.
     pub(super) fn is_empty(&self) -> bool {
-        matches!(self.stage, Stage::Resting) && self.next.is_none()
+        matches!(self.stage, WakeRunPhase::Idle) && self.next.is_none()
     }
 
     /// Plans a run by this time. Returns whether that is earlier than before.
-    fn plan(&mut self, at: u64) -> bool {
+    fn schedule(&mut self, at: u64) -> bool {
         let is_earlier = self.next.is_none_or(|next| at < next);
         if is_earlier {
             self.next = Some(at);
@@ -64,7 +64,7 @@ impl Expiry {
 
     fn set_timer(&mut self, wait: u64, effects: &mut Effects) {
         self.timers += 1;
-        effects.timer(wait.min(WAIT_MAX), timer::EXPIRY + self.timers);
+        effects.set_timer(wait.min(WAIT_MAX), timer::EXPIRY + self.timers);
     }
 }
 
@@ -79,74 +79,76 @@ fn split(key: &str) -> Option<(u64, &str)> {
 
 impl NodeService {
     /// Stores when a node wants to be woken.
-    pub(super) fn change_due(&mut self, now: Now, node: &str, due: Due, effects: &mut Effects) {
-        let before = due.before.map(|at| key(at, node));
+    pub(super) fn change_due(&mut self, now: Now, node: &str, change: WakeTimeChange, effects: &mut Effects) {
+        let before = change.before.map(|at| key(at, node));
         if let Some(before) = &before {
             effects.delete(DUE, before.as_str());
         }
-        if let Some(at) = due.after {
+        if let Some(at) = change.after {
             effects.put(DUE, key(at, node), "");
             self.load_with_slot(now, effects);
             // The clock of a node that names the same time again is behind ours.
-            let at = if due.before == due.after { at.max(now.unix + PAUSE) } else { at };
-            if self.expiry.plan(at) && matches!(self.expiry.stage, Stage::Resting) {
+            let at = if change.before == change.after { at.max(now.unix + RUN_INTERVAL) } else { at };
+            if self.expiry.schedule(at) && matches!(self.expiry.stage, WakeRunPhase::Idle) {
                 self.expiry.set_timer(at.saturating_sub(now.unix), effects);
             }
         }
-        if let Stage::Waking { last, open } = &mut self.expiry.stage
+        if let WakeRunPhase::Waking { last, open } = &mut self.expiry.stage
             && before.is_some_and(|before| open.remove(before.as_str()))
             && open.is_empty()
             && !self.is_retiring
         {
             let last = std::mem::take(last);
-            self.read_due(now, Some(&last), effects);
+            self.query_due(now, Some(&last), effects);
         }
     }
 
     /// Begins a run, or goes on with it if a portion has had its time.
-    pub(super) fn expiry_runs_out(&mut self, now: Now, number: u64, effects: &mut Effects) {
+    pub(super) fn on_expiry_timer(&mut self, now: Now, number: u64, effects: &mut Effects) {
         match &self.expiry.stage {
             _ if number != timer::EXPIRY + self.expiry.timers => {}
-            Stage::Resting => self.read_due(now, None, effects),
-            Stage::Waking { last, .. } => self.read_due(now, Some(&last.clone()), effects),
-            Stage::Reading => {}
+            WakeRunPhase::Idle => self.query_due(now, None, effects),
+            WakeRunPhase::Waking { last, .. } => self.query_due(now, Some(&last.clone()), effects),
+            WakeRunPhase::Reading => {}
         }
     }
 
     /// Asks for the records that are due, after this one or from the start, and for the first one that is not.
-    pub(super) fn read_due(&mut self, now: Now, after: Option<&str>, effects: &mut Effects) {
+    pub(super) fn query_due(&mut self, now: Now, after: Option<&str>, effects: &mut Effects) {
         if after.is_none() {
             self.expiry.next = None;
         }
-        self.expiry.stage = Stage::Reading;
+        self.expiry.stage = WakeRunPhase::Reading;
         self.expiry.timers += 1;
         let end = key(now.unix + 1, "");
-        let queries =
-            vec![between(DUE, after.unwrap_or_default(), &end, PORTION), following(DUE, Some(&end), 1)];
-        self.requests.ask_own(Work::Due, queries, effects);
+        let queries = vec![
+            query_between(DUE, after.unwrap_or_default(), &end, BATCH_SIZE),
+            query_after(DUE, Some(&end), 1),
+        ];
+        self.requests.query_internal(ServiceQuery::Due, queries, effects);
     }
 
     /// Wakes the nodes of a portion, or ends the run.
-    pub(super) fn take_due(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let answers = directory::records(rows);
+    pub(super) fn on_due_result(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        let answers = directory::records(query_result);
         let (due, later) = match answers.as_deref() {
             Some([due, later]) => {
                 (&due[..], later.first().and_then(|record| split(&record.key)).map(|(at, _)| at))
             }
-            _ => (&[][..], Some(now.unix + PAUSE)),
+            _ => (&[][..], Some(now.unix + RUN_INTERVAL)),
         };
         if let Some(last) = due.last() {
             for (at, node) in due.iter().filter_map(|record| split(&record.key)) {
-                self.send_to_node(node, &Wake { at }.to_element(), effects);
+                self.send_to_node(node, &WakeNode { at }.to_element(), effects);
             }
             let open = due.iter().map(|record| record.key.clone()).collect();
-            self.expiry.stage = Stage::Waking { last: last.key.clone(), open };
-            self.expiry.plan(now.unix + PAUSE);
-            return self.expiry.set_timer(ANSWER_TIME, effects);
+            self.expiry.stage = WakeRunPhase::Waking { last: last.key.clone(), open };
+            self.expiry.schedule(now.unix + RUN_INTERVAL);
+            return self.expiry.set_timer(RESPONSE_TIMEOUT, effects);
         }
-        self.expiry.stage = Stage::Resting;
+        self.expiry.stage = WakeRunPhase::Idle;
         if let Some(at) = later {
-            self.expiry.plan(at);
+            self.expiry.schedule(at);
         }
         if let Some(next) = self.expiry.next {
             self.expiry.set_timer(next.saturating_sub(now.unix), effects);

@@ -2,40 +2,44 @@
 //! of each creator, and the times at which items expire. Nodes report these by reliable mail ([`reports`]). Requests to
 //! a node go directly to that node ([`super::model::address`]), so publications never pass through the service.
 //!
-//! The affiliations and subscriptions of each person are spread over further entities of this type, the [`parts`].
+//! The affiliations and subscriptions of each person are spread over further entities of this type, the [`shards`].
 
+pub(crate) mod account_removal;
 mod batch;
 mod creation;
 mod expiry;
-pub(crate) mod leaving;
-pub(crate) mod parts;
 mod pending;
-mod people;
 pub(crate) mod reports;
 mod requests;
+pub(crate) mod shards;
+mod user_relations;
 
-use crate::directory::{self, BUILD_TIMER, Index, Read, Reports, Requests};
-use crate::mail::Mail;
-use crate::protocol::nodes::Removed;
-use crate::protocol::{Internal, operators::Erase};
+use crate::delivery::ReliableDelivery;
+use crate::directory::{self, BUILD_TIMER, DirectoryIndex, DirectoryQuery, ReportQueue, RequestQueue};
+use crate::protocol::nodes::NodeUserRemoval;
+use crate::protocol::{InternalElement, operators::EraseEntity};
 use crate::{Hosts, erasure};
-use batch::Batch;
-pub(crate) use creation::CREATED;
-use creation::Creations;
-use expiry::Expiry;
-use leaving::Leaving;
-pub(crate) use pending::{AUTHORIZATION, is_command, stage};
-pub(crate) use people::PEOPLE;
-use requests::Request;
+use account_removal::RemovalSweep;
+use batch::ServiceBatch;
+pub(crate) use creation::NODE_COUNTS;
+use creation::PendingCreations;
+use expiry::ExpiryScheduler;
+pub(crate) use pending::{AUTHORIZATION, command_stage, is_command};
+use requests::NodeServiceRequest;
 pub(crate) use requests::names_node;
 use std::sync::Arc;
-use stentor_engine::{Append, Command, Effects, Entity, Epoch, Event, Forward, Key, LogId};
-use stentor_engine::{Now, Outcome, Planted, Query, Reply, Retirement, Rows, Write};
-use stentor_xmpp::{BareJid, Condition, Stanza};
+use stentor_engine::{
+    CommandReply, ForwardOutcome, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
+};
+use stentor_engine::{
+    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, LogAppend, LogId,
+};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
+pub(crate) use user_relations::USER_RELATIONS;
 
 /// What the service reads for its own work.
 #[derive(Debug)]
-enum Work {
+enum ServiceQuery {
     /// The records that a batch replaces.
     Batch,
     /// The counts of further creators, for a batch.
@@ -43,13 +47,13 @@ enum Work {
     /// Nodes whose items expire.
     Due,
     /// Removals that are under way.
-    Leaving,
+    Removals,
 }
 
 /// The tokens of timers. 0 is [`BUILD_TIMER`].
 mod timer {
     /// Asks nodes again to forget a removed account.
-    pub(super) const LEAVING: u64 = 1;
+    pub(super) const REMOVALS: u64 = 1;
     /// Tokens from this one on wake nodes whose items expire.
     pub(super) const EXPIRY: u64 = 2;
 }
@@ -59,18 +63,18 @@ mod timer {
 pub struct NodeService {
     service: BareJid,
     /// The number of this part. `None` for the service itself.
-    part: Option<u16>,
+    shard: Option<u16>,
     hosts: Arc<Hosts>,
-    index: Index,
-    mail: Mail,
-    reports: Reports,
-    batch: Batch,
-    creations: Creations,
-    requests: Requests<Request, Work>,
-    expiry: Expiry,
-    leaving: Leaving,
+    index: DirectoryIndex,
+    delivery: ReliableDelivery,
+    reports: ReportQueue,
+    batch: ServiceBatch,
+    creations: PendingCreations,
+    requests: RequestQueue<NodeServiceRequest, ServiceQuery>,
+    expiry: ExpiryScheduler,
+    removals: RemovalSweep,
     /// False if this entity has stored nobody's affiliations and subscriptions.
-    has_people: bool,
+    has_users: bool,
     /// The entity is about to end, and begins no work by itself.
     is_retiring: bool,
     /// The store could not be read.
@@ -80,74 +84,85 @@ pub struct NodeService {
 impl Entity for NodeService {
     type Context = Arc<Hosts>;
 
-    fn new(key: Key, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<Query>) {
+    fn new(key: EntityKey, _epoch: Epoch, hosts: &Arc<Hosts>) -> (Self, Vec<StoreQuery>) {
         let service = Self {
             service: key.jid().to_domain(),
-            part: parts::number_in(key.jid()),
+            shard: shards::from_address(key.jid()),
             hosts: Arc::clone(hosts),
-            index: Index::default(),
-            mail: Mail::new(key, hosts.planted),
-            reports: Reports::default(),
-            batch: Batch::default(),
-            creations: Creations::default(),
-            requests: Requests::default(),
-            expiry: Expiry::default(),
-            leaving: Leaving::default(),
-            has_people: false,
+            index: DirectoryIndex::default(),
+            delivery: ReliableDelivery::new(key, hosts.injected_bugs),
+            reports: ReportQueue::default(),
+            batch: ServiceBatch::default(),
+            creations: PendingCreations::default(),
+            requests: RequestQueue::default(),
+            expiry: ExpiryScheduler::default(),
+            removals: RemovalSweep::default(),
+            has_users: false,
             is_retiring: false,
             is_unreadable: false,
         };
-        let [state, first] = Index::queries();
-        (service, vec![state, first, directory::following(PEOPLE, None, 1), Query::Tail])
+        let [state, first] = DirectoryIndex::queries();
+        (service, vec![state, first, directory::query_after(USER_RELATIONS, None, 1), StoreQuery::Tail])
     }
 
-    fn loaded(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let [Rows::Records(state), Rows::Records(first), Rows::Records(people), Rows::Tail(tail)] = &rows[..]
+    fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        let [
+            QueryResult::Records(state),
+            QueryResult::Records(first),
+            QueryResult::Records(users),
+            QueryResult::Tail(tail),
+        ] = &query_result[..]
         else {
             return self.is_unreadable = true;
         };
-        self.index = Index::recover(state, first);
-        self.has_people = !people.is_empty();
-        self.mail.recover_tail(*tail);
+        self.index = DirectoryIndex::recover(state, first);
+        self.has_users = !users.is_empty();
+        self.delivery.recover_tail(*tail);
         if *tail > LogId(0) {
             self.recover_removals(effects);
-            self.read_due(now, None, effects);
+            self.query_due(now, None, effects);
         }
         self.advance(effects);
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Effects) {
+    fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
         if self.is_unreadable {
-            return self.hosts.decline(event, effects);
+            return self.hosts.reject_unavailable(event, effects);
         }
         match event {
-            Event::Forward(forward) => self.forwarded(forward, effects),
-            Event::Relay(stanza) => self.relayed(now, &stanza, effects),
-            Event::Rows(token, rows) => match self.requests.questions.answered(token) {
-                Some(Read::Own(Work::Batch)) => self.take_batch_rows(now, rows, effects),
-                Some(Read::Own(Work::Counts)) => self.take_counts(now, rows, effects),
-                Some(Read::Own(Work::Due)) => self.take_due(now, rows, effects),
-                Some(Read::Own(Work::Leaving)) => self.take_removals(rows, effects),
-                Some(Read::Request(request)) => self.found(now, request, rows, effects),
+            EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
+            EntityEvent::Relay(stanza) => self.handle_stanza(now, &stanza, effects),
+            EntityEvent::Rows(token, rows) => match self.requests.queries.complete(token) {
+                Some(DirectoryQuery::Internal(ServiceQuery::Batch)) => {
+                    self.on_batch_result(now, rows, effects)
+                }
+                Some(DirectoryQuery::Internal(ServiceQuery::Counts)) => {
+                    self.on_counts_result(now, rows, effects)
+                }
+                Some(DirectoryQuery::Internal(ServiceQuery::Due)) => self.on_due_result(now, rows, effects),
+                Some(DirectoryQuery::Internal(ServiceQuery::Removals)) => {
+                    self.on_removals_result(rows, effects)
+                }
+                Some(DirectoryQuery::Request(request)) => self.on_query_result(now, request, rows, effects),
                 None => {}
             },
-            Event::Timer(_) if self.is_retiring => {}
-            Event::Timer(BUILD_TIMER) => self.index.resume(),
-            Event::Timer(timer::LEAVING) => self.continue_removals(effects),
-            Event::Timer(token) => self.expiry_runs_out(now, token, effects),
-            Event::Command(ask, Command::Deliver(delivery)) => {
-                let reply = self.mail.known_delivery(&delivery).unwrap_or_else(|| {
-                    self.relayed(now, &delivery.stanza, effects);
-                    self.mail.delivered(&delivery, effects)
+            EntityEvent::Timer(_) if self.is_retiring => {}
+            EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
+            EntityEvent::Timer(timer::REMOVALS) => self.continue_removals(effects),
+            EntityEvent::Timer(token) => self.on_expiry_timer(now, token, effects),
+            EntityEvent::Command(ask, EntityCommand::Deliver(delivery)) => {
+                let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
+                    self.handle_stanza(now, &delivery.stanza, effects);
+                    self.delivery.record_inbound(&delivery, effects)
                 });
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, Command::Settle) => effects.reply(ask, Reply::Done),
-            Event::Command(ask, Command::Request(request)) if Erase::is_in(&request) => {
+            EntityEvent::Command(ask, EntityCommand::Flush) => effects.reply(ask, CommandReply::Done),
+            EntityEvent::Command(ask, EntityCommand::Request(request)) if EraseEntity::is_in(&request) => {
                 let reply = self.erase(&request, effects);
                 effects.reply(ask, reply);
             }
-            Event::Command(ask, _) => effects.reply(ask, Reply::NotFound),
+            EntityEvent::Command(ask, _) => effects.reply(ask, CommandReply::NotFound),
             _ => {}
         }
         self.advance(effects);
@@ -157,13 +172,13 @@ impl Entity for NodeService {
         self.hosts = Arc::clone(hosts);
     }
 
-    fn hand_over(mut self, _effects: &mut Effects) -> Vec<Event> {
+    fn hand_over(mut self, _effects: &mut Effects) -> Vec<EntityEvent> {
         let creations = self.batch.creations.into_iter().chain(self.creations.take_all());
-        let requests = self.requests.into_all().filter_map(Request::into_stanza);
-        creations.map(|creation| creation.stanza).chain(requests).map(Event::Relay).collect()
+        let requests = self.requests.into_requests().filter_map(NodeServiceRequest::into_stanza);
+        creations.map(|creation| creation.stanza).chain(requests).map(EntityEvent::Relay).collect()
     }
 
-    fn retire(&mut self, _now: Now, _why: Retirement, _effects: &mut Effects) {
+    fn retire(&mut self, _now: Now, _why: RetireReason, _effects: &mut Effects) {
         self.is_retiring = true;
         self.index.pause();
     }
@@ -171,41 +186,41 @@ impl Entity for NodeService {
     fn is_idle(&self) -> bool {
         self.reports.is_empty()
             && self.requests.len() == 0
-            && self.leaving.is_empty()
+            && self.removals.is_empty()
             && self.expiry.is_empty()
     }
 
-    fn planted(&self) -> Planted {
-        self.hosts.planted
+    fn injected_bugs(&self) -> InjectedBugs {
+        self.hosts.injected_bugs
     }
 }
 
 impl NodeService {
     /// Handles mail. Nodes report how they are listed, and people's affiliations and subscriptions. Accounts report
     /// their removal. Messages from people are refused.
-    fn forwarded(&mut self, forward: Forward, effects: &mut Effects) {
-        if matches!(forward.name.sender, Key::Node(_)) || Removed::is_in(&forward.stanza) {
-            return self.reports.push(forward);
+    fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
+        if matches!(stanza.name.sender, EntityKey::Node(_)) || NodeUserRemoval::is_in(&stanza.stanza) {
+            return self.reports.push(stanza);
         }
-        let outcome = if forward.stanza.is_error() {
-            self.bounced(&forward.stanza, effects);
-            Outcome::Accepted
+        let outcome = if stanza.stanza.is_error() {
+            self.on_bounce(&stanza.stanza, effects);
+            ForwardOutcome::Accepted
         } else {
-            Outcome::Refused(Condition::ServiceUnavailable.into())
+            ForwardOutcome::Rejected(StanzaCondition::ServiceUnavailable.into())
         };
-        self.mail.confirm(forward.name, outcome, effects);
+        self.delivery.confirm(stanza.name, outcome, effects);
     }
 
     /// Handles a request of [`erasure`].
-    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> Reply {
+    fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> CommandReply {
         if !self.reports.is_empty() || self.requests.len() > 0 {
-            return Reply::Exists;
+            return CommandReply::Exists;
         }
-        erasure::answer(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
-            effects.write(Write::Erase);
-            (*self, _) = Self::new(parts::key(&self.service, self.part), Epoch(0), &self.hosts);
-            self.index = Index::recover(&[], &[]);
-            Reply::Done
+        erasure::handle_request(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {
+            effects.write(StoreWrite::Erase);
+            (*self, _) = Self::new(shards::key(&self.service, self.shard), Epoch(0), &self.hosts);
+            self.index = DirectoryIndex::recover(&[], &[]);
+            CommandReply::Done
         })
     }
 
@@ -214,16 +229,16 @@ impl NodeService {
         if !self.reports.is_busy() {
             self.begin_batch(effects);
         }
-        while let Some(request) = self.requests.next(&self.reports) {
-            self.read_for(request, effects);
+        while let Some(request) = self.requests.pop_ready(&self.reports) {
+            self.query_for(request, effects);
         }
     }
 
     /// Makes sure that a member loads this entity when it gets its slot. It does that for entities with a log entry.
     fn load_with_slot(&mut self, now: Now, effects: &mut Effects) {
-        if self.mail.tail() == LogId(0) {
-            let id = self.mail.next_id(now.unix);
-            effects.append(Append { id, contact: None, value: "{\"v\":1}".into() });
+        if self.delivery.tail() == LogId(0) {
+            let id = self.delivery.next_id(now.unix);
+            effects.append(LogAppend { id, contact: None, value: "{\"v\":1}".into() });
         }
     }
 }

@@ -3,14 +3,14 @@
 //! server stores nothing between the two steps.
 
 use super::NodeService;
-use super::people::{Relations, owned};
-use crate::pubsub::model::{Refusal, address};
-use crate::stanza::answer::{Answer, Answered};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use super::user_relations::{UserRelations, owned_nodes};
+use crate::pubsub::model::{PubSubError, address};
+use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::xep_0115_caps::with_features;
-use stentor_engine::{Effects, Event, Key};
+use stentor_engine::{Effects, EntityEvent, EntityKey};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 /// The node name of the command.
 const GET_PENDING: &str = "http://jabber.org/protocol/pubsub#get-pending";
@@ -23,7 +23,7 @@ pub(crate) fn is_command(name: &str) -> bool {
 }
 
 /// The answer to service discovery about the service's commands (XEP-0050 2.2, 2.3).
-pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
+pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element> {
     let name = payload.attribute("node").filter(|name| is_command(name))?;
     let about = ElementBuilder::new("query", payload.namespace()).attr("node", name);
     if payload.namespace() == ns::DISCO_ITEMS {
@@ -40,39 +40,51 @@ pub(super) fn discovered(payload: &Element, service: &str) -> Option<Element> {
 }
 
 /// One stage of the command, with a form to fill in or a note, if there is one.
-pub(crate) fn stage(session: &str, status: &str, form: Option<&Element>) -> Element {
+pub(crate) fn command_stage(session: &str, status: &str, form: Option<&Element>) -> Element {
     let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
     let command = command.attr("sessionid", session).attr("status", status);
     form.into_iter().map(Element::root).fold(command, ElementBuilder::child).build()
 }
 
 /// The form that lists the nodes of an owner.
-pub(super) fn form(session: &str, own: &Relations) -> Result<Element, StanzaError> {
-    let nodes: Vec<&str> = owned(own).collect();
+pub(super) fn form(session: &str, own: &UserRelations) -> Result<Element, StanzaError> {
+    let nodes: Vec<&str> = owned_nodes(own).collect();
     if nodes.is_empty() {
-        return Err(Refusal::Forbidden.into());
+        return Err(PubSubError::Forbidden.into());
     }
-    let field =
-        Field { options: &nodes, is_required: true, ..Field::new("pubsub#node", "list-single", "Node") };
+    let field = FormField {
+        options: &nodes,
+        is_required: true,
+        ..FormField::new("pubsub#node", "list-single", "Node")
+    };
     let form = forms::write("form", AUTHORIZATION, [field]);
-    Ok(stage(session, "executing", Some(&form)))
+    Ok(command_stage(session, "executing", Some(&form)))
 }
 
 impl NodeService {
     /// Handles a `<command/>` request.
-    pub(super) fn command(&mut self, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> Answered {
+    pub(super) fn handle_command(
+        &mut self,
+        stanza: &Stanza,
+        payload: &Element,
+        effects: &mut Effects,
+    ) -> IqResult {
         if payload.attribute("node") != Some(GET_PENDING) {
-            return Err(Condition::ItemNotFound.into());
+            return Err(StanzaCondition::ItemNotFound.into());
         }
-        let form = Submitted::within(payload.root());
-        let is_cancelled = form.as_ref().is_some_and(Submitted::is_cancelled);
+        let form = SubmittedForm::find_in(payload.root());
+        let is_cancelled = form.as_ref().is_some_and(SubmittedForm::is_cancelled);
         if is_cancelled || payload.attribute("action") == Some("cancel") {
-            return Ok(Answer::With(stage(&self.hosts.session_of(Some(payload)), "canceled", None)));
+            return Ok(IqResponse::Payload(command_stage(
+                &self.hosts.command_session_id(Some(payload)),
+                "canceled",
+                None,
+            )));
         }
         let Some(form) = form else { return self.look_up(stanza, payload, effects) };
-        let node = form.value("pubsub#node").ok_or(Condition::BadRequest)?;
-        let node = address::of(&self.service, node).ok_or(Condition::ItemNotFound)?;
-        effects.send(Key::Node(node), Event::Relay(stanza.clone()));
-        Ok(Answer::Itself)
+        let node = form.value("pubsub#node").ok_or(StanzaCondition::BadRequest)?;
+        let node = address::node_address(&self.service, node).ok_or(StanzaCondition::ItemNotFound)?;
+        effects.send(EntityKey::Node(node), EntityEvent::Relay(stanza.clone()));
+        Ok(IqResponse::Deferred)
     }
 }

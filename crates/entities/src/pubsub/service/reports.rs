@@ -1,14 +1,14 @@
 //! How the service stores what its nodes report: their entries in the list of nodes, and the rights of people.
 
-use crate::directory::Listed;
-use crate::protocol::Internal;
-use crate::protocol::nodes::{self, Person};
+use crate::directory::DirectoryEntry;
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::{self, NodeUserRights};
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::Stanza;
 
 /// How a node is listed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Listing {
+pub(super) struct NodeListing {
     /// The bare JID of its creator.
     pub by: Box<str>,
     pub title: Box<str>,
@@ -19,38 +19,40 @@ pub(super) struct Listing {
     pub expires: bool,
 }
 
-impl Listed for Listing {
+impl DirectoryEntry for NodeListing {
     fn is_public(&self) -> bool {
         self.is_public
     }
 }
 
-impl Listing {
+impl NodeListing {
     /// `None` if the stanza has no listing. `Some(None)` if the node was deleted.
-    pub(super) fn of(stanza: &Stanza) -> Option<Option<Self>> {
-        let nodes::Listed { by, title, is_public } = nodes::Listed::within(stanza)?;
+    pub(super) fn from_stanza(stanza: &Stanza) -> Option<Option<Self>> {
+        let nodes::NodeListingUpdate { by, title, is_public } =
+            nodes::NodeListingUpdate::from_stanza(stanza)?;
         let (title, is_public) = (title.unwrap_or_default(), is_public == Some(true));
         Some(by.map(|by| Self { by, title, is_public, expires: false }))
     }
 }
 
-impl Person {
+impl NodeUserRights {
     /// True if the person has an affiliation or a subscription.
-    pub(super) fn is_somebody(&self) -> bool {
+    pub(super) fn has_relation(&self) -> bool {
         self.affiliation.is_some() || !self.subscriptions.is_empty()
     }
 
     /// As stored.
     pub(super) fn to_json(&self) -> String {
         let subscriptions = self.subscriptions.iter().map(|it| (it.jid.clone(), it.state.clone()));
-        let record = Record { affiliation: self.affiliation.clone(), subscriptions: subscriptions.collect() };
+        let record =
+            RelationRecord { affiliation: self.affiliation.clone(), subscriptions: subscriptions.collect() };
         serde_json::json!(record).to_string()
     }
 }
 
 /// A person's affiliation and subscriptions at a node, as they are stored.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct RelationRecord {
     pub affiliation: Option<Box<str>>,
     pub subscriptions: Vec<(Box<str>, Box<str>)>,
 }
@@ -63,23 +65,32 @@ mod tests {
     #[test]
     fn node_report_is_read_back() {
         let jid = |text| BareJid::parse(text).unwrap();
-        let subscriptions = vec![nodes::Subscription { jid: "a@b/c".into(), state: "pending".into() }];
+        let subscriptions =
+            vec![nodes::NodeSubscriptionInfo { jid: "a@b/c".into(), state: "pending".into() }];
         let all = [
-            Person { jid: jid("a@b"), affiliation: Some("owner".into()), subscriptions },
-            Person { jid: jid("c@d"), affiliation: None, subscriptions: Vec::new() },
+            NodeUserRights { jid: jid("a@b"), affiliation: Some("owner".into()), subscriptions },
+            NodeUserRights { jid: jid("c@d"), affiliation: None, subscriptions: Vec::new() },
         ];
         let mut stanza = Stanza::message(MessageType::Normal);
-        assert_eq!((Listing::of(&stanza), nodes::People::within(&stanza)), (None, None));
-        stanza.push(&nodes::People { all: all.to_vec() }.to_element());
-        stanza.push(
-            &nodes::Listed { by: Some("a@b".into()), title: Some("Musings".into()), is_public: Some(true) }
-                .to_element(),
-        );
-        let listed = Listing { by: "a@b".into(), title: "Musings".into(), is_public: true, expires: false };
         assert_eq!(
-            (Listing::of(&stanza), nodes::People::within(&stanza).unwrap().all),
+            (NodeListing::from_stanza(&stanza), nodes::NodeUserUpdates::from_stanza(&stanza)),
+            (None, None)
+        );
+        stanza.push(&nodes::NodeUserUpdates { all: all.to_vec() }.to_element());
+        stanza.push(
+            &nodes::NodeListingUpdate {
+                by: Some("a@b".into()),
+                title: Some("Musings".into()),
+                is_public: Some(true),
+            }
+            .to_element(),
+        );
+        let listed =
+            NodeListing { by: "a@b".into(), title: "Musings".into(), is_public: true, expires: false };
+        assert_eq!(
+            (NodeListing::from_stanza(&stanza), nodes::NodeUserUpdates::from_stanza(&stanza).unwrap().all),
             (Some(Some(listed)), all.to_vec())
         );
-        assert_eq!((all[0].is_somebody(), all[1].is_somebody()), (true, false));
+        assert_eq!((all[0].has_relation(), all[1].has_relation()), (true, false));
     }
 }

@@ -1,10 +1,10 @@
 //! The rooms of a domain that is closed, or is being removed.
 
-use super::Stage;
+use super::RoomLifecycle;
 use crate::erasure;
 use crate::room::Room;
-use crate::room::occupants::Notice;
-use stentor_engine::{Effects, Now, Reply, Write};
+use crate::room::occupants::PresenceDetails;
+use stentor_engine::{CommandReply, Effects, Now, StoreWrite};
 use stentor_xmpp::Stanza;
 
 /// XEP-0045 11.2: the status code for an occupant who is removed because the service is shut down.
@@ -12,39 +12,45 @@ const SHUTDOWN: u16 = 332;
 
 impl Room {
     /// Removes all occupants if the room's host is closed. Each is told only of their own removal.
-    pub(crate) fn empty_if_closed(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn evict_if_closed(&mut self, now: Now, effects: &mut Effects) {
         if self.occupants.is_empty() || !self.hosts.is_closed(self.jid.domain()) {
             return;
         }
-        let notice = Notice { is_gone: true, codes: &[SHUTDOWN], ..Notice::default() };
+        let details =
+            PresenceDetails { is_unavailable: true, codes: &[SHUTDOWN], ..PresenceDetails::default() };
         for nick in self.occupants.nicks(|_| true) {
             let Some(gone) = self.occupants.remove_all(&nick, effects) else { continue };
             for client in &gone.clients {
-                self.forget_list(&client.jid, effects);
-                self.asked.remove(&client.jid);
-                self.end_requests_to(&client.jid, effects);
+                self.cancel_list(&client.jid, effects);
+                self.probes.remove(&client.jid);
+                self.fail_requests_to(&client.jid, effects);
             }
-            self.show_self(&gone, &notice, effects);
+            self.send_self_presence(&gone, &details, effects);
         }
-        self.end_if_left(now, effects);
+        self.shut_down_if_abandoned(now, effects);
     }
 
     /// Handles a request of [`erasure`]. The room ends when its mail has arrived.
-    pub(crate) fn erase_with_host(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> Reply {
-        if let Some(reply) = erasure::answer(&self.hosts, self.jid.domain(), request, effects) {
+    pub(crate) fn erase_with_host(
+        &mut self,
+        now: Now,
+        request: &Stanza,
+        effects: &mut Effects,
+    ) -> CommandReply {
+        if let Some(reply) = erasure::handle_request(&self.hosts, self.jid.domain(), request, effects) {
             return reply;
         }
-        self.empty_if_closed(now, effects);
-        if !self.mail.is_quiet() {
-            return Reply::Exists;
+        self.evict_if_closed(now, effects);
+        if !self.mail.is_idle() {
+            return CommandReply::Exists;
         }
-        if self.stage.exists() {
-            self.end(now, effects);
-            return Reply::Exists;
+        if self.lifecycle.exists() {
+            self.shut_down(now, effects);
+            return CommandReply::Exists;
         }
-        effects.write(Write::Erase);
-        (self.stage, self.mail) = (Stage::Vacant, self.mail.anew());
-        self.mail.keep_tail(effects);
-        Reply::Done
+        effects.write(StoreWrite::Erase);
+        (self.lifecycle, self.mail) = (RoomLifecycle::Vacant, self.mail.reset());
+        self.mail.preserve_tail(effects);
+        CommandReply::Done
     }
 }

@@ -1,21 +1,21 @@
 //! A room's configuration (XEP-0045 10.2). One table has a line for each field of the form, and is also used for
 //! storing. `muc#roomconfig_enablelogging` is absent, since no discussions are published.
 
-use crate::room::rights::Role;
-use crate::stanza::xep_0004_forms::{Field, Submitted, boolean};
+use crate::room::rights::OccupantRole;
+use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_xmpp::{Condition, StanzaError};
+use stentor_xmpp::{StanzaCondition, StanzaError};
 use subtle::ConstantTimeEq;
 
 /// Occupants of a room that has no limit of its own.
 const OCCUPANTS_MAX: usize = 100_000;
 /// Occupants that a room shows at most, whatever its configuration.
-pub(crate) const SHOWN_LIMIT: usize = 10_000;
+pub(crate) const VISIBLE_LIMIT: usize = 10_000;
 /// The most messages that a room shows to somebody who enters.
 pub(crate) const HISTORY_MAX: usize = 200;
 /// The default number of occupants that a room shows to the others, besides moderators.
-const SHOWN_MAX: usize = 500;
+const VISIBLE_DEFAULT: usize = 500;
 /// Days for which a room may keep messages: a century.
 const ARCHIVE_DAYS_MAX: usize = 36_500;
 /// Characters of a text in the form.
@@ -28,14 +28,14 @@ const REGISTERED_FIELDS: &str = "muc#roomconfig_";
 /// The occupants who may send private messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Senders {
+pub(crate) enum PrivateMessagePolicy {
     Anyone,
     Participants,
     Moderators,
     None,
 }
 
-impl Senders {
+impl PrivateMessagePolicy {
     /// The value in forms.
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -50,7 +50,7 @@ impl Senders {
 /// A value that is not stored is as in a new room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Config {
+pub(crate) struct RoomConfig {
     v: u8,
     pub name: String,
     pub description: String,
@@ -61,15 +61,15 @@ pub(crate) struct Config {
     pub finds_nicknames: bool,
     /// True if members may invite others to a members-only room.
     pub members_invite: bool,
-    pub private_messages: Senders,
+    pub private_messages: PrivateMessagePolicy,
     /// `None` if only the server's limit applies.
     pub occupants_max: Option<usize>,
     /// The roles whose presence is shown to others.
-    pub shown_roles: BTreeSet<Role>,
+    pub shown_roles: BTreeSet<OccupantRole>,
     /// The number of occupants that are shown to the others, besides moderators. Zero means all.
     pub shown_max: usize,
     /// The roles that may read the list of members, if the room shows addresses.
-    pub list_readers: BTreeSet<Role>,
+    pub list_readers: BTreeSet<OccupantRole>,
     /// True if the service lists the room.
     pub is_public: bool,
     /// True if the room stays when the last occupant leaves.
@@ -94,9 +94,10 @@ pub(crate) struct Config {
     pub subscribes_members: bool,
 }
 
-impl Default for Config {
+impl Default for RoomConfig {
     fn default() -> Self {
-        let everybody = BTreeSet::from([Role::Visitor, Role::Participant, Role::Moderator]);
+        let everybody =
+            BTreeSet::from([OccupantRole::Visitor, OccupantRole::Participant, OccupantRole::Moderator]);
         Self {
             v: 1,
             name: String::new(),
@@ -105,10 +106,10 @@ impl Default for Config {
             is_subject_open: false,
             finds_nicknames: false,
             members_invite: false,
-            private_messages: Senders::Anyone,
+            private_messages: PrivateMessagePolicy::Anyone,
             occupants_max: None,
             shown_roles: everybody.clone(),
-            shown_max: SHOWN_MAX,
+            shown_max: VISIBLE_DEFAULT,
             list_readers: everybody,
             is_public: true,
             is_persistent: true,
@@ -128,106 +129,114 @@ impl Default for Config {
 }
 
 /// How the value of a field is read and written.
-enum Value {
-    Text(fn(&mut Config) -> &mut String),
-    Secret(fn(&mut Config) -> &mut String),
-    Flag(fn(&mut Config) -> &mut bool),
-    Number(fn(&mut Config) -> &mut usize, usize),
-    Limit(fn(&mut Config) -> &mut Option<usize>),
-    Roles(fn(&mut Config) -> &mut BTreeSet<Role>),
+enum FieldAccessor {
+    Text(fn(&mut RoomConfig) -> &mut String),
+    Secret(fn(&mut RoomConfig) -> &mut String),
+    Flag(fn(&mut RoomConfig) -> &mut bool),
+    Number(fn(&mut RoomConfig) -> &mut usize, usize),
+    Limit(fn(&mut RoomConfig) -> &mut Option<usize>),
+    Roles(fn(&mut RoomConfig) -> &mut BTreeSet<OccupantRole>),
     Senders,
     Whois,
 }
 
-/// The form: the name of each field, its label, and its value in [`Config`].
-const FIELDS: &[(&str, &str, Value)] = &[
-    ("muc#roomconfig_roomname", "Name", Value::Text(|config| &mut config.name)),
-    ("muc#roomconfig_roomdesc", "Description", Value::Text(|config| &mut config.description)),
-    ("muc#roomconfig_lang", "Language of the discussion", Value::Text(|config| &mut config.language)),
+/// The form: the name of each field, its label, and its value in [`RoomConfig`].
+const FIELDS: &[(&str, &str, FieldAccessor)] = &[
+    ("muc#roomconfig_roomname", "Name", FieldAccessor::Text(|config| &mut config.name)),
+    ("muc#roomconfig_roomdesc", "Description", FieldAccessor::Text(|config| &mut config.description)),
+    ("muc#roomconfig_lang", "Language of the discussion", FieldAccessor::Text(|config| &mut config.language)),
     (
         "muc#roomconfig_changesubject",
         "Participants may change the subject",
-        Value::Flag(|config| &mut config.is_subject_open),
+        FieldAccessor::Flag(|config| &mut config.is_subject_open),
     ),
     (
         "{urn:stentor:room-config:0}findnickname",
         "Who wants a nickname that is taken gets one like it",
-        Value::Flag(|config| &mut config.finds_nicknames),
+        FieldAccessor::Flag(|config| &mut config.finds_nicknames),
     ),
     (
         "muc#roomconfig_allowinvites",
         "Members may invite others to a members-only room",
-        Value::Flag(|config| &mut config.members_invite),
+        FieldAccessor::Flag(|config| &mut config.members_invite),
     ),
-    ("muc#roomconfig_allowpm", "Who may send private messages", Value::Senders),
-    ("muc#roomconfig_maxusers", "Occupants at most", Value::Limit(|config| &mut config.occupants_max)),
+    ("muc#roomconfig_allowpm", "Who may send private messages", FieldAccessor::Senders),
+    (
+        "muc#roomconfig_maxusers",
+        "Occupants at most",
+        FieldAccessor::Limit(|config| &mut config.occupants_max),
+    ),
     (
         "muc#roomconfig_presencebroadcast",
         "Roles whose presence others see",
-        Value::Roles(|config| &mut config.shown_roles),
+        FieldAccessor::Roles(|config| &mut config.shown_roles),
     ),
     (
         "{urn:stentor:room-config:0}presencemax",
         "Occupants whom others see in a large room, beside moderators; 0: all",
-        Value::Number(|config| &mut config.shown_max, SHOWN_LIMIT),
+        FieldAccessor::Number(|config| &mut config.shown_max, VISIBLE_LIMIT),
     ),
     (
         "muc#roomconfig_getmemberlist",
         "Roles that may read the list of members",
-        Value::Roles(|config| &mut config.list_readers),
+        FieldAccessor::Roles(|config| &mut config.list_readers),
     ),
-    ("muc#roomconfig_publicroom", "Listed for everybody", Value::Flag(|config| &mut config.is_public)),
+    (
+        "muc#roomconfig_publicroom",
+        "Listed for everybody",
+        FieldAccessor::Flag(|config| &mut config.is_public),
+    ),
     (
         "muc#roomconfig_persistentroom",
         "Stays when everybody has left",
-        Value::Flag(|config| &mut config.is_persistent),
+        FieldAccessor::Flag(|config| &mut config.is_persistent),
     ),
     (
         "muc#roomconfig_moderatedroom",
         "Only who has voice may speak",
-        Value::Flag(|config| &mut config.is_moderated),
+        FieldAccessor::Flag(|config| &mut config.is_moderated),
     ),
     (
         "muc#roomconfig_membersonly",
         "Only members may enter",
-        Value::Flag(|config| &mut config.is_members_only),
+        FieldAccessor::Flag(|config| &mut config.is_members_only),
     ),
     (
         "muc#roomconfig_passwordprotectedroom",
         "A password is needed to enter",
-        Value::Flag(|config| &mut config.is_password_protected),
+        FieldAccessor::Flag(|config| &mut config.is_password_protected),
     ),
-    ("muc#roomconfig_roomsecret", "The password", Value::Secret(|config| &mut config.password)),
-    ("muc#roomconfig_whois", "Who sees the addresses of occupants", Value::Whois),
+    ("muc#roomconfig_roomsecret", "The password", FieldAccessor::Secret(|config| &mut config.password)),
+    ("muc#roomconfig_whois", "Who sees the addresses of occupants", FieldAccessor::Whois),
     (
         "muc#maxhistoryfetch",
         "Earlier messages shown on entering, at most",
-        Value::Number(|config| &mut config.history_max, HISTORY_MAX),
+        FieldAccessor::Number(|config| &mut config.history_max, HISTORY_MAX),
     ),
     (
         "muc#roomconfig_enablearchiving",
         "Messages are archived",
-        Value::Flag(|config| &mut config.is_archived),
+        FieldAccessor::Flag(|config| &mut config.is_archived),
     ),
     (
         "muc#roomconfig_forwardmentions",
         "Members who are away get messages that mention them",
-        Value::Flag(|config| &mut config.forwards_mentions),
+        FieldAccessor::Flag(|config| &mut config.forwards_mentions),
     ),
     (
         "{urn:stentor:room-config:0}avatarpresence",
         "The room's picture is also announced by presence",
-        Value::Flag(|config| &mut config.announces_picture),
+        FieldAccessor::Flag(|config| &mut config.announces_picture),
     ),
     (
         "{urn:stentor:room-config:0}archivedays",
         "Days for which messages are archived; 0: as long as the server keeps them",
-        Value::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
+        FieldAccessor::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
     ),
     (
         "{urn:stentor:room-config:0}subscribemembers",
         "Members get the messages without entering (MucSub)",
-        Value::Flag(|config| &mut config.subscribes_members),
+        FieldAccessor::Flag(|config| &mut config.subscribes_members),
     ),
 ];
 
@@ -238,7 +247,7 @@ const WHOIS: &[&str] = &["moderators", "anyone"];
 
 /// A field of the form with its current value.
 #[derive(Clone, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct RoomConfigField {
     pub name: &'static str,
     pub kind: &'static str,
     pub label: &'static str,
@@ -246,16 +255,16 @@ pub(crate) struct Shown {
     pub values: Vec<String>,
 }
 
-impl Shown {
+impl RoomConfigField {
     /// The field as it is written to a form.
-    pub(crate) fn field(&self) -> Field<'_> {
+    pub(crate) fn field(&self) -> FormField<'_> {
         let Self { name, kind, label, options, values } = self;
         let values = values.iter().map(String::as_str).collect();
-        Field { name, kind, label, options, values, is_required: false }
+        FormField { name, kind, label, options, values, is_required: false }
     }
 }
 
-impl Value {
+impl FieldAccessor {
     fn kind(&self) -> &'static str {
         match self {
             Self::Text(_) | Self::Number(..) => "text-single",
@@ -276,7 +285,7 @@ impl Value {
         }
     }
 
-    fn get(&self, config: &mut Config) -> Vec<String> {
+    fn get(&self, config: &mut RoomConfig) -> Vec<String> {
         let one = match self {
             Self::Text(of) | Self::Secret(of) => of(config).clone(),
             Self::Flag(of) => u8::from(*of(config)).to_string(),
@@ -290,7 +299,7 @@ impl Value {
     }
 
     /// The values that the field accepts, in words.
-    fn rule(&self) -> String {
+    fn describe_allowed_values(&self) -> String {
         match self {
             Self::Text(_) | Self::Secret(_) => format!("at most {TEXT_MAX} characters"),
             Self::Flag(_) => "0 or 1".to_owned(),
@@ -301,29 +310,30 @@ impl Value {
     }
 
     /// Sets the value of the field. `None` if the values are invalid.
-    fn set(&self, config: &mut Config, values: &[String]) -> Option<()> {
+    fn set(&self, config: &mut RoomConfig, values: &[String]) -> Option<()> {
         let first = values.first().map_or("", String::as_str);
         match self {
             Self::Text(of) | Self::Secret(of) if first.chars().count() <= TEXT_MAX => {
                 *of(config) = first.to_owned()
             }
             Self::Text(_) | Self::Secret(_) => return None,
-            Self::Flag(of) => *of(config) = boolean(first)?,
+            Self::Flag(of) => *of(config) = parse_bool(first)?,
             Self::Number(of, most) => {
                 *of(config) = first.trim().parse().ok().filter(|number| number <= most)?
             }
             Self::Limit(of) if matches!(first, "none" | "") => *of(config) = None,
             Self::Limit(of) => *of(config) = Some(first.trim().parse().ok().filter(|limit| *limit > 0)?),
             Self::Roles(of) => {
-                let roles: Option<BTreeSet<Role>> = values.iter().map(|name| Role::from_name(name)).collect();
-                *of(config) = roles?.into_iter().filter(|role| *role != Role::None).collect();
+                let roles: Option<BTreeSet<OccupantRole>> =
+                    values.iter().map(|name| OccupantRole::from_name(name)).collect();
+                *of(config) = roles?.into_iter().filter(|role| *role != OccupantRole::None).collect();
             }
             Self::Senders => {
                 config.private_messages = match first {
-                    "anyone" => Senders::Anyone,
-                    "participants" => Senders::Participants,
-                    "moderators" => Senders::Moderators,
-                    "none" => Senders::None,
+                    "anyone" => PrivateMessagePolicy::Anyone,
+                    "participants" => PrivateMessagePolicy::Participants,
+                    "moderators" => PrivateMessagePolicy::Moderators,
+                    "none" => PrivateMessagePolicy::None,
                     _ => return None,
                 }
             }
@@ -333,12 +343,12 @@ impl Value {
     }
 }
 
-impl Config {
+impl RoomConfig {
     /// The status code that notifies occupants of a change (10.2.1).
     pub(crate) const CHANGED: u16 = 104;
 
     /// The status codes for the change from `before` (10.2.1).
-    pub(crate) fn codes_since(&self, before: Self) -> Vec<u16> {
+    pub(crate) fn status_codes_since(&self, before: Self) -> Vec<u16> {
         let is_non_anonymous = self.is_non_anonymous;
         let whois =
             (before.is_non_anonymous != is_non_anonymous).then_some(if is_non_anonymous { 172 } else { 173 });
@@ -349,18 +359,18 @@ impl Config {
     }
 
     /// The fields of the form with their current values.
-    pub(crate) fn fields(&self) -> Vec<Shown> {
+    pub(crate) fn fields(&self) -> Vec<RoomConfigField> {
         let mut config = self.clone();
-        let field = |(name, label, value): &'static (&str, &str, Value)| {
-            let (values, options) = (value.get(&mut config), value.options());
+        let field = |(name, label, field_accessor): &'static (&str, &str, FieldAccessor)| {
+            let (values, options) = (field_accessor.get(&mut config), field_accessor.options());
             // XEP-0004 3.3: the value of a list must be one of its options. But the command line can set any number
             // of occupants.
-            let is_listed = values.iter().all(|value| options.contains(&&**value));
-            match value {
-                Value::Limit(_) if !is_listed => {
-                    Shown { name, kind: "text-single", label, values, options: &[] }
+            let is_listed = values.iter().all(|field_accessor| options.contains(&&**field_accessor));
+            match field_accessor {
+                FieldAccessor::Limit(_) if !is_listed => {
+                    RoomConfigField { name, kind: "text-single", label, values, options: &[] }
                 }
-                _ => Shown { name, kind: value.kind(), label, values, options },
+                _ => RoomConfigField { name, kind: field_accessor.kind(), label, values, options },
             }
         };
         FIELDS.iter().map(field).collect()
@@ -370,8 +380,8 @@ impl Config {
     ///
     /// # Errors
     /// `not-acceptable`: a value is invalid, or the required password is empty (10.1.3).
-    pub(crate) fn with(&self, form: &Submitted) -> Result<Self, StanzaError> {
-        let refused = |text: String| StanzaError::new(Condition::NotAcceptable).with_text(text);
+    pub(crate) fn with_form(&self, form: &SubmittedForm) -> Result<Self, StanzaError> {
+        let refused = |text: String| StanzaError::new(StanzaCondition::NotAcceptable).with_text(text);
         let mut config = self.clone();
         // The password turns the protection on or off, unless the same form decides that. Other servers have no such field.
         if let Some(password) = form.values("muc#roomconfig_roomsecret") {
@@ -380,7 +390,8 @@ impl Config {
         for (var, label, value) in FIELDS {
             let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
             if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
-                let invalid = || refused(format!("The field \"{label}\" accepts {}.", value.rule()));
+                let invalid =
+                    || refused(format!("The field \"{label}\" accepts {}.", value.describe_allowed_values()));
                 value.set(&mut config, values).ok_or_else(invalid)?;
             }
         }
@@ -391,14 +402,18 @@ impl Config {
     }
 
     /// The configuration with the fields of an import. A field that does not fit keeps its default, and is noted.
-    pub(crate) fn imported(fields: &stentor_transfer::Fields, notes: &mut Vec<String>) -> Self {
+    pub(crate) fn from_import(
+        fields: &stentor_transfer::TransferFormFields,
+        notes: &mut Vec<String>,
+    ) -> Self {
         let mut config = Self::default();
         for (name, values) in fields {
             match FIELDS.iter().find(|(known, ..)| known == name) {
                 Some((.., value)) if value.set(&mut config, values).is_some() => {}
-                Some((.., value)) => {
-                    notes.push(format!("{name} keeps its default, since it accepts {}", value.rule()))
-                }
+                Some((.., value)) => notes.push(format!(
+                    "{name} keeps its default, since it accepts {}",
+                    value.describe_allowed_values()
+                )),
                 None => notes.push(format!("there is no option {name} here")),
             }
         }
@@ -421,7 +436,7 @@ impl Config {
 
     /// True if this password allows somebody to enter. The time of the check reveals nothing about the right
     /// password.
-    pub(crate) fn takes(&self, given: Option<&str>) -> bool {
+    pub(crate) fn accepts_password(&self, given: Option<&str>) -> bool {
         let given = given.unwrap_or_default().as_bytes();
         self.password().is_none_or(|needed| needed.as_bytes().ct_eq(given).into())
     }

@@ -3,20 +3,20 @@
 use super::*;
 use stentor_xml::ElementBuilder;
 
-fn submitted(fields: &[(&str, &[&str])]) -> Submitted {
+fn submitted(fields: &[(&str, &[&str])]) -> SubmittedForm {
     let mut form = ElementBuilder::new("query", "q").open("x", "jabber:x:data").attr("type", "submit");
     for (var, values) in fields {
         form = form.open("field", "jabber:x:data").attr("var", var);
         form =
             values.iter().fold(form, |form, v| form.open("value", "jabber:x:data").text(v).close()).close();
     }
-    Submitted::within(form.build().root()).expect("a form")
+    SubmittedForm::find_in(form.build().root()).expect("a form")
 }
 
 /// Changes each field, stores the configuration, and reads it back.
 #[test]
 fn every_field_is_stored() {
-    let before = Config::default();
+    let before = RoomConfig::default();
     for field in before.fields() {
         let old = field.values.first().cloned().unwrap_or_default();
         let new = match field.kind {
@@ -26,8 +26,8 @@ fn every_field_is_stored() {
             _ => field.options.iter().map(|value| (*value).to_owned()).find(|v| *v != old).expect("one"),
         };
         let form = submitted(&[(field.name, &[&new]), ("muc#roomconfig_roomsecret", &["secret"])]);
-        let changed = before.with(&form).expect(field.name);
-        let stored: Config = serde_json::from_str(&serde_json::json!(changed).to_string()).expect("JSON");
+        let changed = before.with_form(&form).expect(field.name);
+        let stored: RoomConfig = serde_json::from_str(&serde_json::json!(changed).to_string()).expect("JSON");
         let read = stored.fields().into_iter().find(|other| other.name == field.name).expect(field.name);
         assert_eq!(read.values, [new], "{}", field.name);
         assert_ne!(read.values, field.values, "{}", field.name);
@@ -37,9 +37,12 @@ fn every_field_is_stored() {
 #[test]
 fn what_does_not_fit_is_refused() {
     let check = |var: &str, values: &[&str]| {
-        let outcome = Config::default().with(&submitted(&[(var, values)]));
+        let outcome = RoomConfig::default().with_form(&submitted(&[(var, values)]));
         let error = outcome.expect_err(var);
-        assert!(error.condition == Condition::NotAcceptable && error.text.is_some(), "{var}: {values:?}");
+        assert!(
+            error.condition == StanzaCondition::NotAcceptable && error.text.is_some(),
+            "{var}: {values:?}"
+        );
     };
     check("muc#roomconfig_passwordprotectedroom", &["1"]);
     check("muc#roomconfig_membersonly", &["maybe"]);
@@ -53,8 +56,9 @@ fn what_does_not_fit_is_refused() {
 
 #[test]
 fn limits_count_characters_and_are_named() {
-    let described =
-        |count| Config::default().with(&submitted(&[("muc#roomconfig_roomdesc", &[&"ж".repeat(count)])]));
+    let described = |count| {
+        RoomConfig::default().with_form(&submitted(&[("muc#roomconfig_roomdesc", &[&"ж".repeat(count)])]))
+    };
     assert!(described(TEXT_MAX).is_ok());
     let text = described(TEXT_MAX + 1).unwrap_err().text;
     assert_eq!(text.as_deref(), Some("The field \"Description\" accepts at most 1024 characters."));
@@ -63,7 +67,8 @@ fn limits_count_characters_and_are_named() {
 #[test]
 fn password_alone_protects_the_room() {
     let secret = ("muc#roomconfig_roomsecret", &["x"][..]);
-    let password = |fields: &[_]| Config::default().with(&submitted(fields)).unwrap().password().is_some();
+    let password =
+        |fields: &[_]| RoomConfig::default().with_form(&submitted(fields)).unwrap().password().is_some();
     assert!(password(&[secret]));
     assert!(!password(&[secret, ("muc#roomconfig_passwordprotectedroom", &["0"])]));
 }
@@ -71,6 +76,6 @@ fn password_alone_protects_the_room() {
 #[test]
 fn own_fields_accept_their_earlier_names() {
     for name in ["{urn:stentor:room-config:0}presencemax", "muc#roomconfig_presencemax"] {
-        assert_eq!(Config::default().with(&submitted(&[(name, &["7"])])).unwrap().shown_max, 7);
+        assert_eq!(RoomConfig::default().with_form(&submitted(&[(name, &["7"])])).unwrap().shown_max, 7);
     }
 }

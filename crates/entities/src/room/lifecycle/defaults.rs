@@ -1,17 +1,17 @@
 //! The settings with which an operator lets the new rooms of a host begin. They have the short names of the fields of a
 //! room's form, such as `membersonly`.
 
-use super::config::{Config, OWN_FIELDS};
+use super::config::{OWN_FIELDS, RoomConfig};
 use crate::room::Room;
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use std::collections::BTreeMap;
 use stentor_engine::Effects;
 use stentor_xmpp::ns;
 
 /// Settings that only make sense for one room.
-const OF_ONE_ROOM: [&str; 4] = ["roomname", "roomdesc", "roomsecret", "passwordprotectedroom"];
+const PER_ROOM_SETTINGS: [&str; 4] = ["roomname", "roomdesc", "roomsecret", "passwordprotectedroom"];
 
-fn short(name: &str) -> &str {
+fn short_name(name: &str) -> &str {
     ["muc#roomconfig_", "muc#", OWN_FIELDS]
         .iter()
         .find_map(|prefix| name.strip_prefix(prefix))
@@ -23,31 +23,31 @@ fn short(name: &str) -> &str {
 /// # Errors
 /// A sentence that names an unknown setting, or an invalid value.
 pub fn room_defaults(changes: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
-    let fields = changed(Config::default(), changes, &OF_ONE_ROOM)?.fields().into_iter();
-    let all = fields.map(|field| (short(field.name).to_owned(), field.values.join(", ")));
-    Ok(all.filter(|(name, _)| !OF_ONE_ROOM.contains(&name.as_str())).collect())
+    let fields = apply_changes(RoomConfig::default(), changes, &PER_ROOM_SETTINGS)?.fields().into_iter();
+    let all = fields.map(|field| (short_name(field.name).to_owned(), field.values.join(", ")));
+    Ok(all.filter(|(name, _)| !PER_ROOM_SETTINGS.contains(&name.as_str())).collect())
 }
 
 /// A configuration with these changes, of which none may be `excluded`.
-pub(crate) fn changed(
-    mut config: Config,
+pub(crate) fn apply_changes(
+    mut config: RoomConfig,
     changes: &BTreeMap<String, String>,
     excluded: &[&str],
-) -> Result<Config, String> {
+) -> Result<RoomConfig, String> {
     let mut known = config.fields();
-    known.retain(|field| !excluded.contains(&short(field.name)));
+    known.retain(|field| !excluded.contains(&short_name(field.name)));
     for (name, value) in changes {
-        let Some(field) = known.iter().find(|field| short(field.name) == name) else {
-            let names: Vec<&str> = known.iter().map(|field| short(field.name)).collect();
+        let Some(field) = known.iter().find(|field| short_name(field.name) == name) else {
+            let names: Vec<&str> = known.iter().map(|field| short_name(field.name)).collect();
             return Err(format!("new rooms have no default for {name}; they have: {}", names.join(", ")));
         };
         let values = match field.kind.ends_with("-multi") {
             true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
             false => vec![value.as_str()],
         };
-        let given = Field { name: field.name, values, ..Field::default() };
+        let given = FormField { name: field.name, values, ..FormField::default() };
         let form = forms::write("submit", ns::MUC_ROOMCONFIG, [given]);
-        let next = config.with(&Submitted::read(form.root()).unwrap_or_default());
+        let next = config.with_form(&SubmittedForm::parse(form.root()).unwrap_or_default());
         config = next.map_err(|error| format!("{name}={value}: {}", error.text.unwrap_or_default()))?;
     }
     Ok(config)
@@ -55,14 +55,14 @@ pub(crate) fn changed(
 
 impl Room {
     /// The configuration with which this room begins.
-    pub(crate) fn first_config(&self, effects: &mut Effects) -> Config {
+    pub(crate) fn initial_config(&self, effects: &mut Effects) -> RoomConfig {
         let host = self.hosts.domains.find(self.jid.domain());
         let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
-            return Config::default();
+            return RoomConfig::default();
         };
-        changed(Config::default(), &rules.room_defaults, &OF_ONE_ROOM).unwrap_or_else(|why| {
+        apply_changes(RoomConfig::default(), &rules.room_defaults, &PER_ROOM_SETTINGS).unwrap_or_else(|why| {
             effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
-            Config::default()
+            RoomConfig::default()
         })
     }
 }

@@ -1,44 +1,47 @@
 //! The export of a room.
 
-use super::Subject;
-use super::config::Config;
+use super::RoomSubject;
+use super::config::RoomConfig;
 use crate::listeners::each_of_room as each;
-use crate::room::Listener;
+use crate::room::RoomListener;
 use crate::room::collection::{AFFILIATIONS, ROOM};
-use crate::room::rights::Affiliated;
+use crate::room::rights::AffiliationRecord;
 use crate::stored;
-use crate::transfer::Stage;
+use crate::transfer::ExportStage;
 use std::sync::LazyLock;
-use stentor_engine::Record;
-use stentor_transfer::Piece;
+use stentor_engine::StoredRecord;
+use stentor_transfer::TransferRecord;
 
 /// The data that a room exports.
-pub(crate) static EXPORTED: LazyLock<Vec<Stage>> = LazyLock::new(|| {
+pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
     let mut all = vec![
-        Stage::Records(ROOM, exported_single),
-        Stage::Records(AFFILIATIONS, |record| {
-            let Affiliated { affiliation, nick, reason, .. } = stored::read(&record.value)?;
+        ExportStage::Records(ROOM, export_room_record),
+        ExportStage::Records(AFFILIATIONS, |record| {
+            let AffiliationRecord { affiliation, nick, reason, .. } = stored::decode(&record.value)?;
             let (jid, affiliation) = (record.key.to_string(), affiliation.name().to_owned());
-            Some(vec![(0, Piece::Affiliation { node: String::new(), jid, affiliation, nick, reason })])
+            Some(vec![(
+                0,
+                TransferRecord::Affiliation { node: String::new(), jid, affiliation, nick, reason },
+            )])
         }),
     ];
     each!(L => all.extend(L::EXPORTED));
-    all.push(Stage::Log(ROOM, "revealed"));
+    all.push(ExportStage::LogExporter(ROOM, "revealed"));
     all
 });
 
-fn exported_single(record: &Record) -> Option<Vec<(u64, Piece)>> {
+fn export_room_record(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let piece = match &*record.key {
         "config" => {
-            let fields = stored::read::<Config>(&record.value)?.fields().into_iter();
+            let fields = stored::decode::<RoomConfig>(&record.value)?.fields().into_iter();
             let fields = fields.map(|field| (field.name.to_owned(), field.values)).collect();
-            Some(Piece::Settings { node: String::new(), fields })
+            Some(TransferRecord::Settings { node: String::new(), fields })
         }
-        "subject" => stored::read::<Option<Subject>>(&record.value)?
-            .map(|it| Piece::Subject { at: it.at, xml: it.stanza }),
+        "subject" => stored::decode::<Option<RoomSubject>>(&record.value)?
+            .map(|it| TransferRecord::Subject { at: it.at, xml: it.stanza }),
         "founded" => {
-            let founded: serde_json::Value = stored::read(&record.value)?;
-            Some(Piece::OccupantKey(founded.get("secret")?.as_str()?.to_owned()))
+            let founded: serde_json::Value = stored::decode(&record.value)?;
+            Some(TransferRecord::OccupantKey(founded.get("secret")?.as_str()?.to_owned()))
         }
         _ => None,
     };

@@ -1,169 +1,180 @@
 //! Creating, loading and ending a room.
 
-use super::config::Config;
-use super::records::{Founded, Revealed};
-use super::stage::{Stage, Tombstone};
-use crate::archive::{IDS, Ids};
-use crate::mail::entry::{Entry, Way};
-use crate::mail::{Letter, SEEN};
-use crate::protocol::{Payload, operators::Special, rooms::Found};
-use crate::room::collection::{AFFILIATIONS, ENTERING, ERRANDS, LEFT, OCCUPANTS};
+use super::config::RoomConfig;
+use super::records::{NonAnonymousSince, RoomRecord};
+use super::stage::{RoomLifecycle, RoomTombstone};
+use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::delivery::{OutgoingMessage, SEEN};
+use crate::lazy_box::LazyBox;
+use crate::protocol::{IqPayload, operators::DirectRequest, rooms::CreateRoom};
+use crate::room::collection::{AFFILIATIONS, ENTERING, LEFT, OCCUPANTS, RELAYED_MESSAGES};
 use crate::room::collection::{READERS, ROOM, UNCONFIRMED, VOICES};
-use crate::room::messages::{LOG_READ, Log, Recent};
-use crate::room::occupants::{HATS, Secret};
-use crate::room::readers::{Domains, Reads, Untold};
-use crate::room::rights::{Affiliated, Affiliation, Affiliations, Voices};
-use crate::room::{Fact, Room, Timer};
-use crate::seldom::Seldom;
+use crate::room::messages::{LOAD_BATCH_SIZE, RoomHistory, RoomLogState};
+use crate::room::occupants::{HATS_RECORD, OccupantIdKey};
+use crate::room::readers::{CatchUpReads, RemoteReaders, UnreportedEntries};
+use crate::room::rights::{AffiliationRecord, AffiliationTable, RoomAffiliation, VoiceTable};
+use crate::room::{Room, RoomFact, RoomTimer};
 use crate::stored::{self, ROWS_MAX};
-use crate::transfer::{self, IMPORTED, Importer};
+use crate::transfer::{self, IMPORT_RECORD, Importer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stentor_engine::{Command, Effects, LOG, LogId, LogRow, Now, Query, Record, Reply, Rows, Write};
+use stentor_engine::{
+    CommandReply, Effects, EntityCommand, LOG, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite,
+    StoredRecord,
+};
 use stentor_xmpp::{BareJid, Jid};
 
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
-const LOCKED_MAX: u64 = 120_000;
+const LOCK_TIMEOUT: u64 = 120_000;
 
 /// The questions to the store before the first event.
-pub(crate) fn queries() -> Vec<Query> {
-    let all = |collection| Query::Records { collection, after: None, limit: ROWS_MAX };
+pub(crate) fn queries() -> Vec<StoreQuery> {
+    let all = |collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX };
     vec![
         all(ROOM),
         all(AFFILIATIONS),
         all(OCCUPANTS),
         all(SEEN),
-        all(ERRANDS),
+        all(RELAYED_MESSAGES),
         all(ENTERING),
         all(LEFT),
         all(VOICES),
         all(READERS),
         all(UNCONFIRMED),
-        Query::Tail,
+        StoreQuery::Tail,
         all(LOG),
-        Query::LogOpen { limit: ROWS_MAX },
-        Query::LogBefore { before: None, limit: LOG_READ },
+        StoreQuery::LogOpen { limit: ROWS_MAX },
+        StoreQuery::LogBefore { before: None, limit: LOAD_BATCH_SIZE },
     ]
 }
 
 impl Room {
     /// Restores the state from the store's answers, in the order of [`queries`].
-    pub(crate) fn load(&mut self, now: Now, rows: Vec<Rows>, effects: &mut Effects) {
-        let Ok(rows) = <[Rows; 14]>::try_from(rows) else { return self.is_unreadable = true };
+    pub(crate) fn load(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
+        let Ok(query_result) = <[QueryResult; 14]>::try_from(query_result) else {
+            return self.is_unreadable = true;
+        };
         let [
-            Rows::Records(room),
-            Rows::Records(affiliations),
-            Rows::Records(occupants),
-            Rows::Records(seen),
-            Rows::Records(errands),
-            Rows::Records(entering),
-            Rows::Records(left),
-            Rows::Records(voices),
-            Rows::Records(readers),
-            Rows::Records(unconfirmed),
-            Rows::Tail(tail),
-            Rows::Records(about_log),
-            Rows::Log(open),
-            Rows::Log(log),
-        ] = rows
+            QueryResult::Records(room),
+            QueryResult::Records(table),
+            QueryResult::Records(occupants),
+            QueryResult::Records(seen),
+            QueryResult::Records(relayed_messages),
+            QueryResult::Records(entering),
+            QueryResult::Records(left),
+            QueryResult::Records(voice_table),
+            QueryResult::Records(readers),
+            QueryResult::Records(unconfirmed),
+            QueryResult::Tail(tail),
+            QueryResult::Records(about_log),
+            QueryResult::Log(open),
+            QueryResult::Log(log),
+        ] = query_result
         else {
             return self.is_unreadable = true;
         };
         self.mail.recover_tail(tail);
-        self.mail.recover_open(&about_log, !log.is_empty());
+        self.mail.recover_unsettled(&about_log, !log.is_empty());
         self.load_room(&room, effects);
-        self.errands.recover(&errands);
-        self.affiliations = Affiliations::recover(&affiliations);
-        self.voices = Voices::recover(&voices);
-        self.mail.recover_all_seen(&seen, &self.hosts);
-        open.iter().for_each(|row| self.load_open(row));
+        self.relayed_messages.recover(&relayed_messages);
+        self.affiliations = AffiliationTable::recover(&table);
+        self.voices = VoiceTable::recover(&voice_table);
+        self.mail.recover_history(&seen, &self.hosts);
+        open.iter().for_each(|row| self.load_unsettled(row));
         self.load_log(&log, effects);
         self.recover_domains(&readers, effects);
         self.expire(now, effects);
-        self.mail.repeat(now, None, effects);
+        self.mail.retry(now, None, effects);
         let restored = occupants.iter().filter_map(|record| {
-            let person = Jid::parse(&record.key).ok()?.to_bare();
-            self.occupants.recover(&self.jid, record, self.secret.id_of(&person))
+            let user = Jid::parse(&record.key).ok()?.to_bare();
+            self.occupants.recover(&self.jid, record, self.occupant_id_key.occupant_id(&user))
         });
         let restored: Vec<_> = restored.collect();
         self.recover_changes(now, &restored, &left);
         self.recover_unconfirmed(&unconfirmed, effects);
         let restored = restored.into_iter().map(|(client, _)| client).collect();
-        self.tell(now, Fact::Loaded, effects);
+        self.emit_fact(now, RoomFact::Loaded, effects);
         // The room may have been lost while it showed or hid occupants.
-        self.unsettle_crowd();
-        self.ask(restored, effects);
-        self.enter_again(now, &entering, effects);
-        if self.mail.first_refused().is_some() {
-            self.clear_mail(now, effects);
+        self.invalidate_visibility();
+        self.probe_occupants(restored, effects);
+        self.retry_joins(now, &entering, effects);
+        if self.mail.first_rejected().is_some() {
+            self.clear_settled_relays(now, effects);
         }
     }
 
-    fn load_room(&mut self, records: &[Record], effects: &mut Effects) {
-        if let Some(founded) = read::<Founded>(records, "founded") {
-            self.stage = if founded.is_locked { Stage::Locked } else { Stage::Open };
-            self.secret = Secret::stored(&founded.secret);
-            self.founded = founded.at;
-            self.mail.begin_at(founded.at);
-            if founded.is_locked {
-                Timer::Unlock.set(LOCKED_MAX, effects);
+    fn load_room(&mut self, records: &[StoredRecord], effects: &mut Effects) {
+        if let Some(room_record) = read::<RoomRecord>(records, "founded") {
+            self.lifecycle = if room_record.is_locked { RoomLifecycle::Locked } else { RoomLifecycle::Open };
+            self.occupant_id_key = OccupantIdKey::from_stored(&room_record.secret);
+            self.created_at = room_record.at;
+            self.mail.begin_at(room_record.at);
+            if room_record.is_locked {
+                RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
             }
-        } else if let Some(tombstone) = read::<Tombstone>(records, "destroyed") {
+        } else if let Some(tombstone) = read::<RoomTombstone>(records, "destroyed") {
             self.mail.begin_at(tombstone.at);
-            self.stage = Stage::Destroyed(tombstone);
+            self.lifecycle = RoomLifecycle::Destroyed(tombstone);
         }
         self.config = read(records, "config").unwrap_or_default();
-        let ids = records.iter().find(|record| &*record.key == IDS);
-        self.ids = ids.map(|record| Ids::recover(&record.value)).unwrap_or_default();
-        self.imported = read(records, IMPORTED);
+        let cipher = records.iter().find(|record| &*record.key == ID_KEY_RECORD);
+        self.ids = cipher.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default();
+        self.imported = read(records, IMPORT_RECORD);
         records.iter().for_each(|record| self.recover_listeners(record));
         self.subject = read(records, "subject");
-        self.revealed_after = LogId(read::<Revealed>(records, "revealed").map_or(0, |it| it.after));
-        self.hats = read(records, HATS).map(Seldom::new).unwrap_or_default();
+        self.non_anonymous_since =
+            LogId(read::<NonAnonymousSince>(records, "revealed").map_or(0, |it| it.after));
+        self.hats = read(records, HATS_RECORD).map(LazyBox::new).unwrap_or_default();
     }
 
     /// Restores an entry that is not settled, according to the store.
-    fn load_open(&mut self, row: &LogRow) {
-        let Ok(Entry { at, way, stanza, .. }) = Entry::parse(&row.value) else { return };
-        match way {
-            Way::Said(_) => self.untold.push(row.id),
-            Way::Out(_) => {
-                let letter = Letter::own(stanza);
-                self.mail.recover_sent(row.id, at, letter, &self.hosts);
+    fn load_unsettled(&mut self, row: &LogRow) {
+        let Ok(LogEntry { at, direction, stanza, .. }) = LogEntry::parse(&row.value) else { return };
+        match direction {
+            EntryDirection::Groupchat(_) => self.unreported.push(row.id),
+            EntryDirection::Out(_) => {
+                let character = OutgoingMessage::internal(stanza);
+                self.mail.recover_sent(row.id, at, character, &self.hosts);
             }
-            Way::In(_) | Way::Own(..) => {}
+            EntryDirection::In(_) | EntryDirection::ToSelf(..) => {}
         }
     }
 
     /// Creates the room with this owner. Nobody else may enter before it is configured (10.1).
-    pub(crate) fn found(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
+    pub(crate) fn create(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
         self.discard_import(now, effects);
-        self.config = self.first_config(effects);
+        self.config = self.initial_config(effects);
         self.subject = None;
-        self.recent = Recent::default();
-        self.affiliations = Affiliations::default();
+        self.history = RoomHistory::default();
+        self.affiliations = AffiliationTable::default();
         self.mail.begin_at(now.unix);
-        self.secret = Secret::new(&self.hosts.seed, &self.jid, now.unix);
-        self.stage = Stage::Locked;
-        self.founded = now.unix;
-        self.ids = Ids::default();
-        if let Some(record) = self.ids.make(&self.hosts.seed, &self.jid, now.unix) {
-            effects.put(ROOM, IDS, record);
+        self.occupant_id_key = OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix);
+        self.lifecycle = RoomLifecycle::Locked;
+        self.created_at = now.unix;
+        self.ids = ArchiveIdCipher::default();
+        if let Some(record) = self.ids.generate_key(&self.hosts.seed, &self.jid, now.unix) {
+            effects.put(ROOM, ID_KEY_RECORD, record);
         }
         self.expire(now, effects);
         if let Some(owner) = owner {
-            self.set_affiliation(now, owner, Affiliated::new(Affiliation::Owner), effects);
+            self.set_affiliation(now, owner, AffiliationRecord::new(RoomAffiliation::Owner), effects);
         }
         effects.delete(ROOM, "destroyed");
-        self.put_founded(effects);
+        self.put_room_record(effects);
         self.put_config(effects);
-        Timer::Unlock.set(LOCKED_MAX, effects);
+        RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
     }
 
-    fn put_founded(&self, effects: &mut Effects) {
-        let is_locked = matches!(self.stage, Stage::Locked);
-        let founded = Founded { v: 1, at: self.founded, secret: self.secret.as_str().to_owned(), is_locked };
-        put(ROOM_RECORD, &founded, effects);
+    fn put_room_record(&self, effects: &mut Effects) {
+        let is_locked = matches!(self.lifecycle, RoomLifecycle::Locked);
+        let room_record = RoomRecord {
+            v: 1,
+            at: self.created_at,
+            secret: self.occupant_id_key.as_str().to_owned(),
+            is_locked,
+        };
+        put(ROOM_RECORD, &room_record, effects);
     }
 
     /// Stores the configuration.
@@ -172,9 +183,9 @@ impl Room {
     }
 
     /// The room begins to show addresses to everybody. The authors of earlier messages stay hidden in the archive.
-    pub(crate) fn reveal_addresses(&mut self, effects: &mut Effects) {
-        self.revealed_after = self.mail.tail();
-        put("revealed", &Revealed { v: 1, after: self.revealed_after.0 }, effects);
+    pub(crate) fn mark_non_anonymous(&mut self, effects: &mut Effects) {
+        self.non_anonymous_since = self.mail.tail();
+        put("revealed", &NonAnonymousSince { v: 1, after: self.non_anonymous_since.0 }, effects);
     }
 
     /// Stores the subject.
@@ -184,75 +195,92 @@ impl Room {
 
     /// Accepts the configuration, so that others may enter.
     pub(crate) fn unlock(&mut self, now: Now, effects: &mut Effects) {
-        if matches!(self.stage, Stage::Locked) {
-            self.stage = Stage::Open;
-            self.put_founded(effects);
-            self.tell(now, Fact::Changed, effects);
-            self.tell(now, Fact::Opened, effects);
+        if matches!(self.lifecycle, RoomLifecycle::Locked) {
+            self.lifecycle = RoomLifecycle::Open;
+            self.put_room_record(effects);
+            self.emit_fact(now, RoomFact::Changed, effects);
+            self.emit_fact(now, RoomFact::Opened, effects);
         }
     }
 
     /// Ends the room, and deletes everything but the mail that it still has to deliver. There must be no occupants left.
-    pub(crate) fn end(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn shut_down(&mut self, now: Now, effects: &mut Effects) {
         self.erase(now, effects);
-        self.leave_behind(now, Stage::Vacant, effects);
+        self.enter_final_state(now, RoomLifecycle::Vacant, effects);
     }
 
     /// Moves an erased room to its last stage, and tells the listeners.
-    fn leave_behind(&mut self, now: Now, last: Stage, effects: &mut Effects) {
-        if matches!(std::mem::replace(&mut self.stage, last), Stage::Open) {
-            self.tell(now, Fact::Ended, effects);
+    fn enter_final_state(&mut self, now: Now, last: RoomLifecycle, effects: &mut Effects) {
+        if matches!(std::mem::replace(&mut self.lifecycle, last), RoomLifecycle::Open) {
+            self.emit_fact(now, RoomFact::Ended, effects);
         }
-        self.tell(now, Fact::Changed, effects);
+        self.emit_fact(now, RoomFact::Changed, effects);
     }
 
     /// The same. In addition, only the former owners may create the room again for a while.
-    pub(crate) fn bury(&mut self, now: Now, venue: Option<Jid>, why: Option<String>, effects: &mut Effects) {
-        let venue = venue.map(|venue| venue.as_str().to_owned());
-        let owners = self.affiliations.list(Affiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
+    pub(crate) fn shut_down_with_tombstone(
+        &mut self,
+        now: Now,
+        alternate: Option<Jid>,
+        reason: Option<String>,
+        effects: &mut Effects,
+    ) {
+        let alternate = alternate.map(|alternate| alternate.as_str().to_owned());
+        let owners =
+            self.affiliations.list(RoomAffiliation::Owner).map(|(owner, _)| owner.to_string()).collect();
         self.erase(now, effects);
-        let tombstone = Tombstone { v: 1, at: now.unix, venue, reason: why, owners };
+        let tombstone = RoomTombstone { v: 1, at: now.unix, alternate, reason: reason, owners };
         put("destroyed", &tombstone, effects);
-        self.leave_behind(now, Stage::Destroyed(tombstone), effects);
+        self.enter_final_state(now, RoomLifecycle::Destroyed(tombstone), effects);
     }
 
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
-        effects.write(Write::Erase);
+        effects.write(StoreWrite::Erase);
         self.imported = None;
-        self.affiliations = Affiliations::default();
-        self.recent = Recent::default();
-        self.config = Config::default();
+        self.affiliations = AffiliationTable::default();
+        self.history = RoomHistory::default();
+        self.config = RoomConfig::default();
         self.subject = None;
-        (self.log, self.reads, self.domains) = (Log::default(), Reads::default(), Domains::default());
-        (self.last_said, self.revealed_after) = Default::default();
-        self.mail.outlive_erasure(effects);
+        (self.log, self.page_reads, self.remote_readers) =
+            (RoomLogState::default(), CatchUpReads::default(), RemoteReaders::default());
+        (self.last_message, self.non_anonymous_since) = Default::default();
+        self.mail.rewrite_after_erase(effects);
         self.mail.begin_at(now.unix);
-        self.errands.record_all(effects);
-        self.untold = Untold::default();
-        self.unconfirmed = Seldom::default();
+        self.relayed_messages.store_all(effects);
+        self.unreported = UnreportedEntries::default();
+        self.unconfirmed = LazyBox::default();
         self.reset_listeners();
-        self.hats = Seldom::default();
-        self.voices = Voices::default();
+        self.hats = LazyBox::default();
+        self.voices = VoiceTable::default();
     }
 
     /// Handles a command of an operator.
-    pub(crate) fn command(&mut self, now: Now, command: Command, effects: &mut Effects) -> Reply {
+    pub(crate) fn handle_command(
+        &mut self,
+        now: Now,
+        command: EntityCommand,
+        effects: &mut Effects,
+    ) -> CommandReply {
         match command {
-            Command::Settle => Reply::Done,
-            Command::Request(it) => match Special::decode(it.payload().as_ref()) {
-                Some(Special::Erase(_)) => self.erase_with_host(now, &it, effects),
-                Some(Special::Submission(submission)) => self.submitted(now, &it, submission, effects),
-                Some(Special::Portion(portion)) => transfer::answer(self, now, &it, &portion, effects),
-                Some(Special::Found(_)) if self.stage.exists() => Reply::Exists,
-                Some(Special::Found(Found { owner })) => {
-                    self.found(now, Some(&owner), effects);
-                    self.unlock(now, effects);
-                    Reply::Done
+            EntityCommand::Flush => CommandReply::Done,
+            EntityCommand::Request(it) => match DirectRequest::decode(it.payload().as_ref()) {
+                Some(DirectRequest::EraseEntity(_)) => self.erase_with_host(now, &it, effects),
+                Some(DirectRequest::StanzaSubmission(submission)) => {
+                    self.handle_submission(now, &it, submission, effects)
                 }
-                _ if !self.stage.exists() => Reply::NotFound,
-                _ => self.reply_to(now, &it, effects).map_or(Reply::Done, Reply::Answer),
+                Some(DirectRequest::ImportBatch(batch)) => {
+                    transfer::handle_request(self, now, &it, &batch, effects)
+                }
+                Some(DirectRequest::CreateRoom(_)) if self.lifecycle.exists() => CommandReply::Exists,
+                Some(DirectRequest::CreateRoom(CreateRoom { owner })) => {
+                    self.create(now, Some(&owner), effects);
+                    self.unlock(now, effects);
+                    CommandReply::Done
+                }
+                _ if !self.lifecycle.exists() => CommandReply::NotFound,
+                _ => self.reply_to(now, &it, effects).map_or(CommandReply::Done, CommandReply::Response),
             },
-            _ => Reply::NotFound,
+            _ => CommandReply::NotFound,
         }
     }
 }
@@ -260,11 +288,11 @@ impl Room {
 /// The name of the room's own record.
 const ROOM_RECORD: &str = "founded";
 
-fn read<T: DeserializeOwned>(records: &[Record], name: &str) -> Option<T> {
+fn read<T: DeserializeOwned>(records: &[StoredRecord], name: &str) -> Option<T> {
     let record = records.iter().find(|record| &*record.key == name)?;
-    stored::read(&record.value)
+    stored::decode(&record.value)
 }
 
 fn put(name: &str, value: &impl Serialize, effects: &mut Effects) {
-    effects.put(ROOM, name, stored::write_sorted(value));
+    effects.put(ROOM, name, stored::encode_sorted(value));
 }

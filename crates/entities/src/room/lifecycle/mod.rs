@@ -11,10 +11,10 @@ mod stage;
 mod transfer;
 
 pub use config::OWN_FIELDS;
-pub(super) use config::{Config, HISTORY_MAX, SHOWN_LIMIT, Senders};
-pub(super) use defaults::changed;
+pub(super) use config::{HISTORY_MAX, PrivateMessagePolicy, RoomConfig, VISIBLE_LIMIT};
+pub(super) use defaults::apply_changes;
 pub use defaults::room_defaults;
 pub(crate) use export::EXPORTED;
 pub(crate) use load::queries;
-pub(crate) use records::Subject;
-pub(crate) use stage::Stage;
+pub(crate) use records::RoomSubject;
+pub(crate) use stage::RoomLifecycle;

@@ -5,7 +5,7 @@ use stentor_engine::Now;
 
 /// The room's own record.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Founded {
+pub(super) struct RoomRecord {
     pub v: u8,
     /// When, milliseconds since 1970 UTC.
     pub at: u64,
@@ -15,21 +15,21 @@ pub(super) struct Founded {
 
 /// The record of the end of the log when the room last began to show addresses to everybody.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Revealed {
+pub(super) struct NonAnonymousSince {
     pub v: u8,
     pub after: u64,
 }
 
 /// The subject, who set it, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Subject {
+pub(crate) struct RoomSubject {
     v: u8,
     pub at: u64,
     /// The stanza as it was sent to occupants.
     pub stanza: String,
 }
 
-impl Subject {
+impl RoomSubject {
     /// A subject that this stanza sets at the current time.
     pub(crate) fn new(now: Now, stanza: String) -> Self {
         Self { v: 1, at: now.unix, stanza }

@@ -6,33 +6,33 @@ use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, ns};
 
 /// Milliseconds for which only its former owners may create a destroyed room again.
-const TOMBSTONE_STAYS: u64 = 30 * 24 * 3_600 * 1_000;
+const TOMBSTONE_TTL: u64 = 30 * 24 * 3_600 * 1_000;
 
 /// The stage in the life of a room.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum Stage {
+pub(crate) enum RoomLifecycle {
     /// Nobody has created it.
     #[default]
     Vacant,
     /// An owner has destroyed it.
-    Destroyed(Tombstone),
+    Destroyed(RoomTombstone),
     /// It was created, and must be configured before others may enter.
     Locked,
     Open,
 }
 
-impl Stage {
+impl RoomLifecycle {
     /// True if the room exists.
     pub(crate) fn exists(&self) -> bool {
         matches!(self, Self::Locked | Self::Open)
     }
 
     /// The element that tells an occupant that the room has ended (10.9), if it has.
-    pub(crate) fn end(&self) -> Option<Element> {
+    pub(crate) fn destroy_element(&self) -> Option<Element> {
         let mut destroy = ElementBuilder::new("destroy", ns::MUC_USER);
-        if let Self::Destroyed(Tombstone { venue, reason, .. }) = self {
-            if let Some(venue) = venue {
-                destroy = destroy.attr("jid", venue);
+        if let Self::Destroyed(RoomTombstone { alternate, reason, .. }) = self {
+            if let Some(alternate) = alternate {
+                destroy = destroy.attr("jid", alternate);
             }
             if let Some(reason) = reason {
                 destroy = destroy.open("reason", ns::MUC_USER).text(reason).close();
@@ -44,20 +44,21 @@ impl Stage {
 
 /// The record that remains of a destroyed room.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Tombstone {
+pub(crate) struct RoomTombstone {
     pub(super) v: u8,
     /// When, milliseconds since 1970 UTC.
     pub(super) at: u64,
     /// The address of the room that replaces it.
-    pub venue: Option<String>,
+    #[serde(rename = "venue")]
+    pub alternate: Option<String>,
     pub reason: Option<String>,
     pub(super) owners: Vec<String>,
 }
 
-impl Tombstone {
+impl RoomTombstone {
     /// True if this person may create the room again.
-    pub(crate) fn yields_to(&self, now: Now, person: &BareJid) -> bool {
-        self.at.saturating_add(TOMBSTONE_STAYS) <= now.unix
-            || self.owners.iter().any(|owner| owner == person.as_str())
+    pub(crate) fn allows_recreation(&self, now: Now, user: &BareJid) -> bool {
+        self.at.saturating_add(TOMBSTONE_TTL) <= now.unix
+            || self.owners.iter().any(|owner| owner == user.as_str())
     }
 }

@@ -1,15 +1,15 @@
 //! The last messages of a room, from the end of its log. They are shown to clients that enter (XEP-0045 7.2.13,
 //! 7.2.14). They are kept in memory, so that the history ends exactly where live messages begin.
 
-use crate::archive::Ids;
-use crate::mail::entry::{Entry, Way};
-use crate::protocol::{Internal, rooms::Follows, stay::plain};
+use crate::archive::ArchiveIdCipher;
+use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::protocol::{InternalElement, occupant_session::without_signals, rooms::PreviousMessageId};
 use crate::room::lifecycle::HISTORY_MAX;
 use crate::stanza::xep_0203_delay;
 use crate::user;
 use std::collections::VecDeque;
 use stentor_engine::{LogId, LogRow};
-use stentor_xml::Node;
+use stentor_xml::ElementRef;
 use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// The limit of bytes of the stored messages. An entering client gets them at once, after the end of the list of
@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 96 * 1024;
 
 /// A message that was said in the room.
 #[derive(Clone, Debug)]
-pub(crate) struct Said {
+pub(crate) struct RoomMessage {
     pub id: LogId,
     /// The message before it. Zero if there is none, or it is not known.
     pub after: LogId,
@@ -30,22 +30,28 @@ pub(crate) struct Said {
 }
 
 /// A message from a room's log as clients get it, with the id that it has in the archive.
-pub(super) fn named(room: &BareJid, id: &str, stanza: &Stanza) -> Stanza {
-    let mut stanza = plain(stanza);
+pub(super) fn with_stanza_id(room: &BareJid, id: &str, stanza: &Stanza) -> Stanza {
+    let mut stanza = without_signals(stanza);
     user::strip_own(&mut stanza, room);
     user::add_stanza_id(&mut stanza, room, id);
     stanza
 }
 
-impl Said {
+impl RoomMessage {
     /// The message in an entry of a room's log, and its author. `None` for other entries.
-    pub(crate) fn in_row(row: &LogRow, room: &BareJid, ids: &Ids) -> Option<(Self, BareJid)> {
-        let Ok(Entry { at, way: Way::Said(by), stanza, alias, .. }) = Entry::parse(&row.value) else {
+    pub(crate) fn from_row(
+        row: &LogRow,
+        room: &BareJid,
+        cipher: &ArchiveIdCipher,
+    ) -> Option<(Self, BareJid)> {
+        let Ok(LogEntry { at, direction: EntryDirection::Groupchat(by), stanza, alias, .. }) =
+            LogEntry::parse(&row.value)
+        else {
             return None;
         };
-        let after = Follows::within(&stanza).map_or(LogId(0), |follows| follows.id);
-        let name = alias.map_or_else(|| ids.text(row.id), Into::into);
-        Some((Self { id: row.id, after, at, stanza: named(room, &name, &stanza) }, by))
+        let after = PreviousMessageId::from_stanza(&stanza).map_or(LogId(0), |id| id.id);
+        let name = alias.map_or_else(|| cipher.encode(row.id), Into::into);
+        Some((Self { id: row.id, after, at, stanza: with_stanza_id(room, &name, &stanza) }, by))
     }
 
     /// True if newcomers get it. A read marker or a receipt would take the place of a message that people read.
@@ -66,7 +72,7 @@ impl Said {
     }
 
     /// The message as the room repeats it, with the time at which it was said.
-    pub(crate) fn repeated(&self, room: &BareJid) -> Stanza {
+    pub(crate) fn with_delay(&self, room: &BareJid) -> Stanza {
         let mut stanza = self.stanza.clone();
         xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
         stanza
@@ -75,8 +81,8 @@ impl Said {
 
 /// Oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
-    said: VecDeque<Said>,
+pub(crate) struct RoomHistory {
+    messages: VecDeque<RoomMessage>,
     bytes: usize,
     /// True if an older message has found no room.
     is_full: bool,
@@ -84,16 +90,16 @@ pub(crate) struct Recent {
 
 /// The part of the history that a client asks for when it enters (7.2.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct HistoryRequest {
     characters: usize,
     stanzas: usize,
     /// Only messages since this time, in milliseconds since 1970 UTC.
     since: u64,
 }
 
-impl Wanted {
+impl HistoryRequest {
     /// Reads `<history/>` from the request to enter. Invalid values are ignored.
-    pub(crate) fn of(join: Node<'_>, now: u64) -> Self {
+    pub(crate) fn parse(join: ElementRef<'_>, now: u64) -> Self {
         let history = join.children().find(|child| child.name() == "history");
         let text = |name: &str| history.and_then(|history| history.attribute(name));
         let number = |name: &str| text(name).and_then(|text| text.trim().parse::<u64>().ok());
@@ -108,20 +114,20 @@ impl Wanted {
 }
 
 /// All messages that the room shows.
-impl Default for Wanted {
+impl Default for HistoryRequest {
     fn default() -> Self {
         Self { characters: usize::MAX, stanzas: usize::MAX, since: 0 }
     }
 }
 
-impl Recent {
+impl RoomHistory {
     /// Adds a message. Returns those that had to make room for it.
-    pub(crate) fn push(&mut self, said: Said) -> Vec<LogId> {
-        self.bytes += said.stanza.size();
-        self.said.push_back(said);
+    pub(crate) fn push(&mut self, room_message: RoomMessage) -> Vec<LogId> {
+        self.bytes += room_message.stanza.size();
+        self.messages.push_back(room_message);
         let mut gone = Vec::new();
-        while self.said.len() > HISTORY_MAX || !self.has_room_for(0) {
-            let Some(oldest) = self.said.pop_front() else { break };
+        while self.messages.len() > HISTORY_MAX || !self.has_capacity_for(0) {
+            let Some(oldest) = self.messages.pop_front() else { break };
             self.bytes -= oldest.stanza.size();
             self.is_full = true;
             gone.push(oldest.id);
@@ -130,55 +136,61 @@ impl Recent {
     }
 
     /// True if the messages stay within [`BYTES_MAX`] together with a further one of this size.
-    fn has_room_for(&self, size: usize) -> bool {
-        let largest = || self.said.iter().map(|said| said.stanza.size()).fold(size, usize::max);
+    fn has_capacity_for(&self, size: usize) -> bool {
+        let largest = || self.messages.iter().map(|messages| messages.stanza.size()).fold(size, usize::max);
         self.bytes + size <= BYTES_MAX || self.bytes + size - largest() <= BYTES_MAX
     }
 
     /// The oldest message that is kept in memory.
     pub(crate) fn oldest(&self) -> Option<LogId> {
-        self.said.front().map(|said| said.id)
+        self.messages.front().map(|messages| messages.id)
     }
 
     /// Adds a message before all others, if there is room.
-    pub(crate) fn push_older(&mut self, said: Said) {
-        self.is_full |= self.said.len() >= HISTORY_MAX || !self.has_room_for(said.stanza.size());
+    pub(crate) fn push_older(&mut self, room_message: RoomMessage) {
+        self.is_full |=
+            self.messages.len() >= HISTORY_MAX || !self.has_capacity_for(room_message.stanza.size());
         if !self.is_full {
-            self.bytes += said.stanza.size();
-            self.said.push_front(said);
+            self.bytes += room_message.stanza.size();
+            self.messages.push_front(room_message);
         }
     }
 
     /// True if it has so many messages, or no room for more.
     pub(crate) fn has_enough(&self, count: usize) -> bool {
-        self.is_full || self.said.len() >= count
+        self.is_full || self.messages.len() >= count
     }
 
     /// True if it has the message with this id in the log.
-    pub(crate) fn has(&self, id: LogId) -> bool {
-        self.said.binary_search_by_key(&id, |said| said.id).is_ok()
+    pub(crate) fn contains(&self, id: LogId) -> bool {
+        self.messages.binary_search_by_key(&id, |messages| messages.id).is_ok()
     }
 
     /// Removes a message that was retracted, or has left the log.
     pub(crate) fn remove(&mut self, id: LogId) {
-        if let Some(place) = self.said.iter().position(|said| said.id == id)
-            && let Some(said) = self.said.remove(place)
+        if let Some(place) = self.messages.iter().position(|messages| messages.id == id)
+            && let Some(messages) = self.messages.remove(place)
         {
-            self.bytes -= said.stanza.size();
+            self.bytes -= messages.stanza.size();
         }
     }
 
     /// The messages that a client asks for, at most `most`, oldest first. The room stamps them with their times.
-    pub(crate) fn wanted(&self, wanted: Wanted, most: usize, room: &BareJid) -> Vec<(LogId, Stanza)> {
-        let mut left = wanted.characters;
+    pub(crate) fn select(
+        &self,
+        request: HistoryRequest,
+        most: usize,
+        room: &BareJid,
+    ) -> Vec<(LogId, Stanza)> {
+        let mut left = request.characters;
         let mut chosen = Vec::new();
-        for said in self.said.iter().rev().take(most.min(wanted.stanzas)) {
-            let stanza = said.repeated(room);
-            let Some(rest) = left.checked_sub(stanza.size()).filter(|_| said.at >= wanted.since) else {
+        for messages in self.messages.iter().rev().take(most.min(request.stanzas)) {
+            let stanza = messages.with_delay(room);
+            let Some(rest) = left.checked_sub(stanza.size()).filter(|_| messages.at >= request.since) else {
                 break;
             };
             left = rest;
-            chosen.push((said.id, stanza));
+            chosen.push((messages.id, stanza));
         }
         chosen.reverse();
         chosen
@@ -197,19 +209,19 @@ mod tests {
     }
 
     /// Ten messages, ten seconds apart. The last one has the current time.
-    fn recent() -> Recent {
-        let mut recent = Recent::default();
+    fn recent() -> RoomHistory {
+        let mut room_history = RoomHistory::default();
         for number in 1..=10 {
             let text = format!("<message type='groupchat'><body>{number}</body></message>");
             let stanza = Stanza::parse(&text).expect("a stanza");
-            recent.push(Said {
+            room_history.push(RoomMessage {
                 id: LogId(number),
                 after: LogId(0),
                 at: NOW - (10 - number) * 10_000,
                 stanza,
             });
         }
-        recent
+        room_history
     }
 
     #[test]
@@ -217,8 +229,8 @@ mod tests {
         let check = |history: &str, first: u64| {
             let join = format!("<x xmlns='http://jabber.org/protocol/muc'>{history}</x>");
             let join = Element::parse(&join, "").expect("XML");
-            let got = recent().wanted(Wanted::of(join.root(), NOW), 8, &room());
-            let bodies: Vec<String> = got.iter().filter_map(|(_, it)| it.text_of("body")).collect();
+            let got = recent().select(HistoryRequest::parse(join.root(), NOW), 8, &room());
+            let bodies: Vec<String> = got.iter().filter_map(|(_, it)| it.child_text("body")).collect();
             let expected: Vec<String> = (first..=10).map(|number| number.to_string()).collect();
             assert_eq!(bodies, expected, "{history}");
         };
@@ -240,15 +252,15 @@ mod tests {
         let cases: [(&[usize], usize); 5] =
             [(&[24; 10], 4), (&[1, 1, 200], 3), (&[1, 200, 1], 3), (&[1, 200, 1, 200], 2), (&[200, 200], 1)];
         for (kibibytes, kept) in cases {
-            let said = |(number, size): (usize, &usize)| {
+            let room_message = |(number, size): (usize, &usize)| {
                 let text = format!("<message><body>{}</body></message>", "x".repeat(size * 1024));
                 let stanza = Stanza::parse(&text).expect("a stanza");
-                Said { id: LogId(number as u64), after: LogId(0), at: 0, stanza }
+                RoomMessage { id: LogId(number as u64), after: LogId(0), at: 0, stanza }
             };
-            let (mut live, mut loaded) = (Recent::default(), Recent::default());
-            kibibytes.iter().enumerate().for_each(|it| drop(live.push(said(it))));
-            kibibytes.iter().enumerate().rev().for_each(|it| loaded.push_older(said(it)));
-            assert_eq!((live.said.len(), loaded.said.len()), (kept, kept), "{kibibytes:?}");
+            let (mut live, mut loaded) = (RoomHistory::default(), RoomHistory::default());
+            kibibytes.iter().enumerate().for_each(|it| drop(live.push(room_message(it))));
+            kibibytes.iter().enumerate().rev().for_each(|it| loaded.push_older(room_message(it)));
+            assert_eq!((live.messages.len(), loaded.messages.len()), (kept, kept), "{kibibytes:?}");
         }
     }
 }

@@ -2,16 +2,16 @@
 //! recipient refuses one, its sender gets the error, once. The sender is stored for as long as the mail is under way.
 
 use crate::room::Room;
-use crate::room::collection::ERRANDS;
+use crate::room::collection::RELAYED_MESSAGES;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, LogId, Now, Record};
-use stentor_xmpp::{Condition, FullJid, Jid, Stanza, StanzaError, ns};
+use stentor_engine::{Effects, LogId, Now, StoredRecord};
+use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The original message behind a mail of the room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Errand {
+struct RelayedMessage {
     v: u8,
     /// The client that sent it, and the address in the room to which it was sent.
     from: String,
@@ -22,26 +22,27 @@ struct Errand {
 
 /// The original messages, by the log ids of the room's mail.
 #[derive(Debug, Default)]
-pub(crate) struct Errands(BTreeMap<LogId, Errand>);
+pub(crate) struct RelayedMessages(BTreeMap<LogId, RelayedMessage>);
 
-impl Errands {
+impl RelayedMessages {
     /// Restores the original messages from their records.
-    pub(crate) fn recover(&mut self, records: &[Record]) {
-        let read = |record: &Record| Some((LogId(record.key.parse().ok()?), stored::read(&record.value)?));
+    pub(crate) fn recover(&mut self, records: &[StoredRecord]) {
+        let read =
+            |record: &StoredRecord| Some((LogId(record.key.parse().ok()?), stored::decode(&record.value)?));
         self.0 = records.iter().filter_map(read).collect();
     }
 
     /// Stores all of them again, after the room has erased its records.
-    pub(crate) fn record_all(&self, effects: &mut Effects) {
-        for (id, errand) in &self.0 {
-            effects.put(ERRANDS, name(*id), stored::write_sorted(errand));
+    pub(crate) fn store_all(&self, effects: &mut Effects) {
+        for (id, relayed) in &self.0 {
+            effects.put(RELAYED_MESSAGES, name(*id), stored::encode_sorted(relayed));
         }
     }
 
-    fn take(&mut self, id: LogId, effects: &mut Effects) -> Option<Errand> {
-        let errand = self.0.remove(&id)?;
-        effects.delete(ERRANDS, name(id));
-        Some(errand)
+    fn take(&mut self, id: LogId, effects: &mut Effects) -> Option<RelayedMessage> {
+        let relayed = self.0.remove(&id)?;
+        effects.delete(RELAYED_MESSAGES, name(id));
+        Some(relayed)
     }
 }
 
@@ -61,14 +62,14 @@ impl Room {
                 "The limit of private messages and invitations that wait in a room is {messages}, or {bytes} bytes. \
                  Half of them may be for one other server."
             );
-            return Err(StanzaError::from(Condition::ResourceConstraint).with_text(text));
+            return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
         }
         Ok(())
     }
 
     /// Sends a message on behalf of the client that sent `original`, with its id. Returns whether an entity answers
     /// for the recipient's address.
-    pub(crate) fn pass_on(
+    pub(crate) fn relay_message(
         &mut self,
         now: Now,
         original: (&FullJid, &Jid, Option<&str>),
@@ -79,43 +80,48 @@ impl Room {
         let (from, to, id) = original;
         stanza.set_id(id);
         self.mail.post(now, target, stanza, effects);
-        let errand =
-            Errand { v: 1, from: from.to_string(), to: to.to_string(), id: id.map(ToOwned::to_owned) };
+        let relayed = RelayedMessage {
+            v: 1,
+            from: from.to_string(),
+            to: to.to_string(),
+            id: id.map(ToOwned::to_owned),
+        };
         let place = self.mail.tail();
-        effects.put(ERRANDS, name(place), stored::write_sorted(&errand));
-        self.errands.0.insert(place, errand);
+        effects.put(RELAYED_MESSAGES, name(place), stored::encode_sorted(&relayed));
+        self.relayed_messages.0.insert(place, relayed);
         true
     }
 
     /// Removes delivered and refused mail from the log. The original sender of a refused one gets the error.
-    pub(crate) fn clear_mail(&mut self, now: Now, effects: &mut Effects) {
-        while let Some((id, refused, error)) = self.mail.first_refused() {
+    pub(crate) fn clear_settled_relays(&mut self, now: Now, effects: &mut Effects) {
+        while let Some((id, refused, error)) = self.mail.first_rejected() {
             let mut error = error.clone();
             let is_invitation =
                 refused.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some());
             let invited = refused.to().filter(|_| is_invitation).map(Jid::to_bare);
-            self.mail.withdraw(id);
+            self.mail.remove_rejected(id);
             effects.remove(id);
-            let Some(errand) = self.errands.take(id, effects) else { continue };
-            if let Some(person) = invited {
-                error = self.invitation_failed(now, &person, error, effects);
+            let Some(relayed) = self.relayed_messages.take(id, effects) else { continue };
+            if let Some(user) = invited {
+                error = self.on_invitation_failed(now, &user, error, effects);
             }
             // A message causes only one error, even if it went to several clients.
-            let others = self.errands.0.iter().filter(|(_, other)| **other == errand).map(|(id, _)| *id);
+            let others =
+                self.relayed_messages.0.iter().filter(|(_, other)| **other == relayed).map(|(id, _)| *id);
             for other in others.collect::<Vec<LogId>>() {
-                self.errands.take(other, effects);
+                self.relayed_messages.take(other, effects);
             }
             let mut original = Stanza::message(stentor_xmpp::MessageType::Normal);
-            original.set_from(Jid::parse(&errand.from).ok());
-            original.set_to(Jid::parse(&errand.to).ok());
-            original.set_id(errand.id.as_deref());
+            original.set_from(Jid::parse(&relayed.from).ok());
+            original.set_to(Jid::parse(&relayed.to).ok());
+            original.set_id(relayed.id.as_deref());
             let target = original.from().and_then(|from| self.hosts.entity_of(from));
             if let Some((target, reply)) = target.zip(original.error_reply(error)) {
                 self.mail.post(now, target, reply, effects);
             }
         }
         for settled in self.mail.take_settled(now, effects) {
-            self.errands.take(settled.id, effects);
+            self.relayed_messages.take(settled.id, effects);
             effects.remove(settled.id);
         }
     }

@@ -6,41 +6,41 @@
 use super::corrections;
 use super::groupchat::is_subject;
 use crate::archive::aliases;
-use crate::mail::entry::{Entry, Way};
+use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::is_internal;
-use crate::room::requests::Request;
-use crate::room::rights::Role;
-use crate::room::{Due, Room};
-use crate::stanza::answer::{Answer, Answered};
+use crate::room::requests::RoomRequest;
+use crate::room::rights::OccupantRole;
+use crate::room::{Room, RoomQuery};
+use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0203_delay::timestamp;
-use stentor_engine::{Ask, Effects, LogId, Now, Query, Reply, Rows, Write};
-use stentor_xml::{Element, ElementBuilder, Node};
-use stentor_xmpp::{BareJid, Condition, Jid, MessageType, Stanza, StanzaError, ns};
+use stentor_engine::{CommandReply, Effects, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The namespace of moderation in version 0.2.1 of XEP-0425. There, an element of this namespace contains the
 /// retraction.
-pub(crate) const MODERATE_BEFORE: &str = "urn:xmpp:message-moderate:0";
-const RETRACT_BEFORE: &str = "urn:xmpp:message-retract:0";
-pub(crate) const FASTEN: &str = "urn:xmpp:fasten:0";
+pub(crate) const LEGACY_MODERATE_NS: &str = "urn:xmpp:message-moderate:0";
+const LEGACY_RETRACT_NS: &str = "urn:xmpp:message-retract:0";
+pub(crate) const FASTEN_NS: &str = "urn:xmpp:fasten:0";
 /// Retractions that wait for the store.
-const WAITING_MAX: usize = 256;
+const PENDING_MAX: usize = 256;
 
 /// The person who retracts a message.
 #[derive(Debug)]
-enum By {
+enum RetractionActor {
     /// Its author, with the id of the retraction.
     Author(BareJid, Option<String>),
     /// A moderator or an operator, with the request.
-    Moderator(Stanza, Option<Ask>),
+    Moderator(Stanza, Option<RequestId>),
 }
 
 /// The retraction of a message by somebody else than its author.
 #[derive(Debug)]
-pub(crate) struct Moderation {
+pub(crate) struct ModerationRequest {
     /// The id by which clients know the message.
-    pub name: String,
+    pub message_id: String,
     /// The moderator's own address, or the room's if an operator retracts the message.
-    pub person: BareJid,
+    pub user: BareJid,
     /// The moderator's address in the room, and occupant id.
     pub by: Option<(String, String)>,
     pub reason: Option<String>,
@@ -48,9 +48,9 @@ pub(crate) struct Moderation {
 
 /// A retraction that waits until the store has read the message.
 #[derive(Debug)]
-pub(crate) struct Retraction {
+pub(crate) struct PendingRetraction {
     id: LogId,
-    by: By,
+    by: RetractionActor,
     /// Somebody else has retracted the message in the meantime.
     is_late: bool,
 }
@@ -58,165 +58,204 @@ pub(crate) struct Retraction {
 impl Room {
     /// Checks that a further retraction can wait.
     pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
-        let is_retraction = |due: &Due| matches!(due, Due::Retraction(_));
-        self.questions.check(is_retraction, "retractions that wait in a room", WAITING_MAX)
+        let is_retraction = |room_query: &RoomQuery| matches!(room_query, RoomQuery::Retraction(_));
+        self.queries.check_limit(is_retraction, "retractions that wait in a room", PENDING_MAX)
     }
 
     /// A moderator asks for the retraction of a message (3).
-    pub(crate) fn moderate(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
-        let Request { stanza, from, payload, .. } = request;
-        let occupant = from.to_full().and_then(|from| self.occupants.of(&from));
-        if occupant.is_none_or(|occupant| occupant.role != Role::Moderator) {
-            return Err(Condition::Forbidden.into());
+    pub(crate) fn moderate(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
+        let RoomRequest { stanza, from, payload, .. } = request;
+        let occupant = from.to_full().and_then(|from| self.occupants.by_client(&from));
+        if occupant.is_none_or(|occupant| occupant.role != OccupantRole::Moderator) {
+            return Err(StanzaCondition::Forbidden.into());
         }
-        let retracts = |it: Node<'_>| it.is("retract", ns::RETRACT) || it.is("retract", RETRACT_BEFORE);
+        let retracts =
+            |it: ElementRef<'_>| it.is("retract", ns::RETRACT) || it.is("retract", LEGACY_RETRACT_NS);
         if !moderation(payload).children().any(retracts) {
-            return Err(Condition::FeatureNotImplemented.into());
+            return Err(StanzaCondition::FeatureNotImplemented.into());
         }
-        let id = payload.attribute("id").ok_or(Condition::ItemNotFound)?;
+        let id = payload.attribute("id").ok_or(StanzaCondition::ItemNotFound)?;
         self.check_retractions()?;
-        self.retract_named(id, By::Moderator(stanza.clone(), None), effects)?;
-        Ok(Answer::Itself)
+        self.retract_by_id(id, RetractionActor::Moderator(stanza.clone(), None), effects)?;
+        Ok(IqResponse::Deferred)
     }
 
     /// An operator asks for the same.
-    pub(crate) fn moderate_for(&mut self, ask: Ask, request: Stanza, effects: &mut Effects) {
+    pub(crate) fn moderate_as_operator(
+        &mut self,
+        request_id: RequestId,
+        request: Stanza,
+        effects: &mut Effects,
+    ) {
         let id = request.payload().and_then(|it| it.attribute("id").map(str::to_owned)).unwrap_or_default();
         if self.check_retractions().is_err() {
-            effects.reply(ask, Reply::Failed);
-        } else if self.retract_named(&id, By::Moderator(request, Some(ask)), effects).is_err() {
-            effects.reply(ask, Reply::NotFound);
+            effects.reply(request_id, CommandReply::Failed);
+        } else if self
+            .retract_by_id(&id, RetractionActor::Moderator(request, Some(request_id)), effects)
+            .is_err()
+        {
+            effects.reply(request_id, CommandReply::NotFound);
         }
     }
 
-    fn answer_moderator(&self, by: &By, done: Result<(), Condition>, effects: &mut Effects) {
-        match by {
-            By::Moderator(_, Some(ask)) => {
-                effects.reply(*ask, done.map_or(Reply::NotFound, |()| Reply::Done))
+    fn respond_to_moderator(
+        &self,
+        actor: &RetractionActor,
+        done: Result<(), StanzaCondition>,
+        effects: &mut Effects,
+    ) {
+        match actor {
+            RetractionActor::Moderator(_, Some(ask)) => {
+                effects.reply(*ask, done.map_or(CommandReply::NotFound, |()| CommandReply::Done))
             }
-            By::Moderator(request, None) => {
-                self.hosts.answer(request, done.map(|()| Answer::Done).map_err(Into::into), effects);
+            RetractionActor::Moderator(request, None) => {
+                self.hosts.respond(request, done.map(|()| IqResponse::Empty).map_err(Into::into), effects);
             }
-            By::Author(..) => {}
+            RetractionActor::Author(..) => {}
         }
     }
 
     /// Handles a message that may retract an earlier one of the same person.
-    pub(crate) fn retracts_own(&mut self, person: &BareJid, stanza: &Stanza, effects: &mut Effects) {
+    pub(crate) fn handle_self_retraction(&mut self, user: &BareJid, stanza: &Stanza, effects: &mut Effects) {
         let Some(retract) = stanza.child("retract", ns::RETRACT) else { return };
         let Some(id) = retract.attribute("id") else { return };
         // It fails only for an id that no message has.
-        let _ =
-            self.retract_named(id, By::Author(person.clone(), stanza.id().map(ToOwned::to_owned)), effects);
+        let _ = self.retract_by_id(
+            id,
+            RetractionActor::Author(user.clone(), stanza.id().map(ToOwned::to_owned)),
+            effects,
+        );
     }
 
     /// Finds the message that clients know by this id. That of an imported message is looked up first.
-    fn retract_named(&mut self, name: &str, by: By, effects: &mut Effects) -> Result<(), Condition> {
-        if let Some(id) = self.ids.parse(name) {
-            return self.retract(id, by, effects);
+    fn retract_by_id(
+        &mut self,
+        name: &str,
+        actor: RetractionActor,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaCondition> {
+        if let Some(id) = self.ids.decode(name) {
+            return self.retract(id, actor, effects);
         } else if self.imported.is_none() || !aliases::is_valid(name) {
-            return Err(Condition::ItemNotFound);
+            return Err(StanzaCondition::ItemNotFound);
         }
-        self.wait_for(vec![aliases::query(vec![name.into()])], LogId(0), by, effects);
+        self.query_for_retraction(vec![aliases::query(vec![name.into()])], LogId(0), actor, effects);
         Ok(())
     }
 
-    fn wait_for(&mut self, queries: Vec<Query>, id: LogId, by: By, effects: &mut Effects) {
-        let retraction = Box::new(Retraction { id, by, is_late: false });
-        self.questions.ask(Due::Retraction(retraction), queries, effects);
+    fn query_for_retraction(
+        &mut self,
+        queries: Vec<StoreQuery>,
+        id: LogId,
+        actor: RetractionActor,
+        effects: &mut Effects,
+    ) {
+        let retraction = Box::new(PendingRetraction { id, by: actor, is_late: false });
+        self.queries.query(RoomQuery::Retraction(retraction), queries, effects);
     }
 
     /// Asks the store for the message. The caller has checked that there is room to wait.
-    fn retract(&mut self, id: LogId, by: By, effects: &mut Effects) -> Result<(), Condition> {
-        id.0.checked_sub(1).ok_or(Condition::ItemNotFound)?;
-        self.wait_for(vec![query(id)], id, by, effects);
+    fn retract(
+        &mut self,
+        id: LogId,
+        actor: RetractionActor,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaCondition> {
+        id.0.checked_sub(1).ok_or(StanzaCondition::ItemNotFound)?;
+        self.query_for_retraction(vec![query(id)], id, actor, effects);
         Ok(())
     }
 
     /// Continues with the message that the store has read.
-    pub(crate) fn retraction_goes_on(
+    pub(crate) fn resume_retraction(
         &mut self,
         now: Now,
-        retraction: Retraction,
-        rows: &[Rows],
+        retraction: PendingRetraction,
+        query_result: &[QueryResult],
         effects: &mut Effects,
     ) {
-        let Retraction { id, by, is_late } = retraction;
-        if let [Rows::Records(aliases)] = rows
-            && let Some(id) = aliases.first().and_then(aliases::entry_in)
+        let PendingRetraction { id, by: actor, is_late } = retraction;
+        if let [QueryResult::Records(aliases)] = query_result
+            && let Some(id) = aliases.first().and_then(aliases::parse_entry_id)
         {
-            return self.wait_for(vec![query(id)], id, by, effects);
+            return self.query_for_retraction(vec![query(id)], id, actor, effects);
         }
-        let row = match rows {
-            [Rows::Log(rows), ..] => rows.first().filter(|row| row.id == id),
+        let row = match query_result {
+            [QueryResult::Log(query_result), ..] => query_result.first().filter(|row| row.id == id),
             _ => None,
         };
-        let entry = row.and_then(|row| Entry::parse(&row.value).ok());
-        let said = entry.filter(|entry| matches!(entry.way, Way::Said(_)));
+        let entry = row.and_then(|row| LogEntry::parse(&row.value).ok());
+        let said = entry.filter(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)));
         if said.as_ref().is_some_and(|said| is_late || said.stanza.has_child("retracted", ns::RETRACT)) {
             // The tombstone keeps the first retraction, with its reason.
-            return self.answer_moderator(&by, Ok(()), effects);
+            return self.respond_to_moderator(&actor, Ok(()), effects);
         }
         // XEP-0424 5: people can only retract their own messages.
         let said = said
-            .filter(|said| !matches!(&by, By::Author(person, _) if said.way != Way::Said(person.clone())));
-        let versions = match (&said, rows) {
+            .filter(|said| !matches!(&actor, RetractionActor::Author(user, _) if said.direction != EntryDirection::Groupchat(user.clone())));
+        let versions = match (&said, query_result) {
             (Some(said), [_]) => {
                 let queries = [query(id)].into_iter().chain(corrections::queries(id, said));
-                return self.wait_for(queries.collect(), id, by, effects);
+                return self.query_for_retraction(queries.collect(), id, actor, effects);
             }
             (Some(said), [_, around @ ..]) => corrections::versions(said, around),
             _ => Vec::new(),
         };
-        match by {
-            By::Author(_, retraction) => {
+        match actor {
+            RetractionActor::Author(_, retraction) => {
                 if let Some(said) = said {
                     let retracted = ElementBuilder::new("retracted", ns::RETRACT);
                     let retracted = retracted.attr("stamp", timestamp(now.unix));
                     let retracted = retracted.attr("id", retraction.unwrap_or_default()).build();
                     for (id, said) in [(id, said)].into_iter().chain(versions) {
-                        self.entomb(id, said, &retracted, effects);
+                        self.replace_with_tombstone(id, said, &retracted, effects);
                     }
                 }
             }
-            By::Moderator(ref request, ask) => {
-                let done = said.ok_or(Condition::ItemNotFound);
-                let done = done.and_then(|said| Ok((said, self.moderation_in(request, ask.is_some())?)));
+            RetractionActor::Moderator(ref request, ask) => {
+                let done = said.ok_or(StanzaCondition::ItemNotFound);
+                let done = done.and_then(|said| Ok((said, self.parse_moderation(request, ask.is_some())?)));
                 let done = done.map(|(said, moderation)| {
-                    let retracted = self.moderated(now, id, said, &moderation, effects);
-                    versions.into_iter().for_each(|(id, said)| self.entomb(id, said, &retracted, effects));
+                    let retracted = self.apply_moderation(now, id, said, &moderation, effects);
+                    versions
+                        .into_iter()
+                        .for_each(|(id, said)| self.replace_with_tombstone(id, said, &retracted, effects));
                 });
-                self.answer_moderator(&by, done, effects);
+                self.respond_to_moderator(&actor, done, effects);
             }
         }
     }
 
     /// The moderation that a request asks for.
-    fn moderation_in(&self, request: &Stanza, is_operator: bool) -> Result<Moderation, Condition> {
-        let payload = request.payload().ok_or(Condition::BadRequest)?;
+    fn parse_moderation(
+        &self,
+        request: &Stanza,
+        is_operator: bool,
+    ) -> Result<ModerationRequest, StanzaCondition> {
+        let payload = request.payload().ok_or(StanzaCondition::BadRequest)?;
         let moderator = request.from().and_then(Jid::to_full);
-        let moderator = moderator.and_then(|from| self.occupants.of(&from));
-        (moderator.is_some() || is_operator).then_some(()).ok_or(Condition::Forbidden)?;
+        let moderator = moderator.and_then(|from| self.occupants.by_client(&from));
+        (moderator.is_some() || is_operator).then_some(()).ok_or(StanzaCondition::Forbidden)?;
         let reason = moderation(&payload).children().find(|child| child.name() == "reason");
-        Ok(Moderation {
-            name: payload.attribute("id").unwrap_or_default().to_owned(),
-            person: moderator.map_or_else(|| self.jid.clone(), |it| it.person()),
+        Ok(ModerationRequest {
+            message_id: payload.attribute("id").unwrap_or_default().to_owned(),
+            user: moderator.map_or_else(|| self.jid.clone(), |it| it.bare_jid()),
             by: moderator.map(|it| (it.address.to_string(), it.id.to_string())),
             reason: reason.map(|reason| reason.text()),
         })
     }
 
     /// Retracts a message, and announces that to everybody. Returns the content of its tombstone.
-    pub(crate) fn moderated(
+    pub(crate) fn apply_moderation(
         &mut self,
         now: Now,
         id: LogId,
-        said: Entry,
-        moderation: &Moderation,
+        said: LogEntry,
+        moderation: &ModerationRequest,
         effects: &mut Effects,
     ) -> Element {
-        let Moderation { name: retracted_id, person, by, reason } = moderation;
-        let address = by.as_ref().map_or(person.as_str(), |(address, _)| address).to_owned();
+        let ModerationRequest { message_id: retracted_id, user, by, reason } = moderation;
+        let address = by.as_ref().map_or(user.as_str(), |(address, _)| address).to_owned();
         let about = |element: ElementBuilder| {
             let element = element.open("moderated", ns::MODERATE).attr("by", &address);
             let occupant = |element: ElementBuilder, (_, id): &(String, String)| {
@@ -229,29 +268,35 @@ impl Room {
             }
         };
         let own_id = self.mail.next_id(now.unix);
-        let name = format!("retraction-{}", self.ids.text(own_id));
+        let message_id = format!("retraction-{}", self.ids.encode(own_id));
         let retract = ElementBuilder::new("retract", ns::RETRACT);
         let retract = about(retract.attr("id", retracted_id));
         let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", timestamp(now.unix));
-        let retracted = about(retracted.attr("id", &name));
+        let retracted = about(retracted.attr("id", &message_id));
         let mut stanza = self.empty_message();
-        stanza.set_id(Some(&name));
+        stanza.set_id(Some(&message_id));
         stanza.push(&retract);
-        let before = ElementBuilder::new("apply-to", FASTEN).attr("id", retracted_id);
-        let before = before.open("moderated", MODERATE_BEFORE).attr("by", &address);
-        let before = before.open("retract", RETRACT_BEFORE).close();
+        let before = ElementBuilder::new("apply-to", FASTEN_NS).attr("id", retracted_id);
+        let before = before.open("moderated", LEGACY_MODERATE_NS).attr("by", &address);
+        let before = before.open("retract", LEGACY_RETRACT_NS).close();
         let before = match reason {
-            Some(reason) => before.open("reason", MODERATE_BEFORE).text(reason).close(),
+            Some(reason) => before.open("reason", LEGACY_MODERATE_NS).text(reason).close(),
             None => before,
         };
         stanza.push(&before.close().build());
-        self.entomb(id, said, &retracted, effects);
-        self.publish(now, own_id, person, stanza, effects);
+        self.replace_with_tombstone(id, said, &retracted, effects);
+        self.publish(now, own_id, user, stanza, effects);
         retracted
     }
 
     /// Replaces a message by a tombstone, which has its author, its time, and the retraction.
-    pub(crate) fn entomb(&mut self, id: LogId, said: Entry, retracted: &Element, effects: &mut Effects) {
+    pub(crate) fn replace_with_tombstone(
+        &mut self,
+        id: LogId,
+        said: LogEntry,
+        retracted: &Element,
+        effects: &mut Effects,
+    ) {
         let mut stanza = Stanza::message(MessageType::Groupchat);
         stanza.set_from(said.stanza.from().cloned());
         stanza.set_id(said.stanza.id());
@@ -261,26 +306,26 @@ impl Room {
         stanza.push(retracted);
         let own = said.stanza.children().filter(|child| is_internal(child.namespace));
         own.for_each(|child| stanza.push(&said.stanza.element(child)));
-        self.recent.remove(id);
+        self.history.remove(id);
         if is_subject(&said.stanza) && self.subject.take_if(|subject| subject.at == said.at).is_some() {
             self.put_subject(effects);
         }
-        for due in self.questions.iter_mut() {
-            if let Due::Retraction(other) = due {
+        for room_query in self.queries.iter_mut() {
+            if let RoomQuery::Retraction(other) = room_query {
                 other.is_late |= other.id == id;
             }
         }
-        let value = Entry { stanza, ..said }.to_bytes();
-        effects.write(Write::Amend { id, value: Some(value) });
+        let value = LogEntry { stanza, ..said }.to_bytes();
+        effects.write(StoreWrite::Amend { id, value: Some(value) });
     }
 }
 
 /// The question for the message with this id.
-fn query(id: LogId) -> Query {
-    Query::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 }
+fn query(id: LogId) -> StoreQuery {
+    StoreQuery::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 }
 }
 
 /// The element of a request that describes the moderation: the payload itself, or its child in the older version.
-fn moderation(payload: &Element) -> Node<'_> {
-    payload.root().child("moderate", MODERATE_BEFORE).unwrap_or_else(|| payload.root())
+fn moderation(payload: &Element) -> ElementRef<'_> {
+    payload.root().child("moderate", LEGACY_MODERATE_NS).unwrap_or_else(|| payload.root())
 }

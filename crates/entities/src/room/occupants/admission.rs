@@ -1,16 +1,16 @@
 //! The affiliation and the room settings that listeners choose when somebody enters.
 
-use crate::room::lifecycle::{Config, changed};
-use crate::room::rights::Affiliation;
-use crate::scripts::Returned;
+use crate::room::lifecycle::{RoomConfig, apply_changes};
+use crate::room::rights::RoomAffiliation;
+use crate::scripts::HookResult;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The terms on which somebody enters.
 #[derive(Debug, Default)]
-pub(crate) struct Admission {
+pub(crate) struct JoinTerms {
     /// The person's affiliation from now on, unless the person owns the room.
-    pub affiliation: Option<Affiliation>,
+    pub affiliation: Option<RoomAffiliation>,
     /// For a new room: its settings, by their short names. It is then open at once.
     pub settings: Option<BTreeMap<String, String>>,
 }
@@ -24,20 +24,22 @@ fn text(value: &Value) -> String {
     }
 }
 
-impl Admission {
+impl JoinTerms {
     /// The terms that a script has returned. The error names what no room would take.
-    pub(crate) fn of(returned: &Returned) -> Result<Self, String> {
+    pub(crate) fn from_hook_result(hook_result: &HookResult) -> Result<Self, String> {
         let named = |name: &str| {
-            let affiliation = Affiliation::from_name(name).filter(|it| *it != Affiliation::Outcast);
+            let affiliation = RoomAffiliation::from_name(name).filter(|it| *it != RoomAffiliation::Outcast);
             affiliation
                 .ok_or_else(|| format!("the affiliation is {name}; allowed: none, member, admin, owner"))
         };
-        let affiliation = returned.affiliation.as_deref().map(named).transpose()?;
-        let settings = returned
+        let affiliation = hook_result.affiliation.as_deref().map(named).transpose()?;
+        let settings = hook_result
             .settings
             .as_ref()
             .map(|all| all.iter().map(|(name, it)| (name.clone(), text(it))).collect());
-        settings.iter().try_for_each(|settings| changed(Config::default(), settings, &[]).map(drop))?;
+        settings
+            .iter()
+            .try_for_each(|settings| apply_changes(RoomConfig::default(), settings, &[]).map(drop))?;
         Ok(Self { affiliation, settings })
     }
 }

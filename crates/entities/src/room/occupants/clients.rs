@@ -5,7 +5,7 @@ use stentor_xmpp::{BareJid, FullJid, Jid};
 
 /// The clients of one domain. There is at least one.
 #[derive(Debug, Default)]
-struct Domain {
+struct DomainClients {
     /// Sorted. A change copies the list if a broadcast still uses it.
     clients: Arc<Vec<Jid>>,
     /// The address of each in the room.
@@ -14,37 +14,37 @@ struct Domain {
 
 /// Sorted by domain.
 #[derive(Debug, Default)]
-pub(crate) struct Clients(Vec<Domain>);
+pub(crate) struct ClientsByDomain(Vec<DomainClients>);
 
-impl Domain {
-    fn place(&self, address: &str) -> Result<usize, usize> {
+impl DomainClients {
+    fn position(&self, address: &str) -> Result<usize, usize> {
         self.clients.binary_search_by(|client| client.as_str().cmp(address))
     }
 }
 
-impl Clients {
-    fn place(&self, domain: &str) -> Result<usize, usize> {
+impl ClientsByDomain {
+    fn position(&self, domain: &str) -> Result<usize, usize> {
         self.0.binary_search_by(|it| it.clients.first().map(Jid::domain).cmp(&Some(domain)))
     }
 
-    fn domain(&self, domain: &str) -> Option<&Domain> {
-        self.0.get(self.place(domain).ok()?)
+    fn domain(&self, domain: &str) -> Option<&DomainClients> {
+        self.0.get(self.position(domain).ok()?)
     }
 
     /// A client's address in the room.
     pub(super) fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
         let domain = self.domain(client.domain())?;
-        domain.addresses.get(domain.place(client.as_str()).ok()?)
+        domain.addresses.get(domain.position(client.as_str()).ok()?)
     }
 
     /// Adds a client, or changes its address in the room.
     pub(super) fn insert(&mut self, client: &FullJid, address: &FullJid) {
-        let at = self.place(client.domain()).unwrap_or_else(|at| {
-            insert_tightly(&mut self.0, at, Domain::default());
+        let at = self.position(client.domain()).unwrap_or_else(|at| {
+            insert_tightly(&mut self.0, at, DomainClients::default());
             at
         });
         let Some(domain) = self.0.get_mut(at) else { return };
-        match domain.place(client.as_str()) {
+        match domain.position(client.as_str()) {
             Ok(at) => domain.addresses.get_mut(at).into_iter().for_each(|it| it.clone_from(address)),
             Err(at) => {
                 insert_tightly(Arc::make_mut(&mut domain.clients), at, client.to_jid());
@@ -54,13 +54,13 @@ impl Clients {
     }
 
     pub(super) fn remove(&mut self, client: &FullJid) {
-        let Ok(place) = self.place(client.domain()) else { return };
-        let Some(domain) = self.0.get_mut(place) else { return };
-        let Ok(at) = domain.place(client.as_str()) else { return };
+        let Ok(position) = self.position(client.domain()) else { return };
+        let Some(domain) = self.0.get_mut(position) else { return };
+        let Ok(at) = domain.position(client.as_str()) else { return };
         Arc::make_mut(&mut domain.clients).remove(at);
         domain.addresses.remove(at);
         if domain.addresses.is_empty() {
-            self.0.remove(place);
+            self.0.remove(position);
         }
     }
 
@@ -70,17 +70,17 @@ impl Clients {
     }
 
     /// The clients of this domain.
-    pub(crate) fn at(&self, domain: &str) -> impl Iterator<Item = FullJid> {
+    pub(crate) fn at_domain(&self, domain: &str) -> impl Iterator<Item = FullJid> {
         self.domain(domain).into_iter().flat_map(|it| it.clients.iter()).filter_map(Jid::to_full)
     }
 
     /// The clients of a person.
-    pub(crate) fn of(&self, person: &BareJid) -> impl Iterator<Item = FullJid> {
-        let later = self.domain(person.domain()).and_then(|domain| {
-            let (Ok(at) | Err(at)) = domain.place(&format!("{person}/"));
+    pub(crate) fn of_user(&self, user: &BareJid) -> impl Iterator<Item = FullJid> {
+        let later = self.domain(user.domain()).and_then(|domain| {
+            let (Ok(at) | Err(at)) = domain.position(&format!("{user}/"));
             domain.clients.get(at..)
         });
-        later.into_iter().flatten().take_while(|it| it.bare() == person.as_str()).filter_map(Jid::to_full)
+        later.into_iter().flatten().take_while(|it| it.bare() == user.as_str()).filter_map(Jid::to_full)
     }
 }
 

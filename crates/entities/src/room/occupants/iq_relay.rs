@@ -2,22 +2,22 @@
 //! other occupant, with an id that the room makes, and the answer goes back. Requests about the person, for a vCard
 //! or an avatar, go to the bare JID. It also answers if no client would.
 
+use crate::lazy_box::ConstEmpty;
 use crate::limit;
 use crate::room::Room;
-use crate::seldom::Empty;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_xml::Element;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
+use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
 /// Requests under way in one room. When there are more, the oldest ends, and its sender gets an error.
-const PASSED_MAX: usize = 1_000;
+const IN_FLIGHT_MAX: usize = 1_000;
 /// The prefix of ids of passed requests.
-const ID: &str = "room-";
+const ID_PREFIX: &str = "room-";
 
 /// A request that was passed on.
 #[derive(Debug)]
-struct Passed {
+struct RelayedIq {
     number: u64,
     /// The original request without its payload. The answer is made from it.
     request: Stanza,
@@ -27,72 +27,81 @@ struct Passed {
 
 /// Requests without an answer, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Passing {
+pub(crate) struct RelayedIqs {
     last: u64,
-    waiting: VecDeque<Passed>,
+    pending: VecDeque<RelayedIq>,
 }
 
-impl Empty for Passing {
-    const EMPTY: &'static Self = &Self { last: 0, waiting: VecDeque::new() };
+impl ConstEmpty for RelayedIqs {
+    const EMPTY: &'static Self = &Self { last: 0, pending: VecDeque::new() };
 }
 
 impl Room {
     /// Passes a request of an occupant to another.
-    pub(crate) fn pass_request(&mut self, stanza: &Stanza, asker: Jid, target: Jid, effects: &mut Effects) {
-        self.passing.last += 1;
-        let number = self.passing.last;
-        let mut passed = stanza.clone().with_from(asker).with_to(&target);
-        passed.set_id(Some(&format!("{ID}{number}")));
-        self.hosts.send(passed, effects);
+    pub(crate) fn relay_request(
+        &mut self,
+        stanza: &Stanza,
+        requester: Jid,
+        target: Jid,
+        effects: &mut Effects,
+    ) {
+        self.relayed_iqs.last += 1;
+        let number = self.relayed_iqs.last;
+        let mut relayed_iq = stanza.clone().with_from(requester).with_to(&target);
+        relayed_iq.set_id(Some(&format!("{ID_PREFIX}{number}")));
+        self.hosts.send(relayed_iq, effects);
         let mut request = Stanza::iq(stanza.iq_type(), stanza.id().unwrap_or_default());
         request.set_from(stanza.from().cloned());
         request.set_to(stanza.to().cloned());
-        self.passing.waiting.push_back(Passed { number, request, target });
-        if self.passing.waiting.len() > PASSED_MAX
-            && let Some(oldest) = self.passing.waiting.pop_front()
+        self.relayed_iqs.pending.push_back(RelayedIq { number, request, target });
+        if self.relayed_iqs.pending.len() > IN_FLIGHT_MAX
+            && let Some(oldest) = self.relayed_iqs.pending.pop_front()
         {
-            let error =
-                limit::reached(Condition::RecipientUnavailable, "open requests to occupants", PASSED_MAX);
-            self.hosts.refuse(&oldest.request, error, effects);
+            let error = limit::reached(
+                StanzaCondition::RecipientUnavailable,
+                "open requests to occupants",
+                IN_FLIGHT_MAX,
+            );
+            self.hosts.reject(&oldest.request, error, effects);
         }
     }
 
     /// The address that gets a request to an occupant. The person answers about vCards and PEP, a client all else.
-    pub(crate) fn target_of(&self, address: &FullJid, payload: &Element) -> Result<Jid, Condition> {
-        let other = self.occupants.get(address.resource()).ok_or(Condition::ItemNotFound)?;
+    pub(crate) fn relay_target(&self, address: &FullJid, payload: &Element) -> Result<Jid, StanzaCondition> {
+        let other = self.occupants.get(address.resource()).ok_or(StanzaCondition::ItemNotFound)?;
         match payload.namespace() {
-            ns::VCARD | ns::PUBSUB => Ok(other.person().to_jid()),
-            _ => Ok(other.shown().ok_or(Condition::ItemNotFound)?.jid.to_jid()),
+            ns::VCARD | ns::PUBSUB => Ok(other.bare_jid().to_jid()),
+            _ => Ok(other.primary_client().ok_or(StanzaCondition::ItemNotFound)?.jid.to_jid()),
         }
     }
 
     /// Passes an answer back to the sender of the request. It comes from the address that was asked.
-    pub(crate) fn pass_answer(&mut self, stanza: &Stanza, effects: &mut Effects) {
-        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse::<u64>().ok());
-        let is_meant = |passed: &Passed| {
-            Some(passed.number) == number
-                && stanza.from().is_some_and(|from| from.as_str() == passed.target.as_str())
+    pub(crate) fn relay_response(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
+        let predicate = |relayed_iq: &RelayedIq| {
+            Some(relayed_iq.number) == number
+                && stanza.from().is_some_and(|from| from.as_str() == relayed_iq.target.as_str())
         };
-        let Some(place) = self.passing.waiting.iter().position(is_meant) else { return };
-        let Some(passed) = self.passing.waiting.remove(place) else { return };
+        let Some(place) = self.relayed_iqs.pending.iter().position(predicate) else { return };
+        let Some(relayed_iq) = self.relayed_iqs.pending.remove(place) else { return };
         let mut answer = stanza.clone();
-        answer.set_from(passed.request.to().cloned());
-        answer.set_to(passed.request.from().cloned());
-        answer.set_id(passed.request.id());
+        answer.set_from(relayed_iq.request.to().cloned());
+        answer.set_to(relayed_iq.request.from().cloned());
+        answer.set_id(relayed_iq.request.id());
         self.hosts.send(answer, effects);
     }
 
     /// A client has left. The senders of its open requests get an error.
-    pub(crate) fn end_requests_to(&mut self, client: &FullJid, effects: &mut Effects) {
-        let is_his = |passed: &Passed| passed.target.as_str() == client.as_str();
-        while let Some(place) = self.passing.waiting.iter().position(is_his) {
-            let Some(Passed { request, .. }) = self.passing.waiting.remove(place) else { break };
-            self.hosts.refuse(&request, Condition::RecipientUnavailable, effects);
+    pub(crate) fn fail_requests_to(&mut self, client: &FullJid, effects: &mut Effects) {
+        let is_his = |relayed_iq: &RelayedIq| relayed_iq.target.as_str() == client.as_str();
+        while let Some(place) = self.relayed_iqs.pending.iter().position(is_his) {
+            let Some(RelayedIq { request, .. }) = self.relayed_iqs.pending.remove(place) else { break };
+            self.hosts.reject(&request, StanzaCondition::RecipientUnavailable, effects);
         }
     }
 }
 
 /// True if a stanza answers a request.
-pub(crate) fn is_answer(stanza: &Stanza) -> bool {
+pub(crate) fn is_response(stanza: &Stanza) -> bool {
     matches!(stanza.iq_type(), IqType::Result | IqType::Error)
 }

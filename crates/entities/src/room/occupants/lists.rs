@@ -6,28 +6,28 @@
 //! The client is in the room when it has the whole list. Until then it is notified of changes to the occupants that
 //! it has already been shown. So the list is correct at its end.
 
-use super::presence::Notice;
+use super::presence::PresenceDetails;
 use super::table::Occupant;
 use crate::room::collection::ENTERING;
-use crate::room::{Room, Timer};
+use crate::room::{Room, RoomTimer};
 use std::collections::HashMap;
-use stentor_engine::{Effects, Event, Now, Record};
+use stentor_engine::{Effects, EntityEvent, Now, StoredRecord};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Stanza, ns};
+use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
 /// The number of stanzas in a portion.
-const PORTION: usize = 100;
+const BATCH_SIZE: usize = 100;
 /// A portion ends when it has this many bytes.
-const PORTION_BYTES: usize = 64 * 1024;
+const BATCH_BYTES: usize = 64 * 1024;
 /// The prefix of the ids of the pings. The number of the portion follows.
-const ID: &str = "list-";
+const ID_PREFIX: &str = "list-";
 /// The milliseconds after which the room repeats a ping. A client of another server gets the next portion instead,
 /// because some clients never answer.
-const AGAIN_AFTER: u64 = 10_000;
+const PING_TIMEOUT: u64 = 10_000;
 
 /// The step after a client has the whole list.
 #[derive(Debug)]
-pub(crate) enum Then {
+pub(crate) enum AfterListAction {
     /// The client enters with this request.
     Enter(Stanza),
     /// The client is in the room already. It gets the rest of what an entering client gets. The field is its request.
@@ -38,11 +38,11 @@ pub(crate) enum Then {
 
 /// A list that is being sent to a client.
 #[derive(Debug)]
-pub(crate) struct List {
+pub(crate) struct OccupantListTransfer {
     pub client: FullJid,
     /// The client's own address in the room.
     pub address: FullJid,
-    pub then: Then,
+    pub then: AfterListAction,
     /// The last nickname that the client was shown.
     last: Option<Box<str>>,
     /// The number of the portion after which the last ping was sent.
@@ -51,143 +51,148 @@ pub(crate) struct List {
     has_waited: bool,
 }
 
-impl List {
+impl OccupantListTransfer {
     /// A list of which nothing has been sent yet.
-    pub(crate) fn new(client: &FullJid, address: &FullJid, then: Then) -> Self {
+    pub(crate) fn new(client: &FullJid, address: &FullJid, action: AfterListAction) -> Self {
         let (client, address) = (client.clone(), address.clone());
-        Self { client, address, then, last: None, number: 0, has_waited: false }
+        Self { client, address, then: action, last: None, number: 0, has_waited: false }
     }
 }
 
 /// The lists that are being sent, by client.
 #[derive(Debug, Default)]
-pub(crate) struct Lists {
-    under_way: HashMap<FullJid, List>,
+pub(crate) struct OccupantListTransfers {
+    in_flight: HashMap<FullJid, OccupantListTransfer>,
     last: u64,
-    is_timed: bool,
+    is_timer_set: bool,
 }
 
-impl Lists {
+impl OccupantListTransfers {
     /// True if no list is being sent.
     pub(crate) fn is_empty(&self) -> bool {
-        self.under_way.is_empty()
+        self.in_flight.is_empty()
     }
 
     /// True if this client is getting a list.
-    pub(crate) fn has(&self, client: &FullJid) -> bool {
-        self.under_way.contains_key(client)
+    pub(crate) fn contains(&self, client: &FullJid) -> bool {
+        self.in_flight.contains_key(client)
     }
 
     /// The request of a client that is entering.
-    pub(crate) fn request_of(&mut self, client: &FullJid) -> Option<&mut Stanza> {
-        match &mut self.under_way.get_mut(client)?.then {
-            Then::Enter(request) => Some(request),
-            Then::Welcome(_) | Then::Nothing => None,
+    pub(crate) fn join_request(&mut self, client: &FullJid) -> Option<&mut Stanza> {
+        match &mut self.in_flight.get_mut(client)?.then {
+            AfterListAction::Enter(request) => Some(request),
+            AfterListAction::Welcome(_) | AfterListAction::Nothing => None,
         }
     }
 
     /// True if a client was admitted, and will be in the room when it has the whole list.
-    pub(crate) fn lets_in(&self, client: &FullJid) -> bool {
+    pub(crate) fn is_admitted(&self, client: &FullJid) -> bool {
         self.address_of(client).is_some()
     }
 
     /// The address in the room that an entering client will have.
     pub(crate) fn address_of(&self, client: &FullJid) -> Option<&FullJid> {
-        let list = self.under_way.get(client)?;
-        matches!(list.then, Then::Enter(_)).then_some(&list.address)
+        let list = self.in_flight.get(client)?;
+        matches!(list.then, AfterListAction::Enter(_)).then_some(&list.address)
     }
 
     /// The lists of entering clients that have been shown this nickname.
-    fn who_know(&self, nick: &str) -> impl Iterator<Item = &List> {
-        self.under_way.values().filter(move |list| {
-            matches!(list.then, Then::Enter(_)) && list.last.as_deref().is_some_and(|last| nick <= last)
+    fn containing_nick(&self, nick: &str) -> impl Iterator<Item = &OccupantListTransfer> {
+        self.in_flight.values().filter(move |list| {
+            matches!(list.then, AfterListAction::Enter(_))
+                && list.last.as_deref().is_some_and(|last| nick <= last)
         })
     }
 
     /// The requests of clients that are entering. The room that replaces this one handles them again.
-    pub(crate) fn take_requests(&mut self) -> impl Iterator<Item = Event> {
-        std::mem::take(&mut self.under_way).into_values().filter_map(|list| match list.then {
-            Then::Enter(request) => Some(Event::Relay(request)),
-            Then::Welcome(_) | Then::Nothing => None,
+    pub(crate) fn take_requests(&mut self) -> impl Iterator<Item = EntityEvent> {
+        std::mem::take(&mut self.in_flight).into_values().filter_map(|list| match list.then {
+            AfterListAction::Enter(request) => Some(EntityEvent::Relay(request)),
+            AfterListAction::Welcome(_) | AfterListAction::Nothing => None,
         })
     }
 }
 
 impl Room {
     /// A client no longer wants to enter.
-    pub(crate) fn forget_list(&mut self, client: &FullJid, effects: &mut Effects) {
-        self.asked.forget(client);
-        if self.lists.under_way.remove(client).is_some() {
+    pub(crate) fn cancel_list(&mut self, client: &FullJid, effects: &mut Effects) {
+        self.probes.drop_deferred(client);
+        if self.occupant_lists.in_flight.remove(client).is_some() {
             effects.delete(ENTERING, client.as_str());
         }
     }
 
     /// The room's process died while clients were entering. Repeats their requests.
-    pub(crate) fn enter_again(&mut self, now: Now, entering: &[Record], effects: &mut Effects) {
+    pub(crate) fn retry_joins(&mut self, now: Now, entering: &[StoredRecord], effects: &mut Effects) {
         for record in entering {
             effects.delete(ENTERING, record.key.clone());
             if let Some(request) = Stanza::from_bytes(&record.value) {
-                self.presence(now, &request, effects);
+                self.handle_presence(now, &request, effects);
             }
         }
     }
 
     /// True if a client has asked to enter, and is not in the room yet.
-    pub(crate) fn is_entering(&self, client: &FullJid) -> bool {
-        self.asked.defers(client) || self.lists.lets_in(client)
+    pub(crate) fn is_joining(&self, client: &FullJid) -> bool {
+        self.probes.has_deferred(client) || self.occupant_lists.is_admitted(client)
     }
 
     /// Sends the next portion of a list. Returns the list if this was its last portion.
-    pub(crate) fn show_list(&mut self, mut list: List, effects: &mut Effects) -> Option<List> {
-        if !self.show_portion(&mut list, effects) {
+    pub(crate) fn send_list(
+        &mut self,
+        mut list: OccupantListTransfer,
+        effects: &mut Effects,
+    ) -> Option<OccupantListTransfer> {
+        if !self.send_list_batch(&mut list, effects) {
             return Some(list);
         }
         if list.number == 0
-            && let Then::Enter(request) = &list.then
+            && let AfterListAction::Enter(request) = &list.then
         {
             effects.put(ENTERING, list.client.as_str(), request.to_bytes());
         }
-        self.lists.last += 1;
-        (list.number, list.has_waited) = (self.lists.last, false);
-        self.ask_of(&list, effects);
-        self.lists.under_way.insert(list.client.clone(), list);
-        if !std::mem::replace(&mut self.lists.is_timed, true) {
-            Timer::Lists.set(AGAIN_AFTER, effects);
+        self.occupant_lists.last += 1;
+        (list.number, list.has_waited) = (self.occupant_lists.last, false);
+        self.send_list_ping(&list, effects);
+        self.occupant_lists.in_flight.insert(list.client.clone(), list);
+        if !std::mem::replace(&mut self.occupant_lists.is_timer_set, true) {
+            RoomTimer::Lists.set(PING_TIMEOUT, effects);
         }
         None
     }
 
     /// The room moves to another member. Entering clients get the rest of the list at once, and are then in the room.
-    pub(crate) fn end_lists(&mut self, now: Now, effects: &mut Effects) {
-        for (client, mut list) in std::mem::take(&mut self.lists.under_way) {
+    pub(crate) fn flush_lists(&mut self, now: Now, effects: &mut Effects) {
+        for (client, mut list) in std::mem::take(&mut self.occupant_lists.in_flight) {
             effects.delete(ENTERING, client.as_str());
-            if self.may_go_on(now, &list, effects) {
-                while self.show_portion(&mut list, effects) {}
+            if self.may_continue_list(now, &list, effects) {
+                while self.send_list_batch(&mut list, effects) {}
                 self.finish_list(now, list, effects);
             }
         }
     }
 
     /// Sends a portion. Returns whether there is more.
-    fn show_portion(&self, list: &mut List, effects: &mut Effects) -> bool {
+    fn send_list_batch(&self, list: &mut OccupantListTransfer, effects: &mut Effects) -> bool {
         let sees_addresses = self.sees_addresses(self.role_of(&list.client, &list.address));
         let (mut count, mut bytes, mut last) = (0, 0, None);
         let before = list.last.take();
-        let others = self.occupants.shown_after(before.as_deref());
+        let others = self.occupants.visible_after(before.as_deref());
         for other in others.filter(|other| other.address != list.address) {
-            if count >= PORTION || bytes >= PORTION_BYTES {
+            if count >= BATCH_SIZE || bytes >= BATCH_BYTES {
                 list.last = last.map(Into::into);
                 return true;
             }
-            let presence = self.presence_of(other, &Notice::default(), sees_addresses, false);
+            let presence = self.presence_of(other, &PresenceDetails::default(), sees_addresses, false);
             (count, bytes, last) = (count + 1, bytes + presence.size(), Some(other.nick()));
             self.send_to(&presence, &list.client, effects);
         }
         false
     }
 
-    fn ask_of(&self, list: &List, effects: &mut Effects) {
-        let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", list.number)).with_from(&self.jid);
+    fn send_list_ping(&self, list: &OccupantListTransfer, effects: &mut Effects) {
+        let mut ping = Stanza::iq(IqType::Get, &format!("{ID_PREFIX}{}", list.number)).with_from(&self.jid);
         ping.push(&ElementBuilder::new("ping", ns::PING).build());
         self.send_to(&ping, &list.client, effects);
     }
@@ -195,53 +200,61 @@ impl Room {
     /// Handles the answer to a ping after a portion. Returns whether the stanza is such an answer. An error is also
     /// an answer: it shows that the portion has arrived. Only `resource-constraint` does not. With this error, the
     /// server refuses a stanza for which a link between members has no room. The timer then repeats the ping.
-    pub(crate) fn list_goes_on(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let number = stanza.id().and_then(|id| id.strip_prefix(ID)?.parse::<u64>().ok());
+    pub(crate) fn on_list_pong(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u64>().ok());
         let Some((number, client)) = number.zip(stanza.from().and_then(Jid::to_full)) else { return false };
-        let has_arrived = stanza.error().is_none_or(|error| error.condition != Condition::ResourceConstraint);
-        if has_arrived && self.lists.under_way.get(&client).is_some_and(|list| list.number == number) {
-            self.next_portion(now, &client, effects);
+        let has_arrived =
+            stanza.error().is_none_or(|error| error.condition != StanzaCondition::ResourceConstraint);
+        if has_arrived && self.occupant_lists.in_flight.get(&client).is_some_and(|list| list.number == number)
+        {
+            self.continue_list(now, &client, effects);
         }
         true
     }
 
-    fn next_portion(&mut self, now: Now, client: &FullJid, effects: &mut Effects) {
-        let Some(list) = self.lists.under_way.remove(client) else { return };
+    fn continue_list(&mut self, now: Now, client: &FullJid, effects: &mut Effects) {
+        let Some(list) = self.occupant_lists.in_flight.remove(client) else { return };
         // In the meantime, the room may have changed, or another client may have taken the nickname.
-        if !self.may_go_on(now, &list, effects) {
+        if !self.may_continue_list(now, &list, effects) {
             effects.delete(ENTERING, client.as_str());
-        } else if let Some(list) = self.show_list(list, effects) {
+        } else if let Some(list) = self.send_list(list, effects) {
             effects.delete(ENTERING, client.as_str());
             self.finish_list(now, list, effects);
         }
     }
 
     /// The timer has expired: repeats the pings that were not answered.
-    pub(crate) fn look_at_lists(&mut self, now: Now, effects: &mut Effects) {
-        self.lists.is_timed = false;
+    pub(crate) fn on_list_timer(&mut self, now: Now, effects: &mut Effects) {
+        self.occupant_lists.is_timer_set = false;
         let mut late = Vec::new();
-        for list in self.lists.under_way.values_mut() {
+        for list in self.occupant_lists.in_flight.values_mut() {
             if std::mem::replace(&mut list.has_waited, true) {
                 late.push(list.client.clone());
             }
         }
         for client in late {
-            if self.is_foreign(&client) {
-                self.next_portion(now, &client, effects);
-            } else if let Some(list) = self.lists.under_way.get(&client) {
-                self.ask_of(list, effects);
+            if self.is_remote(&client) {
+                self.continue_list(now, &client, effects);
+            } else if let Some(list) = self.occupant_lists.in_flight.get(&client) {
+                self.send_list_ping(list, effects);
             }
         }
-        if !self.lists.is_empty() && !std::mem::replace(&mut self.lists.is_timed, true) {
-            Timer::Lists.set(AGAIN_AFTER, effects);
+        if !self.occupant_lists.is_empty() && !std::mem::replace(&mut self.occupant_lists.is_timer_set, true)
+        {
+            RoomTimer::Lists.set(PING_TIMEOUT, effects);
         }
     }
 
     /// An occupant has changed or left. Notifies entering clients that have already been shown him.
-    pub(crate) fn show_newcomers(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
-        for list in self.lists.who_know(occupant.nick()) {
+    pub(crate) fn notify_joining_clients(
+        &self,
+        occupant: &Occupant,
+        details: &PresenceDetails<'_>,
+        effects: &mut Effects,
+    ) {
+        for list in self.occupant_lists.containing_nick(occupant.nick()) {
             let sees_address = self.sees_addresses(self.role_of(&list.client, &list.address));
-            let presence = self.presence_of(occupant, notice, sees_address, false);
+            let presence = self.presence_of(occupant, details, sees_address, false);
             self.send_to(&presence, &list.client, effects);
         }
     }

@@ -1,10 +1,10 @@
 //! The presence that occupants see of each other, with `muc#user` (XEP-0045 7.2.2 to 7.2.5).
 
-use super::table::{Client, Occupant};
+use super::table::{Occupant, OccupantClient};
 use super::xep_0421_occupant_ids::stamp;
-use crate::protocol::stay::Signal;
+use crate::protocol::occupant_session::OccupantSignal;
 use crate::room::Room;
-use crate::room::rights::Role;
+use crate::room::rights::OccupantRole;
 use crate::stanza::xep_0045_status::with_codes;
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
@@ -12,13 +12,13 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, ns};
 
 /// Additional information in an occupant's presence.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Notice<'a> {
+pub(crate) struct PresenceDetails<'a> {
     /// True if the occupant has left the room or the nickname.
-    pub is_gone: bool,
+    pub is_unavailable: bool,
     /// The room has ended too.
-    pub is_end: bool,
+    pub is_destroyed: bool,
     /// The presence that the occupant sent on leaving.
-    pub farewell: Option<&'a Stanza>,
+    pub leave_presence: Option<&'a Stanza>,
     /// The occupant's next nickname.
     pub new_nick: Option<&'a str>,
     /// The nickname of the person who caused the change, and the reason.
@@ -30,34 +30,36 @@ pub(crate) struct Notice<'a> {
     /// The id of the stanza to which this presence answers, for the occupant alone.
     pub id: Option<&'a str>,
     /// The client whose stay begins with this presence.
-    pub newcomer: Option<&'a FullJid>,
+    pub joining_client: Option<&'a FullJid>,
 }
 
 impl Room {
     /// True if an occupant with this role sees the addresses of others.
-    pub(crate) fn sees_addresses(&self, role: Role) -> bool {
-        self.config.is_non_anonymous || role == Role::Moderator
+    pub(crate) fn sees_addresses(&self, role: OccupantRole) -> bool {
+        self.config.is_non_anonymous || role == OccupantRole::Moderator
     }
 
     /// An occupant's presence for the clients of one other occupant, or for the occupant's own.
     pub(crate) fn presence_of(
         &self,
         occupant: &Occupant,
-        notice: &Notice<'_>,
+        details: &PresenceDetails<'_>,
         sees_address: bool,
         is_own: bool,
     ) -> Stanza {
-        let shown = occupant.shown();
-        let mut stanza = match notice.farewell {
-            Some(farewell) => farewell.clone(),
-            None if notice.is_gone => Stanza::presence(PresenceType::Unavailable),
-            None => shown.map_or_else(|| Stanza::presence(PresenceType::Available), Client::presence),
+        let shown = occupant.primary_client();
+        let mut stanza = match details.leave_presence {
+            Some(leave_presence) => leave_presence.clone(),
+            None if details.is_unavailable => Stanza::presence(PresenceType::Unavailable),
+            None => shown.map_or_else(|| Stanza::presence(PresenceType::Available), OccupantClient::presence),
         };
         stanza.set_from(Some(occupant.address.clone().into()));
-        stanza.set_id(notice.id.filter(|_| is_own));
+        stanza.set_id(details.id.filter(|_| is_own));
         let address = shown.map(|client| &client.jid).filter(|_| sees_address || is_own);
-        stanza.push(&self.user_element(occupant, notice, address, is_own));
-        if let Some(hats) = self.hats.of(&occupant.person()).filter(|_| !notice.is_gone) {
+        stanza.push(&self.user_element(occupant, details, address, is_own));
+        if let Some(hats) =
+            self.hats.presence_element(&occupant.bare_jid()).filter(|_| !details.is_unavailable)
+        {
             stanza.push(&hats);
         }
         stamp(&mut stanza, &occupant.id);
@@ -67,89 +69,117 @@ impl Room {
     fn user_element(
         &self,
         occupant: &Occupant,
-        notice: &Notice<'_>,
+        details: &PresenceDetails<'_>,
         address: Option<&FullJid>,
         is_own: bool,
     ) -> Element {
-        let role = if notice.is_gone && notice.new_nick.is_none() { Role::None } else { occupant.role };
-        let affiliation = self.affiliations.of(&occupant.person()).name();
+        let role = if details.is_unavailable && details.new_nick.is_none() {
+            OccupantRole::None
+        } else {
+            occupant.role
+        };
+        let affiliation = self.affiliations.effective(&occupant.bare_jid()).name();
         let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
         x = x.attr("affiliation", affiliation).attr("role", role.name());
         if let Some(address) = address {
             x = x.attr("jid", address.as_str());
         }
-        if let Some(nick) = notice.new_nick {
+        if let Some(nick) = details.new_nick {
             x = x.attr("nick", nick);
         }
-        if let Some(actor) = notice.actor {
+        if let Some(actor) = details.actor {
             x = x.open("actor", ns::MUC_USER).attr("nick", actor).close();
         }
-        if let Some(reason) = notice.reason {
+        if let Some(reason) = details.reason {
             x = x.open("reason", ns::MUC_USER).text(reason).close();
         }
         x = x.close();
-        if notice.is_end {
+        if details.is_destroyed {
             x = x.open("destroy", ns::MUC_USER).close();
         }
         if is_own {
-            x = with_codes(with_codes(x, &[110]), notice.own_codes);
+            x = with_codes(with_codes(x, &[110]), details.own_codes);
         }
-        with_codes(x, notice.codes).build()
+        with_codes(x, details.codes).build()
     }
 
     /// Shows an occupant to all others in the room, and then to the occupant's own clients.
-    pub(crate) fn show(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
-        self.show_others(occupant, notice, effects);
-        self.show_self(occupant, notice, effects);
+    pub(crate) fn broadcast_presence(
+        &self,
+        occupant: &Occupant,
+        details: &PresenceDetails<'_>,
+        effects: &mut Effects,
+    ) {
+        self.send_presence_to_others(occupant, details, effects);
+        self.send_self_presence(occupant, details, effects);
     }
 
     /// Shows an occupant to their own clients.
-    pub(crate) fn show_self(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
-        let own = self.presence_of(occupant, notice, true, true);
+    pub(crate) fn send_self_presence(
+        &self,
+        occupant: &Occupant,
+        details: &PresenceDetails<'_>,
+        effects: &mut Effects,
+    ) {
+        let own = self.presence_of(occupant, details, true, true);
         for client in &occupant.clients {
-            self.send_own(&own, client, notice, effects);
+            self.send_self_presence_to(&own, client, details, effects);
         }
     }
 
     /// Sends a client its own presence. For the account of a local client, it names the stay.
-    pub(crate) fn send_own(&self, own: &Stanza, client: &Client, notice: &Notice<'_>, effects: &mut Effects) {
+    pub(crate) fn send_self_presence_to(
+        &self,
+        own: &Stanza,
+        client: &OccupantClient,
+        details: &PresenceDetails<'_>,
+        effects: &mut Effects,
+    ) {
         let mut own = own.clone();
-        if notice.newcomer == Some(&client.jid) && client.stay.id != 0 {
-            Signal::Welcome { stay: client.stay.id, position: &self.ids.text(client.stay.start) }
-                .add_to(&mut own);
+        if details.joining_client == Some(&client.jid) && client.session.id != 0 {
+            OccupantSignal::Welcome {
+                session_id: client.session.id,
+                position: &self.ids.encode(client.session.start),
+            }
+            .add_to(&mut own);
         } else {
-            client.stay.add_to(&mut own);
+            client.session.add_to(&mut own);
         }
         self.send_to(&own, &client.jid, effects);
     }
 
     /// Sends to all occupants with another nickname, if they may see this one. Stanzas with the same content are sent
     /// directly after each other, so those for one member of the cluster become one frame.
-    pub(crate) fn show_others(&self, occupant: &Occupant, notice: &Notice<'_>, effects: &mut Effects) {
-        if !occupant.is_shown {
+    pub(crate) fn send_presence_to_others(
+        &self,
+        occupant: &Occupant,
+        details: &PresenceDetails<'_>,
+        effects: &mut Effects,
+    ) {
+        if !occupant.is_visible {
             return;
         }
         let own = self.occupants.get(occupant.nick()).into_iter().flat_map(|own| &own.clients);
         let mut except: Vec<Jid> = own.map(|client| client.jid.to_jid()).collect();
-        let mut stanza = self.presence_of(occupant, notice, true, false);
+        let mut stanza = self.presence_of(occupant, details, true, false);
         if !self.config.is_non_anonymous {
             let moderators = self.occupants.moderators().filter(|other| other.address != occupant.address);
             for client in moderators.flat_map(|moderator| &moderator.clients) {
                 self.send_to(&stanza, &client.jid, effects);
                 except.push(client.jid.to_jid());
             }
-            stanza = self.presence_of(occupant, notice, false, false);
+            stanza = self.presence_of(occupant, details, false, false);
         }
-        self.send_to_all_but(&stanza, &except, effects);
-        self.show_newcomers(occupant, notice, effects);
+        self.send_to_all_except(&stanza, &except, effects);
+        self.notify_joining_clients(occupant, details, effects);
     }
 
     /// Sends a stanza to every client in the room.
     pub(crate) fn send_to_all(&self, stanza: &Stanza, effects: &mut Effects) {
-        self.send_to_all_but(stanza, &[], effects);
+        self.send_to_all_except(stanza, &[], effects);
     }
 
-    fn send_to_all_but(&self, stanza: &Stanza, except: &[Jid], effects: &mut Effects) {
+    fn send_to_all_except(&self, stanza: &Stanza, except: &[Jid], effects: &mut Effects) {
         self.occupants.clients().by_domain().for_each(|to| self.hosts.broadcast(stanza, to, except, effects));
     }
 

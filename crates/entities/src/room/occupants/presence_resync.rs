@@ -2,10 +2,10 @@
 //! members was full. Presence is not in a log, so his list would stay wrong. A moment later, the room sends him the
 //! current state instead.
 
-use super::presence::Notice;
-use crate::room::lifecycle::SHOWN_LIMIT;
-use crate::room::{Room, Timer};
-use crate::seldom::Empty;
+use super::presence::PresenceDetails;
+use crate::lazy_box::ConstEmpty;
+use crate::room::lifecycle::VISIBLE_LIMIT;
+use crate::room::{Room, RoomTimer};
 use crate::stanza::xep_0045_status::absent;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
@@ -13,15 +13,15 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza};
 
 /// The milliseconds until an entry is sent again. By then, a full link usually has room. If not, the stanza is refused
 /// and repeated again.
-const AGAIN_AFTER: u64 = 2_000;
+const RETRY_DELAY: u64 = 2_000;
 /// The entries that are remembered one by one. It is also the number of further stanzas that are sent at a time.
-const OWED_MAX: usize = 4_096;
+const PENDING_MAX: usize = 4_096;
 /// The nicknames that are remembered beyond that: all that a room shows, and as many that have left.
-pub(crate) const NICKS_MAX: usize = 2 * SHOWN_LIMIT;
+pub(crate) const NICKS_MAX: usize = 2 * VISIBLE_LIMIT;
 
 /// Presence that clients did not get.
 #[derive(Debug, Default)]
-pub(crate) struct Owed {
+pub(crate) struct PendingOccupantPresence {
     /// Clients, each with a nickname.
     entries: BTreeSet<(FullJid, Box<str>)>,
     /// The clients and the nicknames of further entries. Each of these clients gets all of these nicknames. A full link
@@ -30,12 +30,12 @@ pub(crate) struct Owed {
     nicks: BTreeSet<Box<str>>,
 }
 
-impl Empty for Owed {
+impl ConstEmpty for PendingOccupantPresence {
     const EMPTY: &'static Self =
         &Self { entries: BTreeSet::new(), clients: BTreeSet::new(), nicks: BTreeSet::new() };
 }
 
-impl Owed {
+impl PendingOccupantPresence {
     /// True if nothing has to be repeated.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.nicks.is_empty()
@@ -44,9 +44,9 @@ impl Owed {
     /// The client gets the presence of this nickname a moment later.
     pub(crate) fn add(&mut self, client: FullJid, nick: &str, effects: &mut Effects) {
         if self.is_empty() {
-            Timer::Owed.set(AGAIN_AFTER, effects);
+            RoomTimer::PendingPresence.set(RETRY_DELAY, effects);
         }
-        if self.entries.len() < OWED_MAX {
+        if self.entries.len() < PENDING_MAX {
             self.entries.insert((client, nick.into()));
         } else if self.nicks.len() < NICKS_MAX || self.nicks.contains(nick) {
             self.clients.insert(client);
@@ -62,68 +62,77 @@ impl Owed {
 impl Room {
     /// Notes that this client did not get the presence of this address. The client must be in the room, or entering.
     /// Otherwise, a stranger could fill the list.
-    pub(crate) fn owe(&mut self, client: FullJid, address: Option<&Jid>, effects: &mut Effects) {
+    pub(crate) fn queue_presence_resend(
+        &mut self,
+        client: FullJid,
+        address: Option<&Jid>,
+        effects: &mut Effects,
+    ) {
         let Some(nick) = address.and_then(Jid::resource) else { return };
-        if self.occupants.of(&client).is_none() && !self.lists.lets_in(&client) {
-            if !self.is_foreign(&client) {
+        if self.occupants.by_client(&client).is_none() && !self.occupant_lists.is_admitted(&client) {
+            if !self.is_remote(&client) {
                 // It may have missed its removal.
-                self.note_missed(client, effects);
+                self.record_missed(client, effects);
             }
             return;
         }
-        self.owed.add(client, nick, effects);
+        self.pending_presence.add(client, nick, effects);
     }
 
     /// Sends the current state to these clients, or the next portion of it.
-    pub(crate) fn show_owed(&mut self, effects: &mut Effects) {
-        for (client, nick) in std::mem::take(&mut self.owed.entries) {
-            self.show_current(&client, &nick, effects);
+    pub(crate) fn resend_pending_presence(&mut self, effects: &mut Effects) {
+        for (client, nick) in std::mem::take(&mut self.pending_presence.entries) {
+            self.send_current_presence(&client, &nick, effects);
         }
-        for _ in 0..OWED_MAX.div_ceil(self.owed.clients.len().max(1)) {
-            let Some(nick) = self.owed.nicks.pop_first() else { break };
-            self.owed.clients.iter().for_each(|client| self.show_current(client, &nick, effects));
+        for _ in 0..PENDING_MAX.div_ceil(self.pending_presence.clients.len().max(1)) {
+            let Some(nick) = self.pending_presence.nicks.pop_first() else { break };
+            self.pending_presence
+                .clients
+                .iter()
+                .for_each(|client| self.send_current_presence(client, &nick, effects));
         }
-        if self.owed.nicks.is_empty() {
-            self.owed.clients.clear();
+        if self.pending_presence.nicks.is_empty() {
+            self.pending_presence.clients.clear();
         } else {
-            Timer::Owed.set(AGAIN_AFTER, effects);
+            RoomTimer::PendingPresence.set(RETRY_DELAY, effects);
         }
     }
 
     /// The room moves to another member. Sends as much as the links may take at once.
-    pub(crate) fn end_owed(&mut self, effects: &mut Effects) {
-        self.show_owed(effects);
-        if !self.owed.is_empty() {
+    pub(crate) fn flush_pending_presence(&mut self, effects: &mut Effects) {
+        self.resend_pending_presence(effects);
+        if !self.pending_presence.is_empty() {
             effects.limit_reached(format!(
                 "The limit of presence that a moving room repeats is {}. {} clients can have a wrong list.",
-                2 * OWED_MAX,
-                self.owed.clients.len()
+                2 * PENDING_MAX,
+                self.pending_presence.clients.len()
             ));
         }
     }
 
     /// Sends a client the current presence of a nickname.
-    pub(crate) fn show_current(&self, client: &FullJid, nick: &str, effects: &mut Effects) {
+    pub(crate) fn send_current_presence(&self, client: &FullJid, nick: &str, effects: &mut Effects) {
         // An entering client has no presence of its own yet.
-        let own = self.occupants.of(client).map(|own| &own.address);
-        let Some(address) = own.or_else(|| self.lists.address_of(client)) else { return };
+        let own = self.occupants.by_client(client).map(|own| &own.address);
+        let Some(address) = own.or_else(|| self.occupant_lists.address_of(client)) else { return };
         let sees_addresses = self.sees_addresses(self.role_of(client, address));
         let presence = match self.occupants.get(nick) {
-            Some(other) if own == Some(&other.address) || other.is_shown => {
+            Some(other) if own == Some(&other.address) || other.is_visible => {
                 let is_own = own == Some(&other.address);
-                let mut presence = self.presence_of(other, &Notice::default(), sees_addresses, is_own);
-                if let Some(stay) = self.occupants.stay_of(client).filter(|_| is_own) {
-                    stay.add_to(&mut presence);
+                let mut presence =
+                    self.presence_of(other, &PresenceDetails::default(), sees_addresses, is_own);
+                if let Some(session) = self.occupants.session_of(client).filter(|_| is_own) {
+                    session.add_to(&mut presence);
                 }
                 presence
             }
-            _ => self.absence_of(nick),
+            _ => self.unavailable_presence(nick),
         };
         self.send_to(&presence, client, effects);
     }
 
     /// Presence that says that nobody has this nickname, without any detail.
-    fn absence_of(&self, nick: &str) -> Stanza {
+    fn unavailable_presence(&self, nick: &str) -> Stanza {
         let mut stanza = Stanza::presence(PresenceType::Unavailable).with(&absent().build());
         stanza.set_from(self.jid.with_resource(nick).ok().map(Jid::from));
         stanza

@@ -1,39 +1,39 @@
 //! The occupants of a room: nicknames, each of one person with one or more clients. Each client has a record, so
 //! occupants survive the process with the room.
 
-use super::clients::{Clients, insert_tightly};
+use super::clients::{ClientsByDomain, insert_tightly};
 use super::xep_0421_occupant_ids::OccupantId;
-use crate::protocol::stay::Signal;
+use crate::protocol::occupant_session::OccupantSignal;
 use crate::room::collection::OCCUPANTS;
-use crate::room::rights::Role;
+use crate::room::rights::OccupantRole;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
-use stentor_engine::{Effects, LogId, Record};
-use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, compared_nickname};
+use stentor_engine::{Effects, LogId, StoredRecord};
+use stentor_xmpp::{BareJid, FullJid, PresenceType, Stanza, nickname_comparison_key};
 
 /// A person in the room, under one nickname.
 #[derive(Clone, Debug)]
 pub(crate) struct Occupant {
     /// The room's address with the nickname.
     pub address: FullJid,
-    pub role: Role,
+    pub role: OccupantRole,
     /// The others can see him. A large room does not show everybody.
-    pub is_shown: bool,
+    pub is_visible: bool,
     /// XEP-0421: the id of this person, which is the same at each visit.
     pub id: OccupantId,
     /// At least one. The presence of the last one is shown.
-    pub clients: SmallVec<[Client; 1]>,
+    pub clients: SmallVec<[OccupantClient; 1]>,
 }
 
 /// One client of an occupant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Client {
+pub(crate) struct OccupantClient {
     pub jid: FullJid,
-    pub stay: Stay,
+    pub session: OccupantSession,
     /// Its last presence as XML. A `Stanza` takes several times as much memory, and a room keeps this for as long as
     /// the client stays.
     presence: Box<str>,
@@ -41,31 +41,34 @@ pub(crate) struct Client {
 
 /// A client's time in the room, from one request to enter until it leaves, or its account names another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stay {
+pub(crate) struct OccupantSession {
     /// The number that the client's account gave it. Zero for a client of another server.
     pub id: u64,
     /// The last message before the stay.
     pub start: LogId,
 }
 
-impl Stay {
+impl OccupantSession {
     /// The stay that a client's presence names, if it began behind this message.
-    pub(crate) fn named_in(presence: &Stanza, start: LogId) -> Self {
-        Self { id: if let Some(Signal::Stay(id)) = Signal::of(presence) { id } else { 0 }, start }
+    pub(crate) fn from_presence(presence: &Stanza, start: LogId) -> Self {
+        Self {
+            id: if let Some(OccupantSignal::Session(id)) = OccupantSignal::parse(presence) { id } else { 0 },
+            start,
+        }
     }
 
     /// Names the stay in a presence for its client, if the client's account knows it.
     pub(crate) fn add_to(self, presence: &mut Stanza) {
         if self.id != 0 {
-            Signal::Stay(self.id).add_to(presence);
+            OccupantSignal::Session(self.id).add_to(presence);
         }
     }
 }
 
-impl Client {
+impl OccupantClient {
     /// A client with this presence, from which addresses and elements that only the room may add were removed.
-    pub(crate) fn new(jid: FullJid, stay: Stay, presence: &Stanza) -> Self {
-        Self { jid, stay, presence: String::from_utf8_lossy(&presence.to_bytes()).into() }
+    pub(crate) fn new(jid: FullJid, session: OccupantSession, presence: &Stanza) -> Self {
+        Self { jid, session, presence: String::from_utf8_lossy(&presence.to_bytes()).into() }
     }
 
     /// Its last presence.
@@ -76,9 +79,9 @@ impl Client {
 
 impl Occupant {
     /// A subscriber who speaks by this client, without being in the room.
-    pub(crate) fn absent(address: FullJid, role: Role, id: OccupantId, jid: FullJid) -> Self {
-        let client = Client { jid, stay: Stay::default(), presence: Box::default() };
-        Self { address, role, is_shown: false, id, clients: [client].into() }
+    pub(crate) fn for_subscriber(address: FullJid, role: OccupantRole, id: OccupantId, jid: FullJid) -> Self {
+        let client = OccupantClient { jid, session: OccupantSession::default(), presence: Box::default() };
+        Self { address, role, is_visible: false, id, clients: [client].into() }
     }
 
     /// The nickname.
@@ -87,48 +90,48 @@ impl Occupant {
     }
 
     /// The account of all its clients.
-    pub(crate) fn person(&self) -> BareJid {
-        self.shown().map_or(&self.address, |client| &client.jid).to_bare()
+    pub(crate) fn bare_jid(&self) -> BareJid {
+        self.primary_client().map_or(&self.address, |client| &client.jid).to_bare()
     }
 
     /// The client whose presence is shown.
-    pub(crate) fn shown(&self) -> Option<&Client> {
+    pub(crate) fn primary_client(&self) -> Option<&OccupantClient> {
         self.clients.last()
     }
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Occupants {
+pub(crate) struct OccupantTable {
     /// Moderators, and those who are shown. Presence concerns only them, and a large room has few.
-    front: ByNick,
+    visible: OccupantsByNick,
     /// All others.
-    back: ByNick,
+    hidden: OccupantsByNick,
     /// Nicknames that differ from the form in which nicknames are compared, by that form.
-    unlike: HashMap<Box<str>, Vec<Box<str>>>,
-    clients: Clients,
-    /// A shown occupant has left since the last call of [`take_left`](Occupants::take_left).
+    by_normalized_nick: HashMap<Box<str>, Vec<Box<str>>>,
+    clients: ClientsByDomain,
+    /// A shown occupant has left since the last call of [`take_left`](OccupantTable::take_left).
     has_left: bool,
     /// Nicknames whose presence has changed for others since the last call of
-    /// [`take_changed`](Occupants::take_changed).
+    /// [`take_changed`](OccupantTable::take_changed).
     changed: Vec<Box<str>>,
     /// The time that records of clients get, in milliseconds since 1970 UTC. Zero if they need none.
     now: u64,
 }
 
 /// Occupants, sorted by nickname. They are in boxes, because the vector moves its values when somebody enters.
-type ByNick = Vec<Box<Occupant>>;
+type OccupantsByNick = Vec<Box<Occupant>>;
 
 /// The index of the occupant with this nickname. As an error, the index at which a new one belongs.
-fn place(all: &[Box<Occupant>], nick: &str) -> Result<usize, usize> {
+fn search_nick(all: &[Box<Occupant>], nick: &str) -> Result<usize, usize> {
     all.binary_search_by(|occupant| occupant.nick().cmp(nick))
 }
 
 /// The record of a client.
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct OccupantRecord {
     v: u8,
     nick: String,
-    role: Role,
+    role: OccupantRole,
     presence: String,
     /// The others cannot see him.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -136,7 +139,7 @@ struct Stored {
     /// When it was written, in milliseconds since 1970 UTC. Zero outside a cluster.
     #[serde(default, skip_serializing_if = "is_zero")]
     at: u64,
-    /// The fields of its [`Stay`].
+    /// The fields of its [`OccupantSession`].
     #[serde(default, skip_serializing_if = "is_zero")]
     stay: u64,
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -148,15 +151,15 @@ fn is_zero(at: &u64) -> bool {
     *at == 0
 }
 
-impl Occupants {
+impl OccupantTable {
     /// The nicknames of the people who are meant.
-    pub(crate) fn nicks(&self, is_meant: impl Fn(&BareJid) -> bool) -> Vec<String> {
-        self.iter().filter(|it| is_meant(&it.person())).map(|it| it.nick().to_owned()).collect()
+    pub(crate) fn nicks(&self, predicate: impl Fn(&BareJid) -> bool) -> Vec<String> {
+        self.iter().filter(|it| predicate(&it.bare_jid())).map(|it| it.nick().to_owned()).collect()
     }
 
     /// The nicknames of one person.
-    pub(crate) fn nicks_of(&self, person: &BareJid) -> Vec<String> {
-        let own = self.clients.of(person).filter_map(|client| self.of(&client));
+    pub(crate) fn nicks_of(&self, user: &BareJid) -> Vec<String> {
+        let own = self.clients.of_user(user).filter_map(|client| self.by_client(&client));
         own.map(|it| it.nick().to_owned()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
@@ -165,28 +168,28 @@ impl Occupants {
     pub(crate) fn recover(
         &mut self,
         room: &BareJid,
-        record: &Record,
+        record: &StoredRecord,
         id: OccupantId,
     ) -> Option<(FullJid, u64)> {
-        let stored: Stored = stored::read(&record.value)?;
+        let stored: OccupantRecord = stored::decode(&record.value)?;
         let (jid, address) = (FullJid::parse(&record.key).ok()?, room.with_resource(&stored.nick).ok()?);
-        let stay = Stay { id: stored.stay, start: LogId(stored.start) };
-        let client = Client { jid: jid.clone(), stay, presence: stored.presence.into() };
+        let session = OccupantSession { id: stored.stay, start: LogId(stored.start) };
+        let client = OccupantClient { jid: jid.clone(), session, presence: stored.presence.into() };
         self.add(&address, (stored.role, !stored.is_hidden), client, id);
         Some((jid, stored.at))
     }
 
-    fn with_client(&self, jid: &FullJid) -> Option<(&Occupant, &Client)> {
-        let occupant = self.of(jid)?;
+    fn with_client(&self, jid: &FullJid) -> Option<(&Occupant, &OccupantClient)> {
+        let occupant = self.by_client(jid)?;
         Some((occupant, occupant.clients.iter().find(|client| client.jid == *jid)?))
     }
 
     /// Takes an occupant out of the indexes of nicknames.
     fn take(&mut self, nick: &str) -> Option<Box<Occupant>> {
-        let mut lists = [&mut self.front, &mut self.back].into_iter();
-        let occupant = lists.find_map(|list| Some(list.remove(place(list, nick).ok()?)))?;
-        if let Cow::Owned(compared) = compared_nickname(nick)
-            && let Entry::Occupied(mut nicks) = self.unlike.entry(compared.into())
+        let mut lists = [&mut self.visible, &mut self.hidden].into_iter();
+        let occupant = lists.find_map(|list| Some(list.remove(search_nick(list, nick).ok()?)))?;
+        if let Cow::Owned(compared) = nickname_comparison_key(nick)
+            && let Entry::Occupied(mut nicks) = self.by_normalized_nick.entry(compared.into())
         {
             nicks.get_mut().retain(|other| **other != *nick);
             if nicks.get().is_empty() {
@@ -198,18 +201,24 @@ impl Occupants {
 
     /// Puts an occupant into the indexes of nicknames. Nobody else has the nickname.
     fn insert(&mut self, occupant: Box<Occupant>) {
-        if let Cow::Owned(compared) = compared_nickname(occupant.nick()) {
-            self.unlike.entry(compared.into()).or_default().push(occupant.nick().into());
+        if let Cow::Owned(compared) = nickname_comparison_key(occupant.nick()) {
+            self.by_normalized_nick.entry(compared.into()).or_default().push(occupant.nick().into());
         }
-        let is_in_front = occupant.is_shown || occupant.role == Role::Moderator;
-        let list = if is_in_front { &mut self.front } else { &mut self.back };
-        let (Ok(at) | Err(at)) = place(list, occupant.nick());
+        let is_in_front = occupant.is_visible || occupant.role == OccupantRole::Moderator;
+        let list = if is_in_front { &mut self.visible } else { &mut self.hidden };
+        let (Ok(at) | Err(at)) = search_nick(list, occupant.nick());
         insert_tightly(list, at, occupant);
     }
 
-    fn add(&mut self, address: &FullJid, (role, is_shown): (Role, bool), client: Client, id: OccupantId) {
+    fn add(
+        &mut self,
+        address: &FullJid,
+        (role, is_visible): (OccupantRole, bool),
+        client: OccupantClient,
+        id: OccupantId,
+    ) {
         let mut occupant = self.take(address.resource()).unwrap_or_else(|| {
-            Box::new(Occupant { address: address.clone(), role, is_shown, id, clients: SmallVec::new() })
+            Box::new(Occupant { address: address.clone(), role, is_visible, id, clients: SmallVec::new() })
         });
         self.clients.insert(&client.jid, &occupant.address);
         occupant.clients.retain(|other| other.jid != client.jid);
@@ -222,51 +231,52 @@ impl Occupants {
     pub(crate) fn put(
         &mut self,
         address: &FullJid,
-        role: (Role, bool),
-        client: Client,
+        role: (OccupantRole, bool),
+        client: OccupantClient,
         id: OccupantId,
         effects: &mut Effects,
     ) {
         let jid = client.jid.clone();
-        self.note_change(address.resource(), role.1);
+        self.record_change(address.resource(), role.1);
         self.add(address, role, client, id);
-        self.record(&jid, effects);
+        self.store_client(&jid, effects);
     }
 
     /// Stores a client.
-    fn record(&self, jid: &FullJid, effects: &mut Effects) {
+    fn store_client(&self, jid: &FullJid, effects: &mut Effects) {
         let Some((occupant, client)) = self.with_client(jid) else { return };
         let presence = client.presence.to_string();
-        let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_shown);
-        let (stay, start) = (client.stay.id, client.stay.start.0);
-        let stored = Stored { v: 1, nick, role, presence, is_hidden, at: self.now, stay, start };
-        effects.put(OCCUPANTS, jid.as_str(), stored::write_sorted(&stored));
+        let (nick, role, is_hidden) = (occupant.nick().to_owned(), occupant.role, !occupant.is_visible);
+        let (session, start) = (client.session.id, client.session.start.0);
+        let record =
+            OccupantRecord { v: 1, nick, role, presence, is_hidden, at: self.now, stay: session, start };
+        effects.put(OCCUPANTS, jid.as_str(), stored::encode_sorted(&record));
     }
 
     /// Removes a client. Returns the occupant with this client alone, and whether other clients of the person stay.
     pub(crate) fn remove(&mut self, jid: &FullJid, effects: &mut Effects) -> Option<(Occupant, bool)> {
-        let address = self.of(jid)?.address.clone();
-        self.note_change(address.resource(), false);
+        let address = self.by_client(jid)?.address.clone();
+        self.record_change(address.resource(), false);
         effects.delete(OCCUPANTS, jid.as_str());
         self.clients.remove(jid);
         let mut occupant = self.take(address.resource())?;
-        let (left, stay) =
+        let (left, session) =
             std::mem::take(&mut occupant.clients).into_iter().partition(|client| client.jid == *jid);
-        occupant.clients = stay;
+        occupant.clients = session;
         let others_stay = !occupant.clients.is_empty();
         let gone = Occupant { clients: left, ..(*occupant).clone() };
         if others_stay {
             self.insert(occupant);
         }
-        self.has_left |= !others_stay && gone.is_shown;
+        self.has_left |= !others_stay && gone.is_visible;
         Some((gone, others_stay))
     }
 
     /// Removes an occupant with all clients.
     pub(crate) fn remove_all(&mut self, nick: &str, effects: &mut Effects) -> Option<Occupant> {
-        self.note_change(nick, false);
+        self.record_change(nick, false);
         let occupant = self.take(nick)?;
-        self.has_left |= occupant.is_shown;
+        self.has_left |= occupant.is_visible;
         for client in &occupant.clients {
             self.clients.remove(&client.jid);
             effects.delete(OCCUPANTS, client.jid.as_str());
@@ -275,75 +285,82 @@ impl Occupants {
     }
 
     /// Changes an occupant's role, and whether he is shown to the others, for all his clients.
-    pub(crate) fn change(&mut self, nick: &str, role: Role, is_shown: bool, effects: &mut Effects) {
-        self.note_change(nick, is_shown);
+    pub(crate) fn change(&mut self, nick: &str, role: OccupantRole, is_visible: bool, effects: &mut Effects) {
+        self.record_change(nick, is_visible);
         let Some(mut occupant) = self.take(nick) else { return };
-        (occupant.role, occupant.is_shown) = (role, is_shown);
+        (occupant.role, occupant.is_visible) = (role, is_visible);
         let clients: Vec<FullJid> = occupant.clients.iter().map(|client| client.jid.clone()).collect();
         self.insert(occupant);
-        clients.iter().for_each(|jid| self.record(jid, effects));
+        clients.iter().for_each(|jid| self.store_client(jid, effects));
     }
 
     /// The occupant with this nickname.
     pub(crate) fn get(&self, nick: &str) -> Option<&Occupant> {
-        [&self.front, &self.back]
+        [&self.visible, &self.hidden]
             .into_iter()
-            .find_map(|list| list.get(place(list, nick).ok()?))
+            .find_map(|list| list.get(search_nick(list, nick).ok()?))
             .map(Box::as_ref)
     }
 
     /// True if somebody else has this nickname, or one that looks like it (RFC 8266).
-    pub(crate) fn is_anothers(&self, nick: &str, person: &BareJid) -> bool {
-        let compared = compared_nickname(nick);
-        let unlike = self.unlike.get(&*compared).into_iter().flatten();
-        let mut alike = unlike.map(AsRef::as_ref).chain([&*compared]).filter_map(|nick| self.get(nick));
-        alike.any(|occupant| occupant.person() != *person)
+    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        let compared = nickname_comparison_key(nick);
+        let by_normalized_nick = self.by_normalized_nick.get(&*compared).into_iter().flatten();
+        let mut alike =
+            by_normalized_nick.map(AsRef::as_ref).chain([&*compared]).filter_map(|nick| self.get(nick));
+        alike.any(|occupant| occupant.bare_jid() != *user)
     }
 
     /// The occupant to whom a client belongs.
-    pub(crate) fn of(&self, client: &FullJid) -> Option<&Occupant> {
+    pub(crate) fn by_client(&self, client: &FullJid) -> Option<&Occupant> {
         self.get(self.clients.address_of(client)?.resource())
     }
 
     /// The stay of a client that is in the room.
-    pub(crate) fn stay_of(&self, client: &FullJid) -> Option<Stay> {
-        self.with_client(client).map(|(_, client)| client.stay)
+    pub(crate) fn session_of(&self, client: &FullJid) -> Option<OccupantSession> {
+        self.with_client(client).map(|(_, client)| client.session)
     }
 
     /// A client that is in the room begins a new stay. Returns the client.
-    pub(crate) fn renew(&mut self, jid: &FullJid, stay: Stay, effects: &mut Effects) -> Option<Client> {
+    pub(crate) fn renew_session(
+        &mut self,
+        jid: &FullJid,
+        session: OccupantSession,
+        effects: &mut Effects,
+    ) -> Option<OccupantClient> {
         let nick = self.clients.address_of(jid)?.resource();
-        let list = if place(&self.front, nick).is_ok() { &mut self.front } else { &mut self.back };
-        let occupant = place(list, nick).ok().and_then(|at| list.get_mut(at))?;
+        let list =
+            if search_nick(&self.visible, nick).is_ok() { &mut self.visible } else { &mut self.hidden };
+        let occupant = search_nick(list, nick).ok().and_then(|at| list.get_mut(at))?;
         let client = occupant.clients.iter_mut().find(|client| client.jid == *jid)?;
         // Another server repeats requests after a broken connection. Its client still needs the messages under way.
-        if stay.id != 0 || client.stay.id != 0 {
-            client.stay = stay;
+        if session.id != 0 || client.session.id != 0 {
+            client.session = session;
         }
         let client = client.clone();
-        self.record(jid, effects);
+        self.store_client(jid, effects);
         Some(client)
     }
 
     /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Occupant> {
-        self.front.iter().chain(&self.back).map(Box::as_ref)
+        self.visible.iter().chain(&self.hidden).map(Box::as_ref)
     }
 
     /// The shown occupants whose nicknames sort after this one. Without a nickname, all who are shown.
-    pub(crate) fn shown_after(&self, nick: Option<&str>) -> impl Iterator<Item = &Occupant> {
-        let start = nick.map_or(0, |nick| place(&self.front, nick).map_or_else(|at| at, |at| at + 1));
-        self.front.iter().skip(start).map(Box::as_ref).filter(|occupant| occupant.is_shown)
+    pub(crate) fn visible_after(&self, nick: Option<&str>) -> impl Iterator<Item = &Occupant> {
+        let start = nick.map_or(0, |nick| search_nick(&self.visible, nick).map_or_else(|at| at, |at| at + 1));
+        self.visible.iter().skip(start).map(Box::as_ref).filter(|occupant| occupant.is_visible)
     }
 
     /// The occupants with the role of a moderator.
     pub(crate) fn moderators(&self) -> impl Iterator<Item = &Occupant> {
-        self.front.iter().map(Box::as_ref).filter(|occupant| occupant.role == Role::Moderator)
+        self.visible.iter().map(Box::as_ref).filter(|occupant| occupant.role == OccupantRole::Moderator)
     }
 
     /// The number of occupants that are shown and are not moderators.
-    pub(crate) fn shown(&self) -> usize {
-        self.front.len() - self.moderators().count()
+    pub(crate) fn visible_count(&self) -> usize {
+        self.visible.len() - self.moderators().count()
     }
 
     /// True if a shown occupant has left since the last call.
@@ -352,13 +369,13 @@ impl Occupants {
     }
 
     /// An event begins, in a cluster.
-    pub(crate) fn begin(&mut self, now: u64) {
+    pub(crate) fn begin_event(&mut self, now: u64) {
         self.now = now;
     }
 
     /// Somebody is about to change. The others must not learn of one whom they neither saw nor will see.
-    fn note_change(&mut self, nick: &str, will_be_shown: bool) {
-        if will_be_shown || self.get(nick).is_some_and(|occupant| occupant.is_shown) {
+    fn record_change(&mut self, nick: &str, will_be_visible: bool) {
+        if will_be_visible || self.get(nick).is_some_and(|occupant| occupant.is_visible) {
             self.changed.push(nick.into());
         }
     }
@@ -369,13 +386,13 @@ impl Occupants {
     }
 
     /// The clients in the room.
-    pub(crate) fn clients(&self) -> &Clients {
+    pub(crate) fn clients(&self) -> &ClientsByDomain {
         &self.clients
     }
 
     /// The number of nicknames.
     pub(crate) fn len(&self) -> usize {
-        self.front.len() + self.back.len()
+        self.visible.len() + self.hidden.len()
     }
 
     /// True if the room is empty.
@@ -391,29 +408,31 @@ mod tests {
 
     #[test]
     fn clients_are_found_while_others_come_and_go() {
-        let (mut occupants, mut nicks) = (Occupants::default(), BTreeMap::<String, String>::new());
+        let (mut occupant_table, mut nicks) = (OccupantTable::default(), BTreeMap::<String, String>::new());
         let jid = |text: &str| FullJid::parse(text).unwrap();
         let (presence, effects) = (Stanza::presence(PresenceType::Available), &mut Effects::new());
         for step in 0..3_000_u64 {
             let draw = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
             let (client, nick) = (format!("u{}@b/{}", draw % 9, draw / 9 % 3), format!("N{}", draw / 27 % 7));
             if draw / 189 % 5 == 0 {
-                occupants.remove_all(&nick, effects);
+                occupant_table.remove_all(&nick, effects);
                 nicks.retain(|_, other| *other != nick);
             } else if draw / 189 % 5 == 1 {
                 assert_eq!(
-                    occupants.remove(&jid(&client), effects).is_some(),
+                    occupant_table.remove(&jid(&client), effects).is_some(),
                     nicks.remove(&client).is_some()
                 );
             } else {
                 let address = jid(&format!("r@b/{}", nicks.entry(client.clone()).or_insert(nick)));
-                let client = Client::new(jid(&client), Stay::default(), &presence);
-                let role = (Role::Participant, step % 2 == 0);
-                occupants.put(&address, role, client, OccupantId::Own([0; _]), effects);
+                let client = OccupantClient::new(jid(&client), OccupantSession::default(), &presence);
+                let role = (OccupantRole::Participant, step % 2 == 0);
+                occupant_table.put(&address, role, client, OccupantId::Own([0; _]), effects);
             }
-            assert!(occupants.clients().at("b").map(|it| it.to_string()).eq(nicks.keys().cloned()));
+            assert!(
+                occupant_table.clients().at_domain("b").map(|it| it.to_string()).eq(nicks.keys().cloned())
+            );
             for (client, nick) in &nicks {
-                assert_eq!(occupants.of(&jid(client)).map(Occupant::nick), Some(&**nick));
+                assert_eq!(occupant_table.by_client(&jid(client)).map(Occupant::nick), Some(&**nick));
             }
         }
     }

@@ -2,33 +2,33 @@
 //! "teacher". Admins create hats, and give them to people, with ad-hoc commands (XEP-0050). The room stores the hats.
 //! It removes hats that clients put into their own presence. Not here: further content of a hat, and its language.
 
-use super::presence::Notice;
+use super::presence::PresenceDetails;
+use crate::lazy_box::ConstEmpty;
 use crate::room::collection::ROOM;
-use crate::room::requests::Request;
-use crate::room::rights::Affiliation;
-use crate::room::{Config, Room};
-use crate::seldom::Empty;
-use crate::stanza::answer::{Answer, Answered};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::room::requests::RoomRequest;
+use crate::room::rights::RoomAffiliation;
+use crate::room::{Room, RoomConfig};
+use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, Jid, StanzaError, ns};
+use stentor_xmpp::{BareJid, Jid, StanzaCondition, StanzaError, ns};
 
 pub(crate) const NS: &str = "urn:xmpp:hats:0";
 const FORM: &str = "urn:xmpp:hats:commands";
 /// The key of the record.
-pub(crate) const HATS: &str = "hats";
+pub(crate) const HATS_RECORD: &str = "hats";
 /// The number of hats in a room.
 const HATS_MAX: usize = 100;
 /// The number of people who have hats.
-const PEOPLE_MAX: usize = 1_000;
+const USERS_MAX: usize = 1_000;
 /// The number of hats of one person. They are part of his presence, which every occupant gets. Some servers close a
 /// connection if a stanza is too large.
-const WORN_MAX: usize = 10;
+const PER_USER_MAX: usize = 10;
 /// The size of each text of a hat in characters.
 const TEXT_MAX: usize = 256;
 
@@ -38,7 +38,7 @@ const TITLE: &str = "hats#title";
 const HUE: &str = "hats#hue";
 
 /// The commands. Each has the end of its node, its name, and the names of its fields.
-const NAMES: &[(&str, &str, &[&str])] = &[
+const COMMANDS: &[(&str, &str, &[&str])] = &[
     ("create", "Make or change a hat", &[TITLE, URI, HUE]),
     ("destroy", "Remove a hat", &[URI]),
     ("list", "List the hats", &[]),
@@ -56,7 +56,7 @@ struct Hat {
 
 /// The hats of a room, and the people who have them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Hats {
+pub(crate) struct RoomHats {
     v: u8,
     /// The hats, by URI.
     hats: BTreeMap<String, Hat>,
@@ -64,14 +64,14 @@ pub(crate) struct Hats {
     worn: BTreeMap<String, BTreeSet<String>>,
 }
 
-impl Empty for Hats {
+impl ConstEmpty for RoomHats {
     const EMPTY: &'static Self = &Self { v: 0, hats: BTreeMap::new(), worn: BTreeMap::new() };
 }
 
-impl Hats {
+impl RoomHats {
     /// The element for a person's presence that lists his hats.
-    pub(crate) fn of(&self, person: &BareJid) -> Option<Element> {
-        let worn = self.worn.get(person.as_str())?;
+    pub(crate) fn presence_element(&self, user: &BareJid) -> Option<Element> {
+        let worn = self.worn.get(user.as_str())?;
         let hats = worn.iter().filter_map(|uri| Some((uri, self.hats.get(uri)?)));
         let element = hats.fold(ElementBuilder::new("hats", NS), |hats, (uri, hat)| {
             let element = hats.open("hat", NS).attr("title", hat.title.as_str()).attr("uri", uri.as_str());
@@ -81,8 +81,8 @@ impl Hats {
     }
 
     /// True if a person has hats.
-    pub(crate) fn has(&self, person: &BareJid) -> bool {
-        self.worn.contains_key(person.as_str())
+    pub(crate) fn has_hats(&self, user: &BareJid) -> bool {
+        self.worn.contains_key(user.as_str())
     }
 
     /// The hash by which clients notice a change of the list, if there are hats (2).
@@ -94,84 +94,84 @@ impl Hats {
     }
 
     /// Takes a hat from one person, or from everybody. Returns those who had it.
-    fn take(&mut self, uri: &str, only: Option<&str>) -> BTreeSet<String> {
+    fn unassign(&mut self, uri: &str, only: Option<&str>) -> BTreeSet<String> {
         let mut taken = BTreeSet::new();
-        for (person, worn) in &mut self.worn {
-            if only.is_none_or(|only| only == person) && worn.remove(uri) {
-                taken.insert(person.clone());
+        for (user, worn) in &mut self.worn {
+            if only.is_none_or(|only| only == user) && worn.remove(uri) {
+                taken.insert(user.clone());
             }
         }
         self.worn.retain(|_, worn| !worn.is_empty());
         taken
     }
 
-    fn wearers(&self, uri: &str) -> BTreeSet<String> {
+    fn assignees(&self, uri: &str) -> BTreeSet<String> {
         let worn = self.worn.iter().filter(|(_, worn)| worn.contains(uri));
-        worn.map(|(person, _)| person.clone()).collect()
+        worn.map(|(user, _)| user.clone()).collect()
     }
 
     /// Carries out a command that changes hats. Returns the people whose hats have changed.
-    fn change(&mut self, name: &str, form: &Submitted) -> Result<BTreeSet<String>, StanzaError> {
+    fn apply_command(&mut self, name: &str, form: &SubmittedForm) -> Result<BTreeSet<String>, StanzaError> {
         let text = |field| {
             let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
             if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
-                Err(limit::reached(Condition::NotAcceptable, "characters in a text of a hat", TEXT_MAX))
+                Err(limit::reached(StanzaCondition::NotAcceptable, "characters in a text of a hat", TEXT_MAX))
             } else {
                 Ok(text)
             }
         };
-        let uri = text(URI)?.ok_or(Condition::BadRequest)?;
-        let person = || {
-            let jid = form.value(JID).ok_or(Condition::BadRequest)?;
-            Jid::parse(jid.trim()).map(|jid| jid.bare().to_owned()).map_err(|_| Condition::JidMalformed)
+        let uri = text(URI)?.ok_or(StanzaCondition::BadRequest)?;
+        let user = || {
+            let jid = form.value(JID).ok_or(StanzaCondition::BadRequest)?;
+            Jid::parse(jid.trim()).map(|jid| jid.bare().to_owned()).map_err(|_| StanzaCondition::JidMalformed)
         };
         if name != "create" && !self.hats.contains_key(uri) {
-            return Err(Condition::ItemNotFound.into());
+            return Err(StanzaCondition::ItemNotFound.into());
         }
         match name {
             "create" => {
-                let (title, hue) = (text(TITLE)?.ok_or(Condition::BadRequest)?, text(HUE)?);
+                let (title, hue) = (text(TITLE)?.ok_or(StanzaCondition::BadRequest)?, text(HUE)?);
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
                     return Err(limit::full("hats in a room", HATS_MAX));
                 }
                 let hat = Hat { title: title.to_owned(), hue: hue.map(ToOwned::to_owned) };
                 self.hats.insert(uri.to_owned(), hat);
-                Ok(self.wearers(uri))
+                Ok(self.assignees(uri))
             }
             "destroy" => {
                 self.hats.remove(uri);
-                Ok(self.take(uri, None))
+                Ok(self.unassign(uri, None))
             }
             "assign" => {
-                let person = person()?;
-                if !self.worn.contains_key(&person) && self.worn.len() >= PEOPLE_MAX {
-                    return Err(limit::full("people with hats", PEOPLE_MAX));
+                let user = user()?;
+                if !self.worn.contains_key(&user) && self.worn.len() >= USERS_MAX {
+                    return Err(limit::full("people with hats", USERS_MAX));
                 }
-                let worn = self.worn.entry(person.clone()).or_default();
-                if !worn.contains(uri) && worn.len() >= WORN_MAX {
-                    return Err(limit::full("hats of a person", WORN_MAX));
+                let worn = self.worn.entry(user.clone()).or_default();
+                if !worn.contains(uri) && worn.len() >= PER_USER_MAX {
+                    return Err(limit::full("hats of a person", PER_USER_MAX));
                 }
                 worn.insert(uri.to_owned());
-                Ok(BTreeSet::from([person]))
+                Ok(BTreeSet::from([user]))
             }
-            _ => Ok(self.take(uri, Some(&person()?))),
+            _ => Ok(self.unassign(uri, Some(&user()?))),
         }
     }
 
     /// A table with a row for each hat, or for each hat of each person.
-    fn table(&self, is_of_people: bool) -> Element {
+    fn table(&self, is_by_user: bool) -> Element {
         let line = |uri: &str, hat: &Hat| {
             let hue = hat.hue.clone().unwrap_or_default();
             vec![(URI, uri.to_owned()), (TITLE, hat.title.clone()), (HUE, hue)]
         };
-        let lines: Vec<Vec<(&str, String)>> = if is_of_people {
-            let worn = self.worn.iter().flat_map(|(person, worn)| worn.iter().map(move |uri| (person, uri)));
-            let found = worn.filter_map(|(person, uri)| Some((person, uri, self.hats.get(uri)?)));
-            found.map(|(person, uri, hat)| [vec![(JID, person.clone())], line(uri, hat)].concat()).collect()
+        let lines: Vec<Vec<(&str, String)>> = if is_by_user {
+            let worn = self.worn.iter().flat_map(|(user, worn)| worn.iter().map(move |uri| (user, uri)));
+            let found = worn.filter_map(|(user, uri)| Some((user, uri, self.hats.get(uri)?)));
+            found.map(|(user, uri, hat)| [vec![(JID, user.clone())], line(uri, hat)].concat()).collect()
         } else {
             self.hats.iter().map(|(uri, hat)| line(uri, hat)).collect()
         };
-        let columns = [JID, URI, TITLE, HUE].into_iter().skip(usize::from(!is_of_people));
+        let columns = [JID, URI, TITLE, HUE].into_iter().skip(usize::from(!is_by_user));
         let field = |form: ElementBuilder, name| form.open("field", ns::DATA_FORMS).attr("var", name);
         let mut form = ElementBuilder::new("x", ns::DATA_FORMS).attr("type", "result");
         form = form.open("reported", ns::DATA_FORMS);
@@ -189,14 +189,14 @@ impl Hats {
         let uris: Vec<&str> = self.hats.keys().map(String::as_str).collect();
         let fields = wanted.iter().map(|name| match *name {
             URI if !wanted.contains(&TITLE) => {
-                Field { options: &uris, ..Field::new(name, "list-single", "Hat") }
+                FormField { options: &uris, ..FormField::new(name, "list-single", "Hat") }
             }
-            JID => Field::new(name, "jid-single", "Address"),
-            TITLE => Field::new(name, "text-single", "Title"),
-            HUE => Field::new(name, "text-single", "Colour, as an angle"),
-            _ => Field::new(name, "text-single", "URI"),
+            JID => FormField::new(name, "jid-single", "Address"),
+            TITLE => FormField::new(name, "text-single", "Title"),
+            HUE => FormField::new(name, "text-single", "Colour, as an angle"),
+            _ => FormField::new(name, "text-single", "URI"),
         });
-        forms::write("form", FORM, fields.map(|field| Field { is_required: field.name != HUE, ..field }))
+        forms::write("form", FORM, fields.map(|field| FormField { is_required: field.name != HUE, ..field }))
     }
 }
 
@@ -204,7 +204,7 @@ impl Room {
     /// The commands that this person may use (XEP-0050 2.2).
     pub(crate) fn commands(&self, from: &Jid) -> Element {
         let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
-        let names = NAMES.iter().filter(|_| self.affiliation_of(from) >= Affiliation::Admin);
+        let names = COMMANDS.iter().filter(|_| self.affiliation_of(from) >= RoomAffiliation::Admin);
         let item = |query: ElementBuilder, (node, name, _): &(&str, &str, &[&str])| {
             let item = query.open("item", ns::DISCO_ITEMS).attr("jid", self.jid.as_str());
             item.attr("node", format!("{FORM}:{node}")).attr("name", *name).close()
@@ -213,16 +213,16 @@ impl Room {
     }
 
     /// Runs a command of an admin.
-    pub(crate) fn execute(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
-        let Request { now, from, payload, .. } = request;
+    pub(crate) fn execute_command(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
+        let RoomRequest { now, from, payload, .. } = request;
         let node = payload.attribute("node").unwrap_or_default();
         let name = node.strip_prefix(FORM).and_then(|name| name.strip_prefix(':'));
-        let command = NAMES.iter().find(|(known, ..)| Some(*known) == name);
-        let (name, _, wanted) = command.ok_or(Condition::ItemNotFound)?;
-        if self.affiliation_of(from) < Affiliation::Admin {
-            return Err(Condition::Forbidden.into());
+        let command = COMMANDS.iter().find(|(known, ..)| Some(*known) == name);
+        let (name, _, wanted) = command.ok_or(StanzaCondition::ItemNotFound)?;
+        if self.affiliation_of(from) < RoomAffiliation::Admin {
+            return Err(StanzaCondition::Forbidden.into());
         }
-        let form = Submitted::within(payload.root());
+        let form = SubmittedForm::find_in(payload.root());
         let is_cancelled = payload.attribute("action") == Some("cancel");
         let (status, content) = match form {
             _ if is_cancelled => ("canceled", None),
@@ -230,38 +230,40 @@ impl Room {
             None => ("executing", Some(self.hats.form(wanted))),
             Some(form) => {
                 let mut hats = self.hats.clone();
-                let changed = hats.change(name, &form)?;
-                let people = changed.iter().filter_map(|person| BareJid::parse(person).ok());
-                let people: Vec<_> = people.map(|person| (self.knows(&person), person)).collect();
+                let changed = hats.apply_command(name, &form)?;
+                let users = changed.iter().filter_map(|user| BareJid::parse(user).ok());
+                let users: Vec<_> = users.map(|user| (self.has_data_about(&user), user)).collect();
                 self.hats = hats;
                 self.hats.v = 1;
-                effects.put(ROOM, HATS, stored::write_sorted(&*self.hats));
-                for (did_belong, person) in people {
-                    self.tell_account(now, &person, did_belong, effects);
+                effects.put(ROOM, HATS_RECORD, stored::encode_sorted(&*self.hats));
+                for (did_belong, user) in users {
+                    self.notify_membership(now, &user, did_belong, effects);
                 }
-                self.show_hats(&changed, effects);
+                self.broadcast_hats(&changed, effects);
                 ("completed", None)
             }
         };
-        let session = self.hosts.session_of(Some(payload));
-        let answer =
+        let session = self.hosts.command_session_id(Some(payload));
+        let iq_response =
             ElementBuilder::new("command", ns::COMMANDS).attr("node", node).attr("sessionid", session);
-        let answer = answer.attr("status", status);
-        Ok(Answer::With(content.iter().fold(answer, |answer, form| answer.child(form.root())).build()))
+        let iq_response = iq_response.attr("status", status);
+        Ok(IqResponse::Payload(
+            content.iter().fold(iq_response, |iq_response, form| iq_response.child(form.root())).build(),
+        ))
     }
 
     /// An account was removed. Deletes its hats, because another person may take the name later.
-    pub(crate) fn take_hats(&mut self, person: &BareJid, effects: &mut Effects) {
-        if self.hats.worn.remove(person.as_str()).is_some() {
-            effects.put(ROOM, HATS, stored::write_sorted(&*self.hats));
+    pub(crate) fn remove_hats(&mut self, user: &BareJid, effects: &mut Effects) {
+        if self.hats.worn.remove(user.as_str()).is_some() {
+            effects.put(ROOM, HATS_RECORD, stored::encode_sorted(&*self.hats));
         }
     }
 
     /// Shows the changed hats to the occupants.
-    fn show_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
-        for occupant in self.occupants.iter().filter(|it| changed.contains(it.person().as_str())) {
-            self.show(occupant, &Notice::default(), effects);
+    fn broadcast_hats(&self, changed: &BTreeSet<String>, effects: &mut Effects) {
+        for occupant in self.occupants.iter().filter(|it| changed.contains(it.bare_jid().as_str())) {
+            self.broadcast_presence(occupant, &PresenceDetails::default(), effects);
         }
-        self.tell_all(&[Config::CHANGED], effects);
+        self.broadcast_status(&[RoomConfig::CHANGED], effects);
     }
 }

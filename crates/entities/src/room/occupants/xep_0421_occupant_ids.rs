@@ -9,19 +9,19 @@ use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Stanza, ns};
 
 /// Bytes of an id. Each is written as two digits.
-const BYTES: usize = 20;
+const ID_BYTES: usize = 20;
 
 /// The id of a person in one room.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OccupantId {
-    Own([u8; BYTES]),
+    Own([u8; ID_BYTES]),
     Prosody(Box<[u8; 32]>),
 }
 
 impl fmt::Display for OccupantId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
-            Self::Own(bytes) => in_hex(bytes),
+            Self::Own(bytes) => to_hex(bytes),
             Self::Prosody(bytes) => data_encoding::BASE64.encode(&**bytes),
         })
     }
@@ -29,18 +29,18 @@ impl fmt::Display for OccupantId {
 
 /// The key of one room's ids.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Secret(Box<str>);
+pub(crate) struct OccupantIdKey(Box<str>);
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for OccupantIdKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret")
     }
 }
 
-impl Secret {
+impl OccupantIdKey {
     /// The key of a new room. It is made from the random bytes of the process, and from data that no other room has.
     pub(crate) fn new(seed: &[u8; 32], room: &BareJid, created: u64) -> Self {
-        Self(in_hex(&hash(seed, &format!("{room} {created}"))).into())
+        Self(to_hex(&hash(seed, &format!("{room} {created}"))).into())
     }
 
     /// As it is stored.
@@ -49,16 +49,16 @@ impl Secret {
     }
 
     /// Restores the key from its text.
-    pub(crate) fn stored(text: &str) -> Self {
+    pub(crate) fn from_stored(text: &str) -> Self {
         Self(text.into())
     }
 
     /// The id of a person in this room.
-    pub(crate) fn id_of(&self, person: &BareJid) -> OccupantId {
+    pub(crate) fn occupant_id(&self, user: &BareJid) -> OccupantId {
         if let Some(salt) = self.0.strip_prefix("prosody:") {
-            return OccupantId::Prosody(hash(person.as_str().as_bytes(), salt).into());
+            return OccupantId::Prosody(hash(user.as_str().as_bytes(), salt).into());
         }
-        let hash = hash(self.0.as_bytes(), person.as_str());
+        let hash = hash(self.0.as_bytes(), user.as_str());
         OccupantId::Own(std::array::from_fn(|at| hash.get(at).copied().unwrap_or_default()))
     }
 }
@@ -69,7 +69,7 @@ fn hash(key: &[u8], text: &str) -> [u8; 32] {
     mac.finalize().into_bytes().into()
 }
 
-fn in_hex(bytes: &[u8]) -> String {
+fn to_hex(bytes: &[u8]) -> String {
     let digit = |number: u8| char::from(if number < 10 { b'0' + number } else { b'a' - 10 + number });
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
@@ -87,13 +87,13 @@ mod tests {
     #[test]
     fn ids_differ_by_room_and_person() {
         let jid = |text: &str| BareJid::parse(text).expect(text);
-        let secret = |room: &str, at| Secret::new(&[7; 32], &jid(room), at);
-        let one = secret("one@rooms.a", 1);
-        let romeo = one.id_of(&jid("romeo@a"));
-        assert_eq!(romeo.to_string().len(), 2 * BYTES);
-        assert_eq!(romeo, Secret::stored(one.as_str()).id_of(&jid("romeo@a")));
-        assert_ne!(romeo, one.id_of(&jid("juliet@a")));
-        assert_ne!(romeo, secret("two@rooms.a", 1).id_of(&jid("romeo@a")));
-        assert_ne!(romeo, secret("one@rooms.a", 2).id_of(&jid("romeo@a")));
+        let key = |room: &str, at| OccupantIdKey::new(&[7; 32], &jid(room), at);
+        let one = key("one@rooms.a", 1);
+        let romeo = one.occupant_id(&jid("romeo@a"));
+        assert_eq!(romeo.to_string().len(), 2 * ID_BYTES);
+        assert_eq!(romeo, OccupantIdKey::from_stored(one.as_str()).occupant_id(&jid("romeo@a")));
+        assert_ne!(romeo, one.occupant_id(&jid("juliet@a")));
+        assert_ne!(romeo, key("two@rooms.a", 1).occupant_id(&jid("romeo@a")));
+        assert_ne!(romeo, key("one@rooms.a", 2).occupant_id(&jid("romeo@a")));
     }
 }

@@ -1,59 +1,59 @@
 //! Sends a reader the messages behind its position, from the log, a page at a time. A reader is the account of a local
 //! client, or the entity of another server ([`domains`](crate::room::readers::domains)). Readers at the same position share one read.
 
-use crate::protocol::stay::Signal;
-use crate::room::messages::Said;
-use crate::room::{Due, Room};
+use crate::protocol::occupant_session::OccupantSignal;
+use crate::room::messages::RoomMessage;
+use crate::room::{Room, RoomQuery};
 use crate::stanza::xep_0045_status::{absent, with_codes};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Key, LogId, Now, Query, Rows};
+use stentor_engine::{Effects, EntityKey, LogId, Now, QueryResult, StoreQuery};
 use stentor_xmpp::{FullJid, Jid, MessageType, Stanza};
 
 /// Log entries that are read for a page.
-const PAGE: usize = 100;
+const PAGE_SIZE: usize = 100;
 /// A page ends when it has this many bytes. That is far less than a client may leave unacknowledged.
 const PAGE_BYTES: usize = 128 * 1024;
 /// Reads that the store has at once. Others wait, at most one for each reader.
-const READING_MAX: usize = 16;
+const CONCURRENT_READS_MAX: usize = 16;
 
 /// Somebody who has asked for a page.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reader {
+pub(crate) enum CatchUpReader {
     /// A client with this stay.
     Client(FullJid, u64),
-    Domain(Key),
+    Domain(EntityKey),
 }
 
 /// The readers that wait at one position, each with the name by which it knows the position.
-type Waiting = BTreeMap<Reader, String>;
+type WaitingReaders = BTreeMap<CatchUpReader, String>;
 
 /// The pages that were asked for, by the position behind which they begin.
 #[derive(Debug, Default)]
-pub(crate) struct Reads {
-    waiting: BTreeMap<LogId, Waiting>,
+pub(crate) struct CatchUpReads {
+    waiting: BTreeMap<LogId, WaitingReaders>,
     /// For each page that the store reads: the messages that were said since. With them, a page can end exactly where
     /// live messages go on.
-    reading: BTreeMap<LogId, Vec<Said>>,
+    in_flight: BTreeMap<LogId, Vec<RoomMessage>>,
 }
 
-impl Reads {
+impl CatchUpReads {
     /// True if nobody waits for a page.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
     /// A message was said.
-    pub(crate) fn note(&mut self, said: &Said) {
-        let has_room = |since: &&mut Vec<Said>| since.len() < PAGE;
-        self.reading.values_mut().filter(has_room).for_each(|since| since.push(said.clone()));
+    pub(crate) fn record_message(&mut self, room_message: &RoomMessage) {
+        let has_room = |since: &&mut Vec<RoomMessage>| since.len() < PAGE_SIZE;
+        self.in_flight.values_mut().filter(has_room).for_each(|since| since.push(room_message.clone()));
     }
 }
 
 /// Consecutive messages of the log.
 #[derive(Debug)]
-pub(crate) struct Page {
+pub(crate) struct CatchUpPage {
     /// Without those that were retracted.
-    pub said: Vec<Said>,
+    pub messages: Vec<RoomMessage>,
     /// The position behind the page.
     pub end: LogId,
     pub has_more: bool,
@@ -63,27 +63,35 @@ pub(crate) struct Page {
 
 impl Room {
     /// Handles an account's question about a client's stay. Returns false for other messages.
-    pub(crate) fn answer_ask(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(Signal::Ask { stay: id, after, wants_changes }) = Signal::of(stanza) else { return false };
+    pub(crate) fn handle_catch_up_request(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some(OccupantSignal::CatchUp { session_id: id, after, wants_changes }) =
+            OccupantSignal::parse(stanza)
+        else {
+            return false;
+        };
         let Some(client) = stanza.from().and_then(Jid::to_full) else { return true };
-        let stay = self.occupants.stay_of(&client).filter(|stay| stay.id == id);
-        match (stay, after) {
-            (_, None) if self.asked.defers(&client) || self.lists.has(&client) => {
-                self.signal(&client, Signal::Entering(id), effects);
+        let session = self.occupants.session_of(&client).filter(|session| session.id == id);
+        match (session, after) {
+            (_, None) if self.probes.has_deferred(&client) || self.occupant_lists.contains(&client) => {
+                self.send_signal(&client, OccupantSignal::Joining(id), effects);
             }
-            (_, None) => self.signal(&client, Signal::Out(id), effects),
-            (None, Some(_)) => self.tell_out(&client, id, effects),
-            (Some(stay), Some(after)) => {
+            (_, None) => self.send_signal(&client, OccupantSignal::NotJoined(id), effects),
+            (None, Some(_)) => self.notify_removed(&client, id, effects),
+            (Some(session), Some(after)) => {
                 if wants_changes {
-                    self.show_changes(&client, effects);
+                    self.send_changes(&client, effects);
                 }
                 // The last message that the client got can be one of the history.
-                let position = self.ids.parse(after).unwrap_or_default().max(stay.start);
-                if position == self.last_said {
-                    let (end, has_more) = (self.ids.text(position), false);
-                    self.signal(&client, Signal::Page { stay: id, after, id: &end, has_more }, effects);
+                let position = self.ids.decode(after).unwrap_or_default().max(session.start);
+                if position == self.last_message {
+                    let (end, has_more) = (self.ids.encode(position), false);
+                    self.send_signal(
+                        &client,
+                        OccupantSignal::Page { session_id: id, after, id: &end, has_more },
+                        effects,
+                    );
                 } else {
-                    self.read_page(position, Reader::Client(client, id), after.to_owned(), effects);
+                    self.read_page(position, CatchUpReader::Client(client, id), after.to_owned(), effects);
                 }
             }
         }
@@ -91,7 +99,7 @@ impl Room {
     }
 
     /// Sends a client's account a signal, in a message of its own.
-    pub(crate) fn signal(&self, client: &FullJid, signal: Signal<'_>, effects: &mut Effects) {
+    pub(crate) fn send_signal(&self, client: &FullJid, signal: OccupantSignal<'_>, effects: &mut Effects) {
         let mut stanza = self.empty_message();
         signal.add_to(&mut stanza);
         self.send_to(&stanza, client, effects);
@@ -103,50 +111,64 @@ impl Room {
     }
 
     /// A client has missed its removal, or the end of the room (10.9). Its account makes a presence of this message.
-    fn tell_out(&self, client: &FullJid, stay: u64, effects: &mut Effects) {
-        let x = match self.stage.end() {
+    fn notify_removed(&self, client: &FullJid, session: u64, effects: &mut Effects) {
+        let x = match self.lifecycle.destroy_element() {
             Some(destroy) => with_codes(absent().child(destroy.root()), &[110]),
             None => with_codes(absent(), &[110, 333]),
         };
         let mut stanza = self.empty_message().with(&x.build());
-        Signal::Out(stay).add_to(&mut stanza);
+        OccupantSignal::NotJoined(session).add_to(&mut stanza);
         self.send_to(&stanza, client, effects);
     }
 
     /// Reads the page behind a position for a reader, who knows the position by this name.
-    pub(crate) fn read_page(&mut self, position: LogId, reader: Reader, name: String, effects: &mut Effects) {
-        self.reads.waiting.entry(position).or_default().insert(reader, name);
+    pub(crate) fn read_page(
+        &mut self,
+        position: LogId,
+        reader: CatchUpReader,
+        name: String,
+        effects: &mut Effects,
+    ) {
+        self.page_reads.waiting.entry(position).or_default().insert(reader, name);
         self.start_reads(effects);
     }
 
     fn start_reads(&mut self, effects: &mut Effects) {
-        let Reads { waiting, reading } = &mut self.reads;
-        while reading.len() < READING_MAX
-            && let Some(after) = waiting.keys().find(|position| !reading.contains_key(position)).copied()
+        let CatchUpReads { waiting, in_flight } = &mut self.page_reads;
+        while in_flight.len() < CONCURRENT_READS_MAX
+            && let Some(after) = waiting.keys().find(|position| !in_flight.contains_key(position)).copied()
         {
-            let query = Query::LogAfter { after, limit: PAGE as u32 };
-            self.questions.ask(Due::Page(after), vec![query], effects);
-            reading.insert(after, Vec::new());
+            let query = StoreQuery::LogAfter { after, limit: PAGE_SIZE as u32 };
+            self.queries.query(RoomQuery::Page(after), vec![query], effects);
+            in_flight.insert(after, Vec::new());
         }
     }
 
     /// The store has read a page. If it has failed, the readers ask again.
-    pub(crate) fn read_goes_on(&mut self, now: Now, position: LogId, rows: &[Rows], effects: &mut Effects) {
-        let Some(since) = self.reads.reading.remove(&position) else { return };
-        let waiting = self.reads.waiting.remove(&position).unwrap_or_default();
-        if let [Rows::Log(rows)] = rows {
-            let is_end = rows.len() < PAGE;
-            let has_more = !is_end || since.len() >= PAGE;
-            let read = rows.last().map_or(position, |row| row.id);
+    pub(crate) fn on_page_result(
+        &mut self,
+        now: Now,
+        position: LogId,
+        query_result: &[QueryResult],
+        effects: &mut Effects,
+    ) {
+        let Some(since) = self.page_reads.in_flight.remove(&position) else { return };
+        let waiting = self.page_reads.waiting.remove(&position).unwrap_or_default();
+        if let [QueryResult::Log(query_result)] = query_result {
+            let is_end = query_result.len() < PAGE_SIZE;
+            let has_more = !is_end || since.len() >= PAGE_SIZE;
+            let read = query_result.last().map_or(position, |row| row.id);
             let since = since.into_iter().filter(|said| is_end && said.id > read);
-            let said = rows.iter().filter_map(|row| self.said_in(row)).chain(since);
-            let page = self.page(position, read, said, has_more);
+            let said = query_result.iter().filter_map(|row| self.parse_message(row)).chain(since);
+            let page = self.build_page(position, read, said, has_more);
             for (reader, name) in waiting {
                 match reader {
-                    Reader::Client(client, stay) => {
-                        self.send_page(now, (&client, stay), name, &page, effects)
+                    CatchUpReader::Client(client, session) => {
+                        self.send_page(now, (&client, session), name, &page, effects)
                     }
-                    Reader::Domain(domain) => self.send_domain_page(now, &domain, position, &page, effects),
+                    CatchUpReader::Domain(domain) => {
+                        self.send_domain_page(now, &domain, position, &page, effects)
+                    }
                 }
             }
         }
@@ -154,29 +176,35 @@ impl Room {
     }
 
     /// Makes a page of the messages behind a position. The log was read up to the entry `read`.
-    fn page(&self, position: LogId, read: LogId, all: impl Iterator<Item = Said>, has_more: bool) -> Page {
-        let mut page = Page { said: Vec::new(), end: position, has_more, lost: None };
+    fn build_page(
+        &self,
+        position: LogId,
+        read: LogId,
+        all: impl Iterator<Item = RoomMessage>,
+        has_more: bool,
+    ) -> CatchUpPage {
+        let mut page = CatchUpPage { messages: Vec::new(), end: position, has_more, lost: None };
         let mut bytes = 0;
-        for said in all {
+        for room_message in all {
             if bytes >= PAGE_BYTES {
-                return Page { has_more: true, ..page };
+                return CatchUpPage { has_more: true, ..page };
             }
-            if said.after > page.end {
-                page.lost = Some(said.after);
+            if room_message.after > page.end {
+                page.lost = Some(room_message.after);
             }
-            page.end = said.id;
-            if !said.is_retracted() {
-                bytes += said.stanza.size();
-                page.said.push(said);
+            page.end = room_message.id;
+            if !room_message.is_retracted() {
+                bytes += room_message.stanza.size();
+                page.messages.push(room_message);
             }
         }
         if has_more {
             // The last entries were mail.
             page.end = page.end.max(read);
-        } else if page.end < self.last_said {
-            (page.lost, page.end) = (Some(self.last_said), self.last_said);
-        } else if self.last_said != LogId::default() {
-            page.end = self.last_said;
+        } else if page.end < self.last_message {
+            (page.lost, page.end) = (Some(self.last_message), self.last_message);
+        } else if self.last_message != LogId::default() {
+            page.end = self.last_message;
         }
         page
     }
@@ -184,25 +212,29 @@ impl Room {
     fn send_page(
         &mut self,
         now: Now,
-        (client, stay): (&FullJid, u64),
+        (client, session_id): (&FullJid, u64),
         mut after: String,
-        page: &Page,
+        page: &CatchUpPage,
         effects: &mut Effects,
     ) {
-        if self.occupants.stay_of(client).is_none_or(|current| current.id != stay) {
+        if self.occupants.session_of(client).is_none_or(|current| current.id != session_id) {
             return;
         }
         if page.lost.is_some() {
             // The client must not believe that it has seen everything.
             return self.drop_client(now, client, &[333], effects);
         }
-        for said in &page.said {
-            let (mut stanza, id) = (said.repeated(&self.jid), self.ids.text(said.id));
-            Signal::Said { after: &after, id: Some(&id) }.add_to(&mut stanza);
+        for messages in &page.messages {
+            let (mut stanza, id) = (messages.with_delay(&self.jid), self.ids.encode(messages.id));
+            OccupantSignal::Message { after: &after, id: Some(&id) }.add_to(&mut stanza);
             self.send_to(&stanza, client, effects);
             after = id;
         }
-        let (id, has_more) = (self.ids.text(page.end), page.has_more);
-        self.signal(client, Signal::Page { stay, after: &after, id: &id, has_more }, effects);
+        let (id, has_more) = (self.ids.encode(page.end), page.has_more);
+        self.send_signal(
+            client,
+            OccupantSignal::Page { session_id, after: &after, id: &id, has_more },
+            effects,
+        );
     }
 }

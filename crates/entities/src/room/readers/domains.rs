@@ -2,20 +2,20 @@
 //! get it, and reports how far the other server has acknowledged them (`remote/readers.rs`). That entity stores nothing.
 //! So while messages are under way to a domain, the room has a record of its position.
 
-use super::catch_up::{Page, Reader};
-use crate::protocol::Internal;
-use crate::protocol::stay::{Advance, Awaited, Progress};
+use super::catch_up::{CatchUpPage, CatchUpReader};
+use crate::protocol::InternalElement;
+use crate::protocol::occupant_session::{PendingAdvance, ReaderProgress, RoomLogAdvance};
 use crate::room::collection::READERS;
-use crate::room::messages::Said;
-use crate::room::{Room, Timer};
+use crate::room::messages::RoomMessage;
+use crate::room::{Room, RoomTimer};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Event, Key, LogId, Now, Record};
+use stentor_engine::{Effects, EntityEvent, EntityKey, LogId, Now, StoredRecord};
 use stentor_xmpp::{FullJid, Jid, Stanza};
 
 /// Milliseconds after which a domain that has not acknowledged everything is asked for its position.
-const ASK_AFTER: u64 = 2_000;
+const POLL_INTERVAL: u64 = 2_000;
 /// Copies of messages in one page. This is half of what may wait for a domain.
 const COPIES_MAX: usize = 500;
 /// Bytes of the addresses in one stanza, which must fit into a frame between members. Further clients get their
@@ -24,67 +24,75 @@ const ADDRESS_BYTES_MAX: usize = 1024 * 1024;
 
 /// The domains that have not acknowledged all messages, each with the last one that it has.
 #[derive(Debug, Default)]
-pub(crate) struct Domains {
-    settled: BTreeMap<Key, LogId>,
-    is_timed: bool,
+pub(crate) struct RemoteReaders {
+    settled: BTreeMap<EntityKey, LogId>,
+    is_timer_set: bool,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct RemoteReaderRecord {
     v: u8,
     settled: u64,
 }
 
 impl Room {
     /// Restores the positions, and asks the domains for theirs.
-    pub(crate) fn recover_domains(&mut self, records: &[Record], effects: &mut Effects) {
-        let read = |record: &Record| {
+    pub(crate) fn recover_domains(&mut self, records: &[StoredRecord], effects: &mut Effects) {
+        let read = |record: &StoredRecord| {
             let domain = self.hosts.entity_of(&Jid::parse(&record.key).ok()?)?;
-            Some((domain, LogId(stored::read::<Stored>(&record.value)?.settled)))
+            Some((domain, LogId(stored::decode::<RemoteReaderRecord>(&record.value)?.settled)))
         };
-        self.domains.settled = records.iter().filter_map(read).collect();
-        self.ask_domains_later(effects);
+        self.remote_readers.settled = records.iter().filter_map(read).collect();
+        self.schedule_domain_poll(effects);
     }
 
     /// Sends a new message to these clients of a domain.
     pub(crate) fn send_to_domain(
         &mut self,
-        domain: &Key,
+        domain: &EntityKey,
         clients: Vec<FullJid>,
-        said: &Said,
+        room_message: &RoomMessage,
         effects: &mut Effects,
     ) {
-        if !self.domains.settled.contains_key(domain) {
-            self.settle(domain, Some(said.after), effects);
-            self.ask_domains_later(effects);
+        if !self.remote_readers.settled.contains_key(domain) {
+            self.store_domain_position(domain, Some(room_message.after), effects);
+            self.schedule_domain_poll(effects);
         }
-        self.advance(domain, (said.after, said.id), clients, said.stanza.clone(), effects);
+        self.advance_domain(
+            domain,
+            (room_message.after, room_message.id),
+            clients,
+            room_message.stanza.clone(),
+            effects,
+        );
     }
 
     /// Marks a message of the history that is also under way to the client, which has asked to enter once more.
-    pub(crate) fn mark_if_awaited(&self, client: &FullJid, id: LogId, message: &mut Stanza) {
-        let settled = self.domains.settled.get(&Key::Domain(client.to_bare().to_domain()));
-        if settled
-            .is_some_and(|at| self.occupants.stay_of(client).is_some_and(|stay| id > stay.start.max(*at)))
-        {
-            message.push(&Awaited { id }.to_element());
+    pub(crate) fn mark_if_in_flight(&self, client: &FullJid, id: LogId, message: &mut Stanza) {
+        let settled = self.remote_readers.settled.get(&EntityKey::Domain(client.to_bare().to_domain()));
+        if settled.is_some_and(|at| {
+            self.occupants.session_of(client).is_some_and(|session| id > session.start.max(*at))
+        }) {
+            message.push(&PendingAdvance { id }.to_element());
         }
     }
 
     /// Handles the report of a domain. Returns false for other messages.
-    pub(crate) fn take_progress(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
-        let Some(Progress { handled, is_behind }) = Progress::within(stanza) else { return false };
+    pub(crate) fn handle_progress(&mut self, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let Some(ReaderProgress { handled, is_behind }) = ReaderProgress::from_stanza(stanza) else {
+            return false;
+        };
         let Some(domain) = stanza.from().and_then(|from| self.hosts.entity_of(from)) else { return true };
-        let Some(settled) = self.domains.settled.get(&domain).copied() else { return true };
-        if handled >= self.last_said {
-            self.settle(&domain, None, effects);
+        let Some(settled) = self.remote_readers.settled.get(&domain).copied() else { return true };
+        if handled >= self.last_message {
+            self.store_domain_position(&domain, None, effects);
             return true;
         }
         if handled > settled {
-            self.settle(&domain, Some(handled), effects);
+            self.store_domain_position(&domain, Some(handled), effects);
         }
         if is_behind && handled >= settled {
-            self.read_page(handled, Reader::Domain(domain), String::new(), effects);
+            self.read_page(handled, CatchUpReader::Domain(domain), String::new(), effects);
         }
         true
     }
@@ -93,72 +101,85 @@ impl Room {
     pub(crate) fn send_domain_page(
         &mut self,
         now: Now,
-        domain: &Key,
+        domain: &EntityKey,
         mut after: LogId,
-        page: &Page,
+        page: &CatchUpPage,
         effects: &mut Effects,
     ) {
         for client in page.lost.map(|lost| self.clients_at(domain, lost)).unwrap_or_default() {
             self.drop_client(now, &client, &[333], effects);
         }
         let (mut copies, mut end, mut has_more) = (0, page.end, page.has_more);
-        for said in &page.said {
+        for messages in &page.messages {
             if copies >= COPIES_MAX {
                 (end, has_more) = (after, true);
                 break;
             }
-            let clients = self.clients_at(domain, said.id);
+            let clients = self.clients_at(domain, messages.id);
             if !clients.is_empty() {
                 copies += clients.len();
-                self.advance(domain, (after, said.id), clients, said.repeated(&self.jid), effects);
-                after = said.id;
+                self.advance_domain(
+                    domain,
+                    (after, messages.id),
+                    clients,
+                    messages.with_delay(&self.jid),
+                    effects,
+                );
+                after = messages.id;
             }
         }
-        let step = Advance { has_more, ..self.step(domain, (after, end)) };
-        Self::send_step(domain, step, self.empty_message(), effects);
+        let step = RoomLogAdvance { has_more, ..self.build_advance(domain, (after, end)) };
+        Self::send_advance(domain, step, self.empty_message(), effects);
         if !has_more && copies == 0 {
-            self.settle(domain, None, effects);
+            self.store_domain_position(domain, None, effects);
         }
     }
 
     /// The timer has run out. Tells the domains where the log ends. Each answers once nothing waits for its server.
-    pub(crate) fn ask_domains(&mut self, effects: &mut Effects) {
-        self.domains.is_timed = false;
-        for domain in self.domains.settled.keys() {
-            let step = self.step(domain, (self.last_said, self.last_said));
-            Self::send_step(domain, step, self.empty_message(), effects);
+    pub(crate) fn poll_domains(&mut self, effects: &mut Effects) {
+        self.remote_readers.is_timer_set = false;
+        for domain in self.remote_readers.settled.keys() {
+            let step = self.build_advance(domain, (self.last_message, self.last_message));
+            Self::send_advance(domain, step, self.empty_message(), effects);
         }
-        self.ask_domains_later(effects);
+        self.schedule_domain_poll(effects);
     }
 
-    fn ask_domains_later(&mut self, effects: &mut Effects) {
-        if !self.domains.settled.is_empty() && !std::mem::replace(&mut self.domains.is_timed, true) {
-            Timer::Domains.set(ASK_AFTER, effects);
+    fn schedule_domain_poll(&mut self, effects: &mut Effects) {
+        if !self.remote_readers.settled.is_empty()
+            && !std::mem::replace(&mut self.remote_readers.is_timer_set, true)
+        {
+            RoomTimer::Domains.set(POLL_INTERVAL, effects);
         }
     }
 
     /// The clients of a domain that were in the room when this message was said, and still are.
-    fn clients_at(&self, domain: &Key, id: LogId) -> Vec<FullJid> {
-        let was_there = |client: &FullJid| self.occupants.stay_of(client).is_some_and(|stay| stay.start < id);
-        self.occupants.clients().at(domain.jid().domain()).filter(was_there).collect()
+    fn clients_at(&self, domain: &EntityKey, id: LogId) -> Vec<FullJid> {
+        let was_there =
+            |client: &FullJid| self.occupants.session_of(client).is_some_and(|session| session.start < id);
+        self.occupants.clients().at_domain(domain.jid().domain()).filter(was_there).collect()
     }
 
     /// Stores the position of a domain. `None` if it has acknowledged everything.
-    fn settle(&mut self, domain: &Key, settled: Option<LogId>, effects: &mut Effects) {
+    fn store_domain_position(&mut self, domain: &EntityKey, settled: Option<LogId>, effects: &mut Effects) {
         let name = domain.jid().as_str();
         match settled {
             Some(settled) => {
-                self.domains.settled.insert(domain.clone(), settled);
-                effects.put(READERS, name, stored::write_sorted(&Stored { v: 1, settled: settled.0 }));
+                self.remote_readers.settled.insert(domain.clone(), settled);
+                effects.put(
+                    READERS,
+                    name,
+                    stored::encode_sorted(&RemoteReaderRecord { v: 1, settled: settled.0 }),
+                );
             }
-            None if self.domains.settled.remove(domain).is_some() => effects.delete(READERS, name),
+            None if self.remote_readers.settled.remove(domain).is_some() => effects.delete(READERS, name),
             None => {}
         }
     }
 
-    fn advance(
+    fn advance_domain(
         &self,
-        domain: &Key,
+        domain: &EntityKey,
         between: (LogId, LogId),
         mut clients: Vec<FullJid>,
         stanza: Stanza,
@@ -170,15 +191,21 @@ impl Room {
             bytes > ADDRESS_BYTES_MAX
         };
         clients.extract_if(.., is_too_much).for_each(|client| self.send_to(&stanza, &client, effects));
-        Self::send_step(domain, Advance { clients, ..self.step(domain, between) }, stanza, effects);
+        Self::send_advance(
+            domain,
+            RoomLogAdvance { clients, ..self.build_advance(domain, between) },
+            stanza,
+            effects,
+        );
     }
 
-    fn step(&self, domain: &Key, (after, id): (LogId, LogId)) -> Advance {
-        let settled = self.domains.settled.get(domain).copied().unwrap_or(self.last_said);
-        Advance { founded: self.founded, settled, after, id, has_more: false, clients: Vec::new() }
+    fn build_advance(&self, domain: &EntityKey, (after, id): (LogId, LogId)) -> RoomLogAdvance {
+        let settled = self.remote_readers.settled.get(domain).copied().unwrap_or(self.last_message);
+        RoomLogAdvance { founded: self.created_at, settled, after, id, has_more: false, clients: Vec::new() }
     }
 
-    fn send_step(domain: &Key, step: Advance, stanza: Stanza, effects: &mut Effects) {
-        effects.send(domain.clone(), Event::Relay(stanza.with_to(domain.jid()).with(&step.to_element())));
+    fn send_advance(domain: &EntityKey, step: RoomLogAdvance, stanza: Stanza, effects: &mut Effects) {
+        effects
+            .send(domain.clone(), EntityEvent::Relay(stanza.with_to(domain.jid()).with(&step.to_element())));
     }
 }

@@ -2,41 +2,41 @@
 //! account would notice the gap at the next message, but there may be none. So a moment later, the room tells the account
 //! where its log ends, and the account asks for what it lacks ([`catch_up`](crate::room::readers::catch_up)).
 
-use crate::protocol::stay::Signal;
-use crate::room::{Room, Timer};
+use crate::protocol::occupant_session::OccupantSignal;
+use crate::room::{Room, RoomTimer};
 use std::collections::BTreeSet;
 use stentor_engine::Effects;
 use stentor_xmpp::FullJid;
 
 /// Milliseconds until the account is told. By then, a full link usually has room. If not, this is repeated.
-const AGAIN_AFTER: u64 = 1_000;
+const RETRY_DELAY: u64 = 1_000;
 /// Clients that are remembered although they are not in the room. They may have missed their removal.
-const STRANGERS_MAX: usize = 10_000;
+const NON_OCCUPANTS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
-pub(crate) struct Missed(BTreeSet<FullJid>);
+pub(crate) struct LaggingClients(BTreeSet<FullJid>);
 
 impl Room {
     /// Notes that a client did not get a stanza.
-    pub(crate) fn note_missed(&mut self, client: FullJid, effects: &mut Effects) {
+    pub(crate) fn record_missed(&mut self, client: FullJid, effects: &mut Effects) {
         if self.missed.0.is_empty() {
-            Timer::Missed.set(AGAIN_AFTER, effects);
+            RoomTimer::Missed.set(RETRY_DELAY, effects);
         }
-        if self.missed.0.len() < STRANGERS_MAX || self.occupants.of(&client).is_some() {
+        if self.missed.0.len() < NON_OCCUPANTS_MAX || self.occupants.by_client(&client).is_some() {
             self.missed.0.insert(client);
         }
     }
 
     /// Tells the accounts of these clients.
-    pub(crate) fn remind_missed(&mut self, effects: &mut Effects) {
+    pub(crate) fn notify_missed(&mut self, effects: &mut Effects) {
         for client in std::mem::take(&mut self.missed.0) {
-            self.tell_last(&client, effects);
+            self.send_log_end(&client, effects);
         }
     }
 
     /// Tells a client's account where the log ends, or that the client is not in the room.
-    pub(crate) fn tell_last(&self, client: &FullJid, effects: &mut Effects) {
-        let last = self.occupants.of(client).map(|_| self.ids.text(self.last_said));
-        self.signal(client, Signal::Last(last.as_deref()), effects);
+    pub(crate) fn send_log_end(&self, client: &FullJid, effects: &mut Effects) {
+        let last = self.occupants.by_client(client).map(|_| self.ids.encode(self.last_message));
+        self.send_signal(client, OccupantSignal::LastPosition(last.as_deref()), effects);
     }
 }

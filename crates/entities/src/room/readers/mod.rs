@@ -2,12 +2,12 @@
 
 mod catch_up;
 mod domains;
+mod idle;
 mod missed;
-mod resting;
 mod subscribers;
 
-pub(super) use catch_up::Reads;
-pub(super) use domains::Domains;
-pub(super) use missed::Missed;
-pub(super) use resting::Untold;
-pub(crate) use subscribers::{Subscriber, Subscribers};
+pub(super) use catch_up::CatchUpReads;
+pub(super) use domains::RemoteReaders;
+pub(super) use idle::UnreportedEntries;
+pub(super) use missed::LaggingClients;
+pub(crate) use subscribers::{RoomSubscriber, RoomSubscribers};

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::LogId;
-use stentor_xmpp::{BareJid, compared_nickname};
+use stentor_xmpp::{BareJid, nickname_comparison_key};
 
 /// A subscriber, as the room stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Subscriber {
+pub(crate) struct RoomSubscriber {
     pub person: String,
     pub nick: String,
     /// The wanted nodes, with a bit for each.
@@ -19,40 +19,40 @@ pub(crate) struct Subscriber {
 
 /// The subscribers of a room.
 #[derive(Debug, Default)]
-pub(crate) struct Subscribers {
-    people: BTreeMap<BareJid, Subscriber>,
+pub(crate) struct RoomSubscribers {
+    by_jid: BTreeMap<BareJid, RoomSubscriber>,
     /// The same, by the form in which nicknames are compared.
     by_nick: BTreeMap<Box<str>, BareJid>,
 }
 
-impl Subscribers {
+impl RoomSubscribers {
     /// The list of a room without subscribers.
-    pub(crate) const NONE: &'static Self = &Self { people: BTreeMap::new(), by_nick: BTreeMap::new() };
+    pub(crate) const NONE: &'static Self = &Self { by_jid: BTreeMap::new(), by_nick: BTreeMap::new() };
 
-    pub(crate) fn all(&self) -> &BTreeMap<BareJid, Subscriber> {
-        &self.people
+    pub(crate) fn all(&self) -> &BTreeMap<BareJid, RoomSubscriber> {
+        &self.by_jid
     }
 
     /// The subscriber who has this nickname, or one that looks like it.
-    pub(crate) fn holder_of(&self, nick: &str) -> Option<&BareJid> {
-        self.by_nick.get(&*compared_nickname(nick))
+    pub(crate) fn find_by_nick(&self, nick: &str) -> Option<&BareJid> {
+        self.by_nick.get(&*nickname_comparison_key(nick))
     }
 
-    pub(crate) fn insert(&mut self, person: BareJid, subscriber: Subscriber) {
-        self.remove(&person);
-        self.by_nick.insert(compared_nickname(&subscriber.nick).into(), person.clone());
-        self.people.insert(person, subscriber);
+    pub(crate) fn insert(&mut self, user: BareJid, subscriber: RoomSubscriber) {
+        self.remove(&user);
+        self.by_nick.insert(nickname_comparison_key(&subscriber.nick).into(), user.clone());
+        self.by_jid.insert(user, subscriber);
     }
 
-    pub(crate) fn remove(&mut self, person: &BareJid) -> Option<Subscriber> {
-        let subscriber = self.people.remove(person)?;
-        self.by_nick.remove(&*compared_nickname(&subscriber.nick));
+    pub(crate) fn remove(&mut self, user: &BareJid) -> Option<RoomSubscriber> {
+        let subscriber = self.by_jid.remove(user)?;
+        self.by_nick.remove(&*nickname_comparison_key(&subscriber.nick));
         Some(subscriber)
     }
 
     /// Notes that an account has heard of the messages up to this one.
-    pub(crate) fn confirm(&mut self, person: &BareJid, id: LogId) {
-        if let Some(subscriber) = self.people.get_mut(person) {
+    pub(crate) fn confirm(&mut self, user: &BareJid, id: LogId) {
+        if let Some(subscriber) = self.by_jid.get_mut(user) {
             subscriber.confirmed = subscriber.confirmed.max(id);
         }
     }

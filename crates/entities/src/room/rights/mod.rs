@@ -3,11 +3,11 @@
 mod access;
 mod administration;
 mod affiliations;
-mod belonging;
+mod membership;
 mod privileges;
 mod registration;
 mod voice;
 
-pub(super) use affiliations::{Affiliated, Affiliations};
-pub(crate) use privileges::{Affiliation, Role};
-pub(super) use voice::Voices;
+pub(super) use affiliations::{AffiliationRecord, AffiliationTable};
+pub(crate) use privileges::{OccupantRole, RoomAffiliation};
+pub(super) use voice::VoiceTable;

@@ -1,12 +1,12 @@
 //! XEP-0045 section 5: affiliations and roles, and who may change whose.
 
 use serde::{Deserialize, Serialize};
-use stentor_xmpp::Condition;
+use stentor_xmpp::StanzaCondition;
 
 /// A lasting relation of a person to the room (5.2), lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Affiliation {
+pub(crate) enum RoomAffiliation {
     /// Banned.
     Outcast,
     None,
@@ -18,7 +18,7 @@ pub(crate) enum Affiliation {
 /// The privileges of an occupant during a visit (5.1), lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
+pub(crate) enum OccupantRole {
     /// Not in the room.
     None,
     Visitor,
@@ -28,12 +28,12 @@ pub(crate) enum Role {
 
 /// Somebody's affiliation and role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
-    pub affiliation: Affiliation,
-    pub role: Role,
+pub(crate) struct OccupantPrivileges {
+    pub affiliation: RoomAffiliation,
+    pub role: OccupantRole,
 }
 
-impl Affiliation {
+impl RoomAffiliation {
     const ALL: [Self; 5] = [Self::Outcast, Self::None, Self::Member, Self::Admin, Self::Owner];
 
     /// Its name in XML.
@@ -53,17 +53,17 @@ impl Affiliation {
     }
 
     /// The role of a person who enters (5.1.2).
-    pub(crate) const fn first_role(self, is_moderated: bool) -> Role {
+    pub(crate) const fn default_role(self, is_moderated: bool) -> OccupantRole {
         match self {
-            Self::Outcast => Role::None,
-            Self::None if is_moderated => Role::Visitor,
-            Self::None | Self::Member => Role::Participant,
-            Self::Admin | Self::Owner => Role::Moderator,
+            Self::Outcast => OccupantRole::None,
+            Self::None if is_moderated => OccupantRole::Visitor,
+            Self::None | Self::Member => OccupantRole::Participant,
+            Self::Admin | Self::Owner => OccupantRole::Moderator,
         }
     }
 }
 
-impl Role {
+impl OccupantRole {
     const ALL: [Self; 4] = [Self::None, Self::Visitor, Self::Participant, Self::Moderator];
 
     /// Its name in XML.
@@ -84,53 +84,66 @@ impl Role {
 
 /// True if `actor` may change somebody's affiliation from `from` to `to` (5.2.1, 5.2.2). The caller must ensure that
 /// a room keeps an owner, and that nobody bans themselves.
-pub(crate) fn may_affiliate(actor: Affiliation, from: Affiliation, to: Affiliation) -> Result<(), Condition> {
+pub(crate) fn check_affiliation_change(
+    actor: RoomAffiliation,
+    from: RoomAffiliation,
+    to: RoomAffiliation,
+) -> Result<(), StanzaCondition> {
     let highest = from.max(to);
     match actor {
-        Affiliation::Owner => Ok(()),
-        Affiliation::Admin if highest < Affiliation::Admin => Ok(()),
+        RoomAffiliation::Owner => Ok(()),
+        RoomAffiliation::Admin if highest < RoomAffiliation::Admin => Ok(()),
         // 9.1: an admin cannot ban an admin or an owner.
-        Affiliation::Admin if to == Affiliation::Outcast => Err(Condition::NotAllowed),
+        RoomAffiliation::Admin if to == RoomAffiliation::Outcast => Err(StanzaCondition::NotAllowed),
         // 10.5, 10.8: only owners may change the lists of owners and admins.
-        _ => Err(Condition::Forbidden),
+        _ => Err(StanzaCondition::Forbidden),
     }
 }
 
 /// True if `actor` may change the role of `target` to `to` (5.1.1, 5.1.3).
-pub(crate) fn may_give_role(actor: Standing, target: Standing, to: Role) -> Result<(), Condition> {
-    let (is_admin, is_moderator) = (actor.affiliation >= Affiliation::Admin, actor.role == Role::Moderator);
-    let is_protected = target.affiliation >= Affiliation::Admin;
+pub(crate) fn check_role_change(
+    actor: OccupantPrivileges,
+    target: OccupantPrivileges,
+    to: OccupantRole,
+) -> Result<(), StanzaCondition> {
+    let (is_admin, is_moderator) =
+        (actor.affiliation >= RoomAffiliation::Admin, actor.role == OccupantRole::Moderator);
+    let is_protected = target.affiliation >= RoomAffiliation::Admin;
     match to {
-        _ if !is_admin && !is_moderator => Err(Condition::Forbidden),
+        _ if !is_admin && !is_moderator => Err(StanzaCondition::Forbidden),
         // 8.2: nobody can kick a person with a higher affiliation. 5.1.3: only admins can kick moderators.
-        Role::None if target.affiliation > actor.affiliation => Err(Condition::NotAllowed),
-        Role::None if target.role == Role::Moderator && !is_admin => Err(Condition::NotAllowed),
-        Role::None => Ok(()),
+        OccupantRole::None if target.affiliation > actor.affiliation => Err(StanzaCondition::NotAllowed),
+        OccupantRole::None if target.role == OccupantRole::Moderator && !is_admin => {
+            Err(StanzaCondition::NotAllowed)
+        }
+        OccupantRole::None => Ok(()),
         // 9.6.
-        Role::Moderator if is_admin => Ok(()),
-        Role::Moderator => Err(Condition::Forbidden),
+        OccupantRole::Moderator if is_admin => Ok(()),
+        OccupantRole::Moderator => Err(StanzaCondition::Forbidden),
         // 9.7, 8.4: an admin or owner stays a moderator.
-        Role::Visitor | Role::Participant if is_protected => Err(Condition::NotAllowed),
-        Role::Visitor | Role::Participant if target.role == Role::Moderator && !is_admin => {
-            Err(Condition::Forbidden)
+        OccupantRole::Visitor | OccupantRole::Participant if is_protected => Err(StanzaCondition::NotAllowed),
+        OccupantRole::Visitor | OccupantRole::Participant
+            if target.role == OccupantRole::Moderator && !is_admin =>
+        {
+            Err(StanzaCondition::Forbidden)
         }
         // 8.4: a moderator cannot revoke the voice of a person with the same or a higher affiliation.
-        Role::Visitor
-            if target.affiliation > Affiliation::None && target.affiliation >= actor.affiliation =>
+        OccupantRole::Visitor
+            if target.affiliation > RoomAffiliation::None && target.affiliation >= actor.affiliation =>
         {
-            Err(Condition::NotAllowed)
+            Err(StanzaCondition::NotAllowed)
         }
-        Role::Visitor | Role::Participant => Ok(()),
+        OccupantRole::Visitor | OccupantRole::Participant => Ok(()),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Affiliation as A;
-    use Role as R;
+    use OccupantRole as R;
+    use RoomAffiliation as A;
 
-    type Pair = (A, R);
+    type AffiliationAndRole = (A, R);
 
     /// 5.1.2, the table of default roles, for the affiliations none, member, admin and owner.
     #[test]
@@ -141,7 +154,7 @@ mod tests {
         ];
         for (room, is_moderated, roles) in rows {
             for (affiliation, role) in [A::None, A::Member, A::Admin, A::Owner].into_iter().zip(roles) {
-                assert_eq!(affiliation.first_role(is_moderated), role, "5.1.2: {room}, {affiliation:?}");
+                assert_eq!(affiliation.default_role(is_moderated), role, "5.1.2: {room}, {affiliation:?}");
             }
         }
     }
@@ -163,7 +176,7 @@ mod tests {
 
     /// 5.1.1 and 5.1.3: who may change roles. The columns are the role after the change: none (a kick), visitor,
     /// participant, moderator.
-    const ROLES: &[(&str, Pair, Pair, &str)] = &[
+    const ROLES: &[(&str, AffiliationAndRole, AffiliationAndRole, &str)] = &[
         ("a participant changes nothing", (A::Member, R::Participant), (A::None, R::Visitor), "ffff"),
         ("a moderator: a visitor", (A::None, R::Moderator), (A::None, R::Visitor), "yyyf"),
         ("a moderator: a participant", (A::None, R::Moderator), (A::None, R::Participant), "yyyf"),
@@ -178,11 +191,11 @@ mod tests {
         ("an owner who is not in the room", (A::Owner, R::None), (A::None, R::Participant), "yyyy"),
     ];
 
-    fn letter(outcome: Result<(), Condition>) -> char {
+    fn outcome_code(outcome: Result<(), StanzaCondition>) -> char {
         match outcome {
             Ok(()) => 'y',
-            Err(Condition::Forbidden) => 'f',
-            Err(Condition::NotAllowed) => 'n',
+            Err(StanzaCondition::Forbidden) => 'f',
+            Err(StanzaCondition::NotAllowed) => 'n',
             Err(_) => '?',
         }
     }
@@ -190,13 +203,15 @@ mod tests {
     #[test]
     fn privileges_follow_the_tables() {
         for (row, actor, from, expected) in AFFILIATIONS {
-            let given: String =
-                A::ALL.into_iter().map(|to| letter(may_affiliate(*actor, *from, to))).collect();
+            let given: String = A::ALL
+                .into_iter()
+                .map(|to| outcome_code(check_affiliation_change(*actor, *from, to)))
+                .collect();
             assert_eq!(given, *expected, "5.2: {row}");
         }
-        let standing = |(affiliation, role)| Standing { affiliation, role };
+        let privileges = |(affiliation, role)| OccupantPrivileges { affiliation, role };
         for (row, actor, target, expected) in ROLES {
-            let give = |to| letter(may_give_role(standing(*actor), standing(*target), to));
+            let give = |to| outcome_code(check_role_change(privileges(*actor), privileges(*target), to));
             assert_eq!(R::ALL.into_iter().map(give).collect::<String>(), *expected, "5.1: {row}");
         }
     }

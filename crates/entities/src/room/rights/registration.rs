@@ -4,69 +4,70 @@
 //! this). The same applies to people whose voice a moderator has revoked. In a room with a password, only occupants
 //! can register.
 
-use super::affiliations::Affiliated;
-use super::privileges::Affiliation;
+use super::affiliations::AffiliationRecord;
+use super::privileges::RoomAffiliation;
 use crate::room::Room;
-use crate::room::requests::Request;
-use crate::stanza::answer::{Answer, Answered};
-use crate::stanza::xep_0004_forms::{self as forms, Field, Submitted};
+use crate::room::requests::RoomRequest;
+use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, ns};
+use stentor_xmpp::{IqType, StanzaCondition, ns};
 
 /// The field with the nickname.
 const NICK: &str = "muc#register_roomnick";
 
 impl Room {
     /// Handles a request in the namespace `jabber:iq:register`.
-    pub(crate) fn register(&mut self, request: Request<'_>, effects: &mut Effects) -> Answered {
-        let Request { now, stanza, from, payload } = request;
-        let (kind, person) = (stanza.iq_type(), from.to_bare());
-        let affiliation = self.affiliations.of(&person);
-        let reserved = self.affiliations.get(&person).and_then(|own| own.nick.clone());
+    pub(crate) fn register(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
+        let RoomRequest { now, stanza, from, payload } = request;
+        let (kind, user) = (stanza.iq_type(), from.to_bare());
+        let affiliation = self.affiliations.effective(&user);
+        let reserved = self.affiliations.get(&user).and_then(|own| own.nick.clone());
         let is_removal = kind == IqType::Set && payload.child("remove", ns::REGISTER).is_some();
-        if is_removal && reserved.is_none() && affiliation != Affiliation::Member {
+        if is_removal && reserved.is_none() && affiliation != RoomAffiliation::Member {
             // XEP-0077 3.2.
-            return Err(Condition::RegistrationRequired.into());
+            return Err(StanzaCondition::RegistrationRequired.into());
         }
         let is_closed = self.config.is_members_only
             || self.config.is_moderated
-            || self.voices.is_revoked(&person)
+            || self.voices.is_revoked(&user)
             || !self.is_readable_by(from);
-        if affiliation == Affiliation::Outcast || (is_closed && affiliation == Affiliation::None) {
-            return Err(Condition::NotAllowed.into());
+        if affiliation == RoomAffiliation::Outcast || (is_closed && affiliation == RoomAffiliation::None) {
+            return Err(StanzaCondition::NotAllowed.into());
         }
         if kind == IqType::Get {
-            return Ok(Answer::With(self.registration_form(reserved.as_deref())));
+            return Ok(IqResponse::Payload(self.registration_form(reserved.as_deref())));
         }
         if is_removal {
             // XEP-0077 3.2: a member loses the affiliation. A higher one stays, without the nickname.
-            let left = if affiliation == Affiliation::Member { Affiliation::None } else { affiliation };
-            self.affiliate(now, &person, Affiliated::new(left), None, effects);
-            return Ok(Answer::Done);
+            let left =
+                if affiliation == RoomAffiliation::Member { RoomAffiliation::None } else { affiliation };
+            self.affiliate(now, &user, AffiliationRecord::new(left), None, effects);
+            return Ok(IqResponse::Empty);
         }
-        let form = Submitted::within(payload.root()).ok_or(Condition::BadRequest)?;
+        let form = SubmittedForm::find_in(payload.root()).ok_or(StanzaCondition::BadRequest)?;
         if form.is_cancelled() {
-            return Ok(Answer::Done);
+            return Ok(IqResponse::Empty);
         }
         if !form.is_submitted() || form.form_type().is_some_and(|about| about != ns::MUC_REGISTER) {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
         let nick = form.value(NICK).unwrap_or_default();
-        let address = self.jid.with_resource(nick).map_err(|_| Condition::BadRequest)?;
+        let address = self.jid.with_resource(nick).map_err(|_| StanzaCondition::BadRequest)?;
         let nick = address.resource();
         if nick.chars().all(char::is_whitespace) {
             // 17.1.
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
-        if self.occupants.is_anothers(nick, &person) || self.affiliations.is_reserved(nick, &person) {
-            return Err(Condition::Conflict.into());
+        if self.occupants.is_nick_taken(nick, &user) || self.affiliations.is_reserved(nick, &user) {
+            return Err(StanzaCondition::Conflict.into());
         }
-        self.affiliations.check_room_for(&person)?;
-        let member = Affiliated::new(affiliation.max(Affiliation::Member));
-        let to = Affiliated { nick: Some(nick.to_owned()), ..member };
-        self.affiliate(now, &person, to, None, effects);
-        Ok(Answer::Done)
+        self.affiliations.check_capacity_for(&user)?;
+        let member = AffiliationRecord::new(affiliation.max(RoomAffiliation::Member));
+        let to = AffiliationRecord { nick: Some(nick.to_owned()), ..member };
+        self.affiliate(now, &user, to, None, effects);
+        Ok(IqResponse::Empty)
     }
 
     fn registration_form(&self, reserved: Option<&str>) -> Element {
@@ -77,7 +78,7 @@ impl Room {
         }
         let text = "Choose a nickname that nobody else may have in this room.";
         let query = query.open("instructions", ns::REGISTER).text(text).close();
-        let nick = Field { is_required: true, ..Field::new(NICK, "text-single", "Nickname") };
+        let nick = FormField { is_required: true, ..FormField::new(NICK, "text-single", "Nickname") };
         query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()
     }
 }

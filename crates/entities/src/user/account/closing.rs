@@ -13,9 +13,9 @@ use crate::user::User;
 use crate::user::collection::{ACCOUNT, ROSTER};
 use crate::user::contacts::Roster;
 use crate::user::messages::Inbox;
-use crate::user::received::{Received, Step};
-use stentor_engine::{Effects, Now, Outcome, Reply, Write};
-use stentor_xmpp::{BareJid, IqType, Kind, MessageType, Stanza, StreamCondition, StreamError};
+use crate::user::received::{FilterStep, ReceivedStanza};
+use stentor_engine::{CommandReply, Effects, ForwardOutcome, Now, StoreWrite};
+use stentor_xmpp::{BareJid, IqType, MessageType, Stanza, StanzaKind, StreamCondition, StreamError};
 
 /// A record of [`ACCOUNT`] between the second and the third stage. It keeps the address in the store's list of
 /// accounts, where the removal of the domain finds it again after a crash.
@@ -23,63 +23,65 @@ const LEAVING: &str = "leaving";
 
 impl User {
     /// Ends the sessions of a closed account, also those that wait to be resumed.
-    pub(crate) fn end_closed(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn end_sessions_if_closed(&mut self, now: Now, effects: &mut Effects) {
         if self.is_closed && !self.resources.is_empty() {
             let error = StreamError::new(StreamCondition::HostGone).with_text("the domain is closed");
-            self.end_all(now, None, error, effects);
+            self.end_all_sessions(now, None, error, effects);
         }
     }
 
     /// Refuses a message or a request to a closed account. What the same host had under way still arrives, since its
     /// sender could not read an error.
-    pub(crate) fn refuse_closed(&mut self, received: Received<'_>, _: &mut Effects) -> Step {
+    pub(crate) fn reject_if_closed(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
         let stanza = received.stanza;
         let asks = || match stanza.kind() {
-            Kind::Message => !matches!(stanza.message_type(), MessageType::Error | MessageType::Headline),
-            Kind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
-            Kind::Presence => false,
+            StanzaKind::Message => {
+                !matches!(stanza.message_type(), MessageType::Error | MessageType::Headline)
+            }
+            StanzaKind::Iq => matches!(stanza.iq_type(), IqType::Get | IqType::Set),
+            StanzaKind::Presence => false,
         };
         if self.is_closed && asks() && !self.is_from_own_host(stanza) {
-            return Step::Done(Outcome::Refused(closed_error()));
+            return FilterStep::Done(ForwardOutcome::Rejected(closed_error()));
         }
-        Step::Continue
+        FilterStep::Continue
     }
 
     pub(super) fn is_from_own_host(&self, stanza: &Stanza) -> bool {
-        stanza.from().is_some_and(|from| self.hosts.are_of_one_host(from.domain(), self.jid.domain()))
+        stanza.from().is_some_and(|from| self.hosts.share_host(from.domain(), self.jid.domain()))
     }
 
     /// Handles a request of [`erasure`], and does the next stage.
-    pub(super) fn erase(&mut self, now: Now, mut request: Stanza, effects: &mut Effects) -> Reply {
-        if let Some(reply) = erasure::answer(&self.hosts, self.jid.domain(), &request, effects) {
+    pub(super) fn erase(&mut self, now: Now, mut request: Stanza, effects: &mut Effects) -> CommandReply {
+        if let Some(reply) = erasure::handle_request(&self.hosts, self.jid.domain(), &request, effects) {
             return reply;
         }
-        self.end_closed(now, effects);
+        self.end_sessions_if_closed(now, effects);
         self.end_subscriptions(now, effects);
         if self.account.is_some() && self.has_undelivered() {
             request.set_from(Some(self.jid.to_domain().to_jid()));
-            let (queries, next) = self.returning(Box::new(|_, _, _| {}));
+            let (queries, next) = self.bounce_query(Box::new(|_, _, _| {}));
             self.read_for_server(&request, queries, next, effects);
-            return Reply::Exists;
+            return CommandReply::Exists;
         }
-        if !self.mail.is_quiet() {
-            return Reply::Exists;
+        if !self.delivery.is_idle() {
+            return CommandReply::Exists;
         }
-        if self.remove(now, effects) == Reply::Done {
+        if self.remove(now, effects) == CommandReply::Done {
             effects.put(ACCOUNT, LEAVING, "{\"v\":1}");
-            return Reply::Exists;
+            return CommandReply::Exists;
         }
-        effects.write(Write::Erase);
-        (self.mail, self.inbox, self.settled) = (self.mail.anew(), Inbox::default(), Vec::new());
-        self.mail.keep_tail(effects);
-        Reply::Done
+        effects.write(StoreWrite::Erase);
+        (self.delivery, self.inbox, self.settled) = (self.delivery.reset(), Inbox::default(), Vec::new());
+        self.delivery.preserve_tail(effects);
+        CommandReply::Done
     }
 
     /// Tells the contacts by mail, so that the next owner of the domain inherits no subscription.
     fn end_subscriptions(&mut self, now: Now, effects: &mut Effects) {
         let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
         for contact in contacts {
-            self.leave(now, &contact, effects);
+            self.cancel_subscriptions(now, &contact, effects);
             effects.delete(ROSTER, contact.as_str());
         }
         self.roster = Roster::default();

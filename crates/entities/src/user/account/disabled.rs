@@ -2,16 +2,16 @@
 //! with any mechanism. All data stays, and messages wait. A record stores this state, so it survives restarts and is
 //! part of backups.
 
-use super::external::External;
-use crate::protocol::{Internal, accounts::State, invitations::Ended};
-use crate::standing::{GENERATION, Generation, Standing};
+use super::external::ExternalIdentity;
+use crate::account_status::{AccountGeneration, AccountStatus, GENERATION};
+use crate::protocol::{InternalElement, accounts::AccountState, invitations::GenerationEndNotice};
 use crate::stored;
 use crate::user::collection::{CLIENTS, STATE};
-use crate::user::iq::{Answer, Reply};
-use crate::user::{Fact, User};
+use crate::user::iq::{HandlerResponse, HandlerResult};
+use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use stentor_auth::KnownClient;
-use stentor_engine::{Effects, FormatLevel, Key, Now, Record};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now, StoredRecord};
 use stentor_xmpp::{StreamCondition, StreamError, is_guest};
 
 /// The key of the record, in the collection `state`. An account without it is enabled.
@@ -19,20 +19,20 @@ pub const DISABLED: &str = "disabled";
 
 /// When and why the account was disabled.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Disabled {
+pub(crate) struct DisabledRecord {
     v: u8,
     /// Milliseconds since 1970 UTC.
     since: u64,
     reason: Option<Box<str>>,
     /// `None` for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) by: Option<Disabler>,
+    pub(super) by: Option<DisabledBy>,
 }
 
 /// Who has disabled an account, if no operator has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Disabler {
+pub(super) enum DisabledBy {
     /// The login provider no longer admits the person.
     Provider,
     /// The login provider has given the name to another person.
@@ -41,19 +41,19 @@ pub(super) enum Disabler {
 
 /// True if this record was written for a login provider, which can also lift it.
 pub fn is_suspension(value: &[u8]) -> bool {
-    Disabled::recover(value).by.is_some()
+    DisabledRecord::recover(value).by.is_some()
 }
 
-impl Disabled {
+impl DisabledRecord {
     /// Reads the record. The account is disabled even if the record cannot be read.
     pub(crate) fn recover(value: &[u8]) -> Self {
-        stored::read(value).unwrap_or(Self { v: 1, since: 0, reason: None, by: None })
+        stored::decode(value).unwrap_or(Self { v: 1, since: 0, reason: None, by: None })
     }
 }
 
 impl User {
-    pub(crate) fn standing(&self) -> Standing {
-        Standing {
+    pub(crate) fn status(&self) -> AccountStatus {
+        AccountStatus {
             exists: self.account.is_some(),
             is_disabled: self.disabled.is_some(),
             is_closed: self.is_closed,
@@ -65,13 +65,13 @@ impl User {
         if self.hosts.level < FormatLevel::V3 || is_guest(&self.jid) {
             return;
         }
-        let generation = Generation { v: 1, since: now.unix };
-        effects.put(STATE, GENERATION, stored::write(&generation));
-        let ids: Vec<String> = self.expected_contacts(now).entries.into_iter().map(|it| it.id).collect();
-        self.revoke_expected(now, &ids, effects);
+        let generation = AccountGeneration { v: 1, since: now.unix };
+        effects.put(STATE, GENERATION, stored::encode(&generation));
+        let ids: Vec<String> = self.list_preauth_tokens(now).entries.into_iter().map(|it| it.id).collect();
+        self.revoke_preauth_tokens(now, &ids, effects);
         let host = self.jid.to_domain();
-        let report = Ended {}.to_message(&self.jid, &host);
-        self.mail.post(now, Key::User(host), report, effects);
+        let report = GenerationEndNotice {}.to_message(&self.jid, &host);
+        self.delivery.post(now, EntityKey::User(host), report, effects);
     }
 }
 
@@ -80,17 +80,17 @@ pub(super) fn log_out(
     user: &mut User,
     now: Now,
     error: StreamError,
-    records: &[Record],
+    records: &[StoredRecord],
     effects: &mut Effects,
 ) {
     for record in records {
         if let Some(mut client) = KnownClient::from_json(&record.value) {
-            client.end_tokens();
+            client.expire_tokens();
             effects.put(CLIENTS, record.key.clone(), client.to_json());
         }
     }
-    user.end_all(now, None, error, effects);
-    user.tell(now, Fact::ClientsRemoved(&|_| true), effects);
+    user.end_all_sessions(now, None, error, effects);
+    user.emit(now, AccountFact::ClientsRemoved(&|_| true), effects);
     user.end_generation(now, effects);
 }
 
@@ -98,16 +98,16 @@ pub(super) fn log_out(
 pub(super) fn disable_by(
     user: &mut User,
     now: Now,
-    by: Option<Disabler>,
+    by: Option<DisabledBy>,
     reason: Option<&str>,
-    records: &[Record],
+    records: &[StoredRecord],
     effects: &mut Effects,
 ) {
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
-    let disabled = Disabled { v: 1, since, reason: reason.map(Into::into), by };
-    effects.put(STATE, DISABLED, stored::write(&disabled));
+    let disabled = DisabledRecord { v: 1, since, reason: reason.map(Into::into), by };
+    effects.put(STATE, DISABLED, stored::encode(&disabled));
     if user.disabled.replace(Box::new(disabled)).is_none() {
-        user.tell(now, Fact::StandingChanged { is_disabled: true }, effects);
+        user.emit(now, AccountFact::StatusChanged { is_disabled: true }, effects);
     }
     let text =
         reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
@@ -116,23 +116,23 @@ pub(super) fn disable_by(
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.
-pub(super) fn enable(user: &mut User, now: Now, effects: &mut Effects) -> Answer {
-    if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(Disabler::OtherPerson)) {
-        External::default().put(effects);
+pub(super) fn enable(user: &mut User, now: Now, effects: &mut Effects) -> HandlerResult {
+    if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson)) {
+        ExternalIdentity::default().put(effects);
     }
-    lift(user, now, effects);
-    Ok(Reply::Done)
+    clear_disabled(user, now, effects);
+    Ok(HandlerResponse::Empty)
 }
 
-pub(super) fn lift(user: &mut User, now: Now, effects: &mut Effects) {
+pub(super) fn clear_disabled(user: &mut User, now: Now, effects: &mut Effects) {
     if user.disabled.take().is_some() {
         effects.delete(STATE, DISABLED);
-        user.tell(now, Fact::StandingChanged { is_disabled: false }, effects);
+        user.emit(now, AccountFact::StatusChanged { is_disabled: false }, effects);
     }
 }
 
 /// The answer that says whether the account is disabled.
-pub(crate) fn state(user: &User) -> State {
+pub(crate) fn state(user: &User) -> AccountState {
     let (disabled, reason) = user.disabled.as_ref().map(|it| (it.since, it.reason.clone())).unzip();
-    State { disabled, reason: reason.flatten() }
+    AccountState { disabled, reason: reason.flatten() }
 }

@@ -4,24 +4,27 @@
 //! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never lifts
 //! what an operator has disabled.
 
-use super::disabled::{self, Disabler, disable_by, log_out};
-use super::xep_0484_clients::with_all;
-use crate::protocol::accounts::{self, Admit, Admitted, Create, Lapse, OfProvider, OtherPerson, Suspend};
+use super::disabled::{self, DisabledBy, disable_by, log_out};
+use super::xep_0484_clients::with_clients;
+use crate::protocol::accounts::{
+    self, AdmitLogin, CreateExternalAccount, ExpireSessions, IdentityMismatch, LoginAdmitted,
+    ProviderRequest, SuspendAccount,
+};
 use crate::stored;
 use crate::user::User;
 use crate::user::collection::STATE;
-use crate::user::iq::{Answer, Reply, Request, in_turn, with};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
 use serde::{Deserialize, Serialize};
 use stentor_auth::Credential;
-use stentor_engine::{self as engine, Effects, FormatLevel, Now, Query, Rows};
-use stentor_xmpp::{Condition, StanzaError, StreamCondition, StreamError, is_guest};
+use stentor_engine::{self as engine, Effects, FormatLevel, Now, QueryResult, StoreQuery};
+use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError, is_guest};
 
 /// The key of the record, in the collection `state`.
 pub const EXTERNAL: &str = "external";
 
 /// What is known of the person behind such an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct External {
+pub struct ExternalIdentity {
     v: u8,
     /// The provider's id for the person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,14 +45,14 @@ pub fn is_later(named: Option<&str>, known: Option<&str>) -> bool {
     named.map(|time| (time.len(), time)) > known.map(|time| (time.len(), time))
 }
 
-impl External {
+impl ExternalIdentity {
     /// Reads the record.
     pub fn parse(value: &[u8]) -> Option<Self> {
-        stored::read(value)
+        stored::decode(value)
     }
 
     /// True if this id is another person's. The ids of two issuers say nothing about each other.
-    pub fn is_of_another(&self, id: Option<&str>, issuer: Option<&str>) -> bool {
+    pub fn is_different_user(&self, id: Option<&str>, issuer: Option<&str>) -> bool {
         differ(self.id.as_deref(), id) && !differ(self.issuer.as_deref(), issuer)
     }
 
@@ -68,7 +71,7 @@ impl External {
     }
 
     pub(super) fn put(self, effects: &mut Effects) {
-        effects.put(STATE, EXTERNAL, stored::write(&Self { v: 1, ..self }));
+        effects.put(STATE, EXTERNAL, stored::encode(&Self { v: 1, ..self }));
     }
 }
 
@@ -78,76 +81,111 @@ fn differ(stored: Option<&str>, given: Option<&str>) -> bool {
 }
 
 /// Creates an account without a password.
-pub(super) fn create(user: &mut User, now: Now, create: Create, effects: &mut Effects) -> engine::Reply {
+pub(super) fn create(
+    user: &mut User,
+    now: Now,
+    create: CreateExternalAccount,
+    effects: &mut Effects,
+) -> engine::CommandReply {
     // A new account would discard what an import has brought so far. Only an operator may decide that.
     let is_imported = user.imported.as_ref().is_some_and(|imported| !imported.is_finished);
     if user.hosts.level < FormatLevel::V2 || is_imported && !create.is_by_operator {
-        return engine::Reply::Failed;
+        return engine::CommandReply::Failed;
     }
     if is_guest(&user.jid) {
-        return engine::Reply::Exists;
+        return engine::CommandReply::Exists;
     }
     let reply = user.create(now, Credential::default().to_json().into(), effects);
-    if reply == engine::Reply::Done {
-        let new = External { password_changed: create.password_changed, ..External::default() };
+    if reply == engine::CommandReply::Done {
+        let new =
+            ExternalIdentity { password_changed: create.password_changed, ..ExternalIdentity::default() };
         new.updated(create.id, create.issuer, create.is_confirmed, now).put(effects);
     }
     reply
 }
 
 /// Answers a provider. Each request reads records first, so they are handled in turn.
-pub(super) fn answer(user: &mut User, request: &Request<'_>, _: &mut Effects) -> Answer {
+pub(super) fn handle_request(user: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
     if user.account.is_none() || user.hosts.level < FormatLevel::V2 {
-        return Err(Condition::ItemNotFound.into());
+        return Err(StanzaCondition::ItemNotFound.into());
     }
     let said = request.decode()?;
-    in_turn(|_, _, _| match said {
-        OfProvider::Admit(said) => {
+    exclusive(|_, _, _| match said {
+        ProviderRequest::AdmitLogin(said) => {
             with_record(|user, now, known, effects| admit(user, now, said, known, effects))
         }
-        OfProvider::Suspend(Suspend { reason }) => with_all(move |user, request, records, effects| {
-            if user.disabled.is_none() {
-                disable_by(user, request.now, Some(Disabler::Provider), reason.as_deref(), &records, effects);
-            }
-            Ok(Reply::Done)
-        }),
-        OfProvider::Lapse(Lapse { before }) => with_record(move |user, now, known, effects| {
-            if known.unwrap_or_default().confirmed < before {
-                // RFC 6120 4.9.3.16
-                let error =
-                    StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
-                user.end_all(now, None, error, effects);
-            }
-            Ok(Reply::Done)
-        }),
+        ProviderRequest::SuspendAccount(SuspendAccount { reason }) => {
+            with_clients(move |user, request, records, effects| {
+                if user.disabled.is_none() {
+                    disable_by(
+                        user,
+                        request.now,
+                        Some(DisabledBy::Provider),
+                        reason.as_deref(),
+                        &records,
+                        effects,
+                    );
+                }
+                Ok(HandlerResponse::Empty)
+            })
+        }
+        ProviderRequest::ExpireSessions(ExpireSessions { before }) => {
+            with_record(move |user, now, known, effects| {
+                if known.unwrap_or_default().confirmed < before {
+                    // RFC 6120 4.9.3.16
+                    let error =
+                        StreamError::new(StreamCondition::Reset).with_text("log in again with a new token");
+                    user.end_all_sessions(now, None, error, effects);
+                }
+                Ok(HandlerResponse::Empty)
+            })
+        }
     })
 }
 
 fn with_record(
-    next: impl FnOnce(&mut User, Now, Option<External>, &mut Effects) -> Answer + Send + 'static,
-) -> Answer {
-    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-        let [Rows::Record(record)] = rows.as_slice() else {
-            return Err(Condition::InternalServerError.into());
+    next: impl FnOnce(&mut User, Now, Option<ExternalIdentity>, &mut Effects) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let next = move |user: &mut User,
+                     request: &IqRequest<'_>,
+                     query_result: Vec<QueryResult>,
+                     effects: &mut Effects| {
+        let [QueryResult::Record(record)] = query_result.as_slice() else {
+            return Err(StanzaCondition::InternalServerError.into());
         };
-        next(user, request.now, record.as_ref().and_then(|record| External::parse(&record.value)), effects)
+        next(
+            user,
+            request.now,
+            record.as_ref().and_then(|record| ExternalIdentity::parse(&record.value)),
+            effects,
+        )
     };
-    Ok(Reply::Ask(vec![Query::Record { collection: STATE, key: EXTERNAL.into() }], Box::new(next)))
+    Ok(HandlerResponse::Query(
+        vec![StoreQuery::Record { collection: STATE, key: EXTERNAL.into() }],
+        Box::new(next),
+    ))
 }
 
 /// The provider knows the person.
-fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effects: &mut Effects) -> Answer {
+fn admit(
+    user: &mut User,
+    now: Now,
+    said: AdmitLogin,
+    known: Option<ExternalIdentity>,
+    effects: &mut Effects,
+) -> HandlerResult {
     let (id, issuer) = (said.id.as_deref(), said.issuer.as_deref());
     // A new issuer cannot tell which of two people has the name now.
-    let is_disputed = user.disabled.as_ref().is_some_and(|it| it.by == Some(Disabler::OtherPerson));
-    let is_of_another = |known: &External| known.is_of_another(id, issuer.filter(|_| !is_disputed));
-    if known.as_ref().is_some_and(is_of_another) && !said.relinks {
-        return with_all(|user, request, records, effects| {
-            if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(Disabler::Provider)) {
+    let is_disputed = user.disabled.as_ref().is_some_and(|it| it.by == Some(DisabledBy::OtherPerson));
+    let is_different_user =
+        |known: &ExternalIdentity| known.is_different_user(id, issuer.filter(|_| !is_disputed));
+    if known.as_ref().is_some_and(is_different_user) && !said.relinks {
+        return with_clients(|user, request, records, effects| {
+            if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(DisabledBy::Provider)) {
                 let reason = Some("the login provider has given its name to another person");
-                disable_by(user, request.now, Some(Disabler::OtherPerson), reason, &records, effects);
+                disable_by(user, request.now, Some(DisabledBy::OtherPerson), reason, &records, effects);
             }
-            with(&OtherPerson {})
+            respond_with(&IdentityMismatch {})
         });
     }
     let mut updated = known.clone().unwrap_or_default().updated(said.id, said.issuer, said.is_confirmed, now);
@@ -157,34 +195,34 @@ fn admit(user: &mut User, now: Now, said: Admit, known: Option<External>, effect
         updated.password_changed = said.password_changed;
     }
     if ends_generation && user.hosts.level >= FormatLevel::V3 {
-        return with_all(|user, request, records, effects| {
+        return with_clients(|user, request, records, effects| {
             let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
             log_out(user, request.now, error, &records, effects);
             updated.put(effects);
-            admitted(user, request.now, effects)
+            complete_admission(user, request.now, effects)
         });
     }
     if known.as_ref() != Some(&updated) {
         updated.put(effects);
     }
-    admitted(user, now, effects)
+    complete_admission(user, now, effects)
 }
 
-fn admitted(user: &mut User, now: Now, effects: &mut Effects) -> Answer {
+fn complete_admission(user: &mut User, now: Now, effects: &mut Effects) -> HandlerResult {
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_none()) {
-        return with(&accounts::Disabled {});
+        return respond_with(&accounts::AccountDisabled {});
     }
-    disabled::lift(user, now, effects);
-    with(&Admitted {})
+    disabled::clear_disabled(user, now, effects);
+    respond_with(&LoginAdmitted {})
 }
 
 impl User {
     /// Refuses to change a password or to give up an account, if that is up to a provider.
-    pub(super) fn expect_no_provider(&self) -> Result<(), StanzaError> {
+    pub(super) fn ensure_no_provider(&self) -> Result<(), StanzaError> {
         if !self.host.as_ref().is_some_and(|host| host.has_provider) {
             return Ok(());
         }
         let text = "Another service has the accounts and passwords of this domain. Change yours there.";
-        Err(StanzaError::from(Condition::NotAllowed).with_text(text))
+        Err(StanzaError::from(StanzaCondition::NotAllowed).with_text(text))
     }
 }

@@ -1,27 +1,29 @@
 //! The removal of an account. It loses no message: those that wait for the account go back to their senders as errors,
 //! and those in its outbox are still sent.
 
-use crate::mail::entry::Entry;
+use crate::delivery::entry::LogEntry;
 use crate::stored::ROWS_MAX;
 use crate::user::contacts::Roster;
-use crate::user::iq::{self, Answer, Request};
+use crate::user::iq::{self, HandlerResult, IqRequest};
 use crate::user::messages::Inbox;
-use crate::user::{FEATURES, Fact, User};
-use stentor_engine::{Ask, Effects, Key, LogId, LogRow, Now, Query, Reply, Rows, Write};
+use crate::user::{AccountFact, FEATURES, User};
+use stentor_engine::{
+    CommandReply, Effects, EntityKey, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
+};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, IqType, MessageType, Stanza};
+use stentor_xmpp::{BareJid, IqType, MessageType, Stanza, StanzaCondition};
 use stentor_xmpp::{StanzaError, StreamCondition, StreamError, ns};
 
 /// The last step of a request, which runs once no message waits.
-type Finish = Box<dyn FnOnce(&mut User, &Request<'_>, &mut Effects) + Send>;
+type RemovalContinuation = Box<dyn FnOnce(&mut User, &IqRequest<'_>, &mut Effects) + Send>;
 
 impl User {
-    /// Removes the account for an operator, who gets the answer under `ask`, or for the server itself.
-    pub(super) fn remove_for(&mut self, now: Now, ask: Option<Ask>, effects: &mut Effects) {
+    /// Removes the account for an operator, who gets the answer under `request_id`, or for the server itself.
+    pub(super) fn remove_for(&mut self, now: Now, request_id: Option<RequestId>, effects: &mut Effects) {
         let finish = move |user: &mut Self, now, effects: &mut Effects| {
             let reply = user.remove(now, effects);
-            if let Some(ask) = ask {
-                effects.reply(ask, reply);
+            if let Some(request_id) = request_id {
+                effects.reply(request_id, reply);
             }
         };
         if self.account.is_none() || !self.has_undelivered() {
@@ -31,28 +33,37 @@ impl User {
         request.set_to(Some(self.jid.to_jid()));
         request.push(&ElementBuilder::new("remove", ns::REGISTER).build());
         let (queries, next) =
-            self.returning(Box::new(move |user, request, effects| finish(user, request.now, effects)));
+            self.bounce_query(Box::new(move |user, request, effects| finish(user, request.now, effects)));
         self.read_for_server(&request, queries, next, effects);
     }
 
     /// Removes the account for its own client. The result is the last stanza on that client's stream.
-    pub(super) fn remove_for_client(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        let finish = |user: &mut Self, request: &Request<'_>, effects: &mut Effects| {
+    pub(super) fn remove_for_client(
+        &mut self,
+        request: &IqRequest<'_>,
+        effects: &mut Effects,
+    ) -> HandlerResult {
+        let finish = |user: &mut Self, request: &IqRequest<'_>, effects: &mut Effects| {
             if let Some(index) = request.origin.client() {
                 user.reply(index, &request.stanza.result_reply(None), effects);
             }
             user.remove(request.now, effects);
         };
-        self.return_and_finish(request, Box::new(finish), effects)
+        self.bounce_and_finish(request, Box::new(finish), effects)
     }
 
-    fn return_and_finish(&mut self, request: &Request<'_>, finish: Finish, effects: &mut Effects) -> Answer {
+    fn bounce_and_finish(
+        &mut self,
+        request: &IqRequest<'_>,
+        continuation: RemovalContinuation,
+        effects: &mut Effects,
+    ) -> HandlerResult {
         if self.has_undelivered() {
-            let (queries, next) = self.returning(finish);
-            return Ok(iq::Reply::Ask(queries, next));
+            let (queries, next) = self.bounce_query(continuation);
+            return Ok(iq::HandlerResponse::Query(queries, next));
         }
-        finish(self, request, effects);
-        Ok(iq::Reply::Itself)
+        continuation(self, request, effects);
+        Ok(iq::HandlerResponse::Deferred)
     }
 
     pub(super) fn has_undelivered(&self) -> bool {
@@ -61,42 +72,47 @@ impl User {
 
     /// The question for the waiting messages, and the step that returns them. Messages that arrive meanwhile cause
     /// another question.
-    pub(super) fn returning(&self, finish: Finish) -> (Vec<Query>, iq::Next) {
+    pub(super) fn bounce_query(
+        &self,
+        continuation: RemovalContinuation,
+    ) -> (Vec<StoreQuery>, iq::IqContinuation) {
         let waiting: Vec<LogId> = self.inbox.undelivered().collect();
-        let next: iq::Next = Box::new(move |user, request, rows, effects| {
-            let [Rows::Log(rows)] = &rows[..] else { return Err(Condition::InternalServerError.into()) };
-            user.return_messages(request.now, &waiting, rows, effects);
-            user.return_and_finish(request, finish, effects)
+        let next: iq::IqContinuation = Box::new(move |user, request, query_result, effects| {
+            let [QueryResult::Log(query_result)] = &query_result[..] else {
+                return Err(StanzaCondition::InternalServerError.into());
+            };
+            user.bounce_messages(request.now, &waiting, query_result, effects);
+            user.bounce_and_finish(request, continuation, effects)
         });
-        (vec![Query::LogOpen { limit: ROWS_MAX }], next)
+        (vec![StoreQuery::LogOpen { limit: ROWS_MAX }], next)
     }
 
     /// Settles these waiting messages. The same write stores the errors for their senders.
-    fn return_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
+    fn bounce_messages(&mut self, now: Now, waiting: &[LogId], rows: &[LogRow], effects: &mut Effects) {
         let open: Vec<LogId> =
             self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
         let returned = rows.iter().filter(|row| open.binary_search(&row.id).is_ok());
         let errors =
-            returned.filter_map(|row| self.error_for(&Entry::parse(&row.value).ok()?.stanza)).collect();
-        self.mail.post_all(now, errors, effects);
+            returned.filter_map(|row| self.error_for(&LogEntry::parse(&row.value).ok()?.stanza)).collect();
+        self.delivery.post_all(now, errors, effects);
         for id in open {
-            self.inbox.take(id);
+            self.inbox.mark_delivered(id);
         }
-        self.settle_taken();
+        self.settle_acknowledged();
         self.write_settled(now, effects);
     }
 
     /// The error for a waiting message. `None` if its sender is removed too, or expects none.
-    fn error_for(&self, message: &Stanza) -> Option<(Key, Stanza)> {
+    fn error_for(&self, message: &Stanza) -> Option<(EntityKey, Stanza)> {
         let (is_removed_too, condition, text) = match self.is_closed {
             true => (
                 self.is_from_own_host(message),
-                Condition::Gone,
+                StanzaCondition::Gone,
                 "The recipient's domain was removed before the message was delivered.",
             ),
             false => (
                 message.from().is_some_and(|from| from.bare() == self.jid.as_str()),
-                Condition::ServiceUnavailable,
+                StanzaCondition::ServiceUnavailable,
                 "The recipient's account was removed before the message was delivered.",
             ),
         };
@@ -108,29 +124,29 @@ impl User {
     }
 
     /// Ends the sessions and subscriptions, and erases everything but the outbox.
-    pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> Reply {
-        let Some(account) = self.account.take() else { return Reply::NotFound };
+    pub(super) fn remove(&mut self, now: Now, effects: &mut Effects) -> CommandReply {
+        let Some(account) = self.account.take() else { return CommandReply::NotFound };
         let error = StreamError::new(StreamCondition::NotAuthorized).with_text("the account was removed");
-        self.end_all(now, None, error, effects);
+        self.end_all_sessions(now, None, error, effects);
         let contacts: Vec<BareJid> = self.roster.iter().map(|item| item.jid.clone()).collect();
         for contact in contacts {
-            self.leave(now, &contact, effects);
+            self.cancel_subscriptions(now, &contact, effects);
         }
-        effects.write(Write::Erase);
+        effects.write(StoreWrite::Erase);
         self.disabled = None;
         self.roster = Roster::default();
-        self.mail.outlive_erasure(effects);
+        self.delivery.rewrite_after_erase(effects);
         if !stentor_xmpp::is_guest(&self.jid) {
-            self.mail.keep_tail(effects);
+            self.delivery.preserve_tail(effects);
         }
         self.inbox = Inbox::default();
         self.settled.clear();
         self.online.clear();
         self.streams.clear();
-        self.tell(now, Fact::Leaving { knows_services: account.knows_services }, effects);
+        self.emit(now, AccountFact::Removing { knows_services: account.knows_services }, effects);
         self.reset_listeners();
         FEATURES.iter().for_each(|feature| (feature.on_removed)(self, now, effects));
-        self.tell(now, Fact::Removed, effects);
-        Reply::Done
+        self.emit(now, AccountFact::Removed, effects);
+        CommandReply::Done
     }
 }

@@ -2,28 +2,28 @@
 //! owner. So nobody can register it for `removed_name_days`. Only an operator gives it out, by `stentor user add` or by
 //! an invitation with that name. The host's own entity stores the names, beside its invitations.
 
-use crate::protocol::Internal;
-use crate::protocol::invitations::{Ended, Removed, Revoke};
+use crate::protocol::InternalElement;
+use crate::protocol::invitations::{AccountRemovalNotice, GenerationEndNotice, RevokeInvitations};
 use crate::user::User;
-use crate::user::feature::Asked;
-use crate::user::iq::Origin;
-use crate::user::received::{Received, Step};
-use crate::{Profile, stored};
-use stentor_engine::{Collection, Effects, Key, Now, Query, Rows};
+use crate::user::feature::IqTarget;
+use crate::user::iq::RequestOrigin;
+use crate::user::received::{FilterStep, ReceivedStanza};
+use crate::{HostProfile, stored};
+use stentor_engine::{Collection, Effects, EntityKey, Now, QueryResult, StoreQuery};
 use stentor_xmpp::is_guest;
 
 /// One record for each localpart.
 pub(crate) const REMOVED: Collection = Collection("removed");
 
 /// Asks for the record that exists if an account with this localpart was removed.
-pub fn query(name: &str) -> Query {
-    Query::Record { collection: REMOVED, key: name.into() }
+pub fn query(name: &str) -> StoreQuery {
+    StoreQuery::Record { collection: REMOVED, key: name.into() }
 }
 
 /// True if the answer to [`query`] reserves the name at the time `unix`.
-pub fn is_name_reserved(answer: Option<&Rows>, host: Option<&Profile>, unix: u64) -> bool {
-    let Some(Rows::Record(Some(record))) = answer else { return false };
-    let removed = stored::read::<serde_json::Value>(&record.value).and_then(|it| it.get("at")?.as_u64());
+pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>, unix: u64) -> bool {
+    let Some(QueryResult::Record(Some(record))) = result else { return false };
+    let removed = stored::decode::<serde_json::Value>(&record.value).and_then(|it| it.get("at")?.as_u64());
     removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
 }
 
@@ -34,24 +34,29 @@ impl User {
             return;
         }
         let host = self.jid.to_domain();
-        let report = Removed {}.to_message(&self.jid, &host);
-        self.mail.post(now, Key::User(host), report, effects);
+        let report = AccountRemovalNotice {}.to_message(&self.jid, &host);
+        self.delivery.post(now, EntityKey::User(host), report, effects);
     }
 
     /// Takes such a report at the host. It reserves the name, and revokes the invitations in the account's name. The
     /// end of a generation does only the latter.
-    pub(crate) fn take_removed_account(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { now, stanza, .. } = received;
-        let is_report = self.jid.local().is_none() && (Removed::is_in(stanza) || Ended::is_in(stanza));
+    pub(crate) fn handle_account_removal(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza, .. } = received;
+        let is_report = self.jid.local().is_none()
+            && (AccountRemovalNotice::is_in(stanza) || GenerationEndNotice::is_in(stanza));
         let account = stanza.from().filter(|from| is_report && from.domain() == self.jid.domain());
         let Some((name, account)) = account.and_then(|account| Some((account.local()?, account))) else {
-            return Step::Continue;
+            return FilterStep::Continue;
         };
-        if Removed::is_in(stanza) {
+        if AccountRemovalNotice::is_in(stanza) {
             effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
         }
-        let request = Revoke { contact: account.to_string() }.to_order(&self.jid);
-        self.ask(now, Origin::Server, Asked::Operator, &request, effects);
-        Step::TAKEN
+        let request = RevokeInvitations { contact: account.to_string() }.to_command(&self.jid);
+        self.dispatch_iq(now, RequestOrigin::Server, IqTarget::Operator, &request, effects);
+        FilterStep::CONSUMED
     }
 }

@@ -3,26 +3,26 @@
 //! since only username and password are needed. Errors have no numbers (9), because XEP-0086, which defines them, is
 //! deprecated.
 
-use crate::protocol::Internal;
-use crate::protocol::accounts::{Admit, MakeReset};
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
-use crate::user::{Due, User};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::{AdmitLogin, CreateReset};
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::{User, UserContinuation};
 use bytes::Bytes;
 use stentor_engine::{Effects, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Stanza, ns};
+use stentor_xmpp::{FullJid, IqType, Stanza, StanzaCondition, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::REGISTER],
     requests: &[
         // The specification says `to` is the server; clients also leave it out.
-        (Asked::OwnAccount, ns::REGISTER, User::registration),
-        (Asked::Server, ns::REGISTER, User::registration),
-        (Asked::Operator, MakeReset::NAMESPACE, super::password_reset::answer),
-        (Asked::Operator, Admit::NAMESPACE, super::external::answer),
+        (IqTarget::OwnAccount, ns::REGISTER, User::handle_registration),
+        (IqTarget::Server, ns::REGISTER, User::handle_registration),
+        (IqTarget::Operator, CreateReset::NAMESPACE, super::password_reset::handle_request),
+        (IqTarget::Operator, AdmitLogin::NAMESPACE, super::external::handle_request),
     ],
-    ..Feature::named("XEP-0077", "In-Band Registration", "2.4")
+    ..ProtocolFeature::named("XEP-0077", "In-Band Registration", "2.4")
 };
 
 /// The instructions for a user who is registered already.
@@ -36,16 +36,16 @@ const CHANGES_MAX: usize = 4;
 #[derive(Debug)]
 pub(crate) struct PasswordChange {
     /// The client that asked. It keeps its session.
-    by: FullJid,
+    requester: FullJid,
     request: Stanza,
 }
 
 impl User {
     /// Handles a request for the registration (3.1), or a change to it.
-    fn registration(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    fn handle_registration(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
         let Some(index) = request.origin.client().filter(|_| request.to_domain == self.jid.domain()) else {
             // Users of other servers have no account here.
-            return Err(Condition::ServiceUnavailable.into());
+            return Err(StanzaCondition::ServiceUnavailable.into());
         };
         if request.kind == IqType::Set {
             return self.change_registration(index, request, effects);
@@ -53,18 +53,23 @@ impl User {
         let query = ElementBuilder::new("query", ns::REGISTER).open("registered", ns::REGISTER).close();
         let query = query.open("instructions", ns::REGISTER).text(INSTRUCTIONS).close();
         let query = query.open("username", ns::REGISTER).text(self.jid.local().unwrap_or_default()).close();
-        Ok(Reply::With(query.open("password", ns::REGISTER).close().build()))
+        Ok(HandlerResponse::Payload(query.open("password", ns::REGISTER).close().build()))
     }
 
     /// Removes the account (3.2) or changes the password (3.3). Both handlers answer by themselves. The answer to a
     /// removal is the last stanza on the stream. The other one follows after the keys are derived.
-    fn change_registration(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
-        self.expect_no_provider()?;
+    fn change_registration(
+        &mut self,
+        index: usize,
+        request: &IqRequest<'_>,
+        effects: &mut Effects,
+    ) -> HandlerResult {
+        self.ensure_no_provider()?;
         let payload = &request.payload;
         let is_removal = payload.child("remove", ns::REGISTER).is_some();
         if is_removal && payload.children().count() > 1 {
             // 3.2: `<remove/>` must be the only child.
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
         if is_removal {
             return self.remove_for_client(request, effects);
@@ -72,47 +77,55 @@ impl User {
         self.change_password(index, request, effects)
     }
 
-    fn change_password(&mut self, index: usize, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    fn change_password(
+        &mut self,
+        index: usize,
+        request: &IqRequest<'_>,
+        effects: &mut Effects,
+    ) -> HandlerResult {
         let text = |name| request.payload.child(name, ns::REGISTER).map(|field| field.text());
         let (Some(username), Some(password)) = (text("username"), text("password")) else {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         };
         // 3.3: users can only change their own password.
         if stentor_xmpp::prepare_localpart(&username).ok().as_deref() != self.jid.local() {
-            return Err(Condition::Forbidden.into());
+            return Err(StanzaCondition::Forbidden.into());
         }
         if password.is_empty() || stentor_xmpp::prepare_password(&password).is_err() {
-            return Err(Condition::NotAcceptable.into());
+            return Err(StanzaCondition::NotAcceptable.into());
         }
-        let is_change = |due: &Due| matches!(due, Due::Password(_));
-        self.questions.check(is_change, "changes of a password at once", CHANGES_MAX)?;
-        if let Some(by) = self.resources.get(index).map(|resource| resource.jid.clone()) {
-            let change = Box::new(PasswordChange { by, request: request.stanza.clone() });
-            self.questions.derive(Due::Password(change), password, effects);
+        let is_change =
+            |continuation: &UserContinuation| matches!(continuation, UserContinuation::Password(_));
+        self.queries.check_limit(is_change, "changes of a password at once", CHANGES_MAX)?;
+        if let Some(requester) = self.resources.get(index).map(|resource| resource.jid.clone()) {
+            let change = Box::new(PasswordChange { requester, request: request.stanza.clone() });
+            self.queries.derive_keys(UserContinuation::Password(change), password, effects);
         }
-        Ok(Reply::Itself)
+        Ok(HandlerResponse::Deferred)
     }
 
     /// The keys of a password are derived, or it cannot be used.
-    pub(crate) fn derived(
+    pub(crate) fn on_keys_derived(
         &mut self,
         now: Now,
         token: u64,
         keys: Result<Bytes, Box<str>>,
         effects: &mut Effects,
     ) {
-        let Some(Due::Password(change)) = self.questions.answered(token) else { return };
-        let PasswordChange { by, request } = *change;
-        let Some(index) = self.resources.iter().position(|resource| resource.jid == by) else { return };
+        let Some(UserContinuation::Password(change)) = self.queries.complete(token) else { return };
+        let PasswordChange { requester, request } = *change;
+        let Some(index) = self.resources.iter().position(|resource| resource.jid == requester) else {
+            return;
+        };
         let credentials = match keys {
             Ok(credentials) => credentials,
             Err(why) => {
-                let error =
-                    stentor_xmpp::StanzaError::from(Condition::NotAcceptable).with_text(why.into_string());
-                return self.refuse(index, &request, error, effects);
+                let error = stentor_xmpp::StanzaError::from(StanzaCondition::NotAcceptable)
+                    .with_text(why.into_string());
+                return self.reject(index, &request, error, effects);
             }
         };
         self.reply(index, &request.result_reply(None), effects);
-        self.set_credentials(now, credentials, Some(by.resource()), effects);
+        self.set_credentials(now, credentials, Some(requester.resource()), effects);
     }
 }

@@ -3,52 +3,56 @@
 //! other servers, store files, or create rooms and nodes.
 
 use crate::user::User;
-use crate::user::feature::{Feature, Passing};
-use crate::user::sessions::RESTING;
-use stentor_engine::{Effects, Key, Now, Reply};
-use stentor_xmpp::{Condition, IqType, Stanza, StanzaError, is_guest, ns};
+use crate::user::feature::{ProtocolFeature, StanzaDirection};
+use crate::user::sessions::SUSPENDED;
+use stentor_engine::{CommandReply, Effects, EntityKey, Now};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, is_guest, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
-    guard: Some(refused),
-    ..Feature::named("XEP-0175", "Best Practices for Use of SASL ANONYMOUS", "1.2")
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
+    guard: Some(guard),
+    ..ProtocolFeature::named("XEP-0175", "Best Practices for Use of SASL ANONYMOUS", "1.2")
 };
 
 /// The record of a guest in place of credentials. Nobody can log in with it.
-pub const GUEST: &str = "{\"v\":1,\"guest\":true}";
+pub const GUEST_CREDENTIALS: &str = "{\"v\":1,\"guest\":true}";
 /// The name of a record that marks a guest. After a crash, it shows which guests have to be removed.
-const LEFT: &str = "guest";
+const GUEST_RECORD: &str = "guest";
 
 /// 2: guests can only reach addresses of their own tenant, and use no more resources than a conversation needs.
-fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
+fn guard(user: &User, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
     if !is_guest(&user.jid) {
         return None;
     }
-    let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
+    let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
     let is_foreign = other.is_some_and(|other| {
-        matches!(user.hosts.entity_of(other), Some(Key::Domain(_)))
-            || user.hosts.are_apart(other.domain(), user.jid.domain())
+        matches!(user.hosts.entity_of(other), Some(EntityKey::Domain(_)))
+            || user.hosts.are_different_tenants(other.domain(), user.jid.domain())
     });
-    let wants_more = passing == Passing::Sent
+    let wants_more = direction == StanzaDirection::Sent
         && stanza.iq_type() == IqType::Set
         && stanza.children().any(|child| child.namespace == ns::REGISTER);
     let wants_file = stanza.children().any(|child| child.namespace == ns::UPLOAD);
-    (is_foreign || wants_more || wants_file).then(|| Condition::Forbidden.into())
+    (is_foreign || wants_more || wants_file).then(|| StanzaCondition::Forbidden.into())
 }
 
 impl User {
     /// Creates the account of a guest whose session wants a resource, if the host accepts guests.
-    pub(crate) fn receives_guest(&mut self, now: Now, effects: &mut Effects) -> bool {
+    pub(crate) fn admit_guest(&mut self, now: Now, effects: &mut Effects) -> bool {
         if !is_guest(&self.jid) || self.is_closed || !self.host.as_ref().is_some_and(|host| host.has_guests) {
             return false;
         }
-        effects.put(RESTING, LEFT, "{}");
-        self.create(now, GUEST.into(), effects) == Reply::Done
+        effects.put(SUSPENDED, GUEST_RECORD, "{}");
+        self.create(now, GUEST_CREDENTIALS.into(), effects) == CommandReply::Done
     }
 
     /// Removes a guest that has no clients left, after its sent messages have arrived.
-    pub(crate) fn end_guest(&mut self, now: Now, effects: &mut Effects) {
-        let is_left = self.resources.is_empty() && self.gathering.is_none() && self.mail.is_quiet();
-        if is_left && self.account.is_some() && is_guest(&self.jid) && self.reading().next().is_none() {
+    pub(crate) fn remove_guest_if_done(&mut self, now: Now, effects: &mut Effects) {
+        let is_left = self.resources.is_empty() && self.reattach.is_none() && self.delivery.is_idle();
+        if is_left
+            && self.account.is_some()
+            && is_guest(&self.jid)
+            && self.suspended_requests().next().is_none()
+        {
             self.remove_for(now, None, effects);
         }
     }

@@ -3,24 +3,24 @@
 //!
 //! Not here: `create-account`, which is for operators. They have `stentor invite`.
 
-use crate::protocol::{Internal, invitations::Invite};
-use crate::stanza::xep_0004_forms::{self as forms, Field};
+use crate::protocol::{InternalElement, invitations::UserInvite};
+use crate::stanza::xep_0004_forms::{self as forms, FormField};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
-use crate::user::iq::{Answer, Reply, Request};
-use crate::user::services::{Command, completed};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::services::{AdHocCommand, completed};
 use core::hash::Hasher;
 use siphasher::sip128::{Hasher128, SipHasher24};
-use stentor_engine::{Effects, Event, Key};
-use stentor_upload::escaped;
+use stentor_engine::{Effects, EntityEvent, EntityKey};
+use stentor_upload::percent_encode;
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
-pub(crate) const INVITE: Command =
-    Command { node: "urn:xmpp:invite#invite", name: "Invite somebody", run: invite };
+pub(crate) const INVITE: AdHocCommand =
+    AdHocCommand { node: "urn:xmpp:invite#invite", name: "Invite somebody", run: invite };
 
 /// The milliseconds for which an invitation is valid.
-const GOOD_FOR: u64 = 7 * 24 * 3_600 * 1_000;
+const INVITATION_TTL: u64 = 7 * 24 * 3_600 * 1_000;
 /// The type of the form with the invitation.
 const INVITATION: &str = "urn:xmpp:invite#invitation";
 
@@ -35,41 +35,42 @@ pub fn invitation_uri(
     with_account: bool,
 ) -> String {
     match (name, contact) {
-        (Some(name), _) => format!("xmpp:{}@{host}?register;preauth={token}", escaped(name)),
+        (Some(name), _) => format!("xmpp:{}@{host}?register;preauth={token}", percent_encode(name)),
         (None, Some(contact)) => {
             let ibr = if with_account { ";ibr=y" } else { "" };
             let (local, domain) = contact.split_once('@').unwrap_or(("", contact));
-            format!("xmpp:{}@{domain}?roster;preauth={token}{ibr}", escaped(local))
+            format!("xmpp:{}@{domain}?roster;preauth={token}{ibr}", percent_encode(local))
         }
         (None, None) => format!("xmpp:{host}?register;preauth={token}"),
     }
 }
 
-fn invite(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
-    let (token, ends) = (fresh_token(user, request), request.now.unix + GOOD_FOR);
-    user.expect_contact(request.now, &token, ends, effects)?;
+fn invite(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
+    let (token, ends) = (generate_token(user, request), request.now.unix + INVITATION_TTL);
+    user.add_preauth_token(request.now, &token, ends, effects)?;
     let (host, contact) = (user.jid.to_domain(), user.jid.clone());
     let uri =
         |with_account| invitation_uri(host.as_str(), &token, None, Some(contact.as_str()), with_account);
     if !user.host.as_ref().is_some_and(|host| host.users_invite) {
-        let form = shown(&uri(false), None, ends);
-        return Ok(Reply::With(completed(user, request, &form)));
+        let form = result_form(&uri(false), None, ends);
+        return Ok(HandlerResponse::Payload(completed(user, request, &form)));
     }
     let page =
         user.hosts.web.as_ref().map(|web| format!("{}/invite/{host}/{token}", web.url_of(host.as_str())));
-    let form = shown(&uri(true), page.as_deref(), ends);
-    let answer = completed(user, request, &form);
+    let form = result_form(&uri(true), page.as_deref(), ends);
+    let handler_result = completed(user, request, &form);
     // The host's entity stores invitations that include an account. It also answers the client, with this answer or
     // with an error.
     let stanza = Stanza::iq(request.kind, request.stanza.id().unwrap_or_default()).with_from(request.from);
-    let stanza = stanza.with_to(&host).with(&Invite { token, ends, answer: Some(answer) }.to_element());
-    effects.send(Key::User(host), Event::Relay(stanza));
-    Ok(Reply::Itself)
+    let stanza =
+        stanza.with_to(&host).with(&UserInvite { token, ends, answer: Some(handler_result) }.to_element());
+    effects.send(EntityKey::User(host), EntityEvent::Relay(stanza));
+    Ok(HandlerResponse::Deferred)
 }
 
 /// Creates a token. Entities have no random numbers, so it is computed from the secret seed of the process and from
 /// data that is unique to this request.
-fn fresh_token(user: &mut User, request: &Request<'_>) -> String {
+fn generate_token(user: &mut User, request: &IqRequest<'_>) -> String {
     let number = user.client_of(request).map(crate::user::Resource::next_iq_id).unwrap_or_default();
     let (seed, other) = user.hosts.seed.split_at(16);
     let mut hasher = SipHasher24::new_with_key(&seed.try_into().unwrap_or_default());
@@ -79,7 +80,7 @@ fn fresh_token(user: &mut User, request: &Request<'_>) -> String {
     format!("{:032x}", hasher.finish128().as_u128())
 }
 
-fn shown(uri: &str, page: Option<&str>, ends: u64) -> Element {
+fn result_form(uri: &str, page: Option<&str>, ends: u64) -> Element {
     let ends = timestamp(ends);
     let fields = [
         ("uri", "Invitation", Some(uri)),
@@ -87,7 +88,8 @@ fn shown(uri: &str, page: Option<&str>, ends: u64) -> Element {
         ("expire", "Ends", Some(&ends)),
     ];
     let given = fields.into_iter().filter_map(|(name, label, value)| Some((name, label, value?)));
-    let fields = given.map(|(name, label, value)| Field::new(name, "text-single", label).with(value));
+    let fields =
+        given.map(|(name, label, value)| FormField::new(name, "text-single", label).with_value(value));
     forms::write("result", INVITATION, fields)
 }
 

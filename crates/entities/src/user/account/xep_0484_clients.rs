@@ -4,75 +4,97 @@
 //! or all of them ([`super::disabled`]).
 
 use super::disabled;
-use crate::protocol::Internal;
-use crate::protocol::accounts::{AboutAccess, Bound, Chosen, Device, Devices, Disable, LoggedIn, Login};
+use crate::protocol::InternalElement;
+use crate::protocol::accounts::{
+    AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
+    RecordBoundResource,
+};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::collection::CLIENTS;
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request, in_turn, with};
-use crate::user::{Fact, User, sessions};
-use stentor_auth::limits::TOKEN_MILLISECONDS;
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
+use crate::user::{AccountFact, User, sessions};
+use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{KnownClient, TokenRecord};
-use stentor_engine::{Effects, Now, Query, Record, Rows};
-use stentor_xmpp::{Condition, StreamCondition, StreamError};
+use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
+use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
 
-pub(crate) const FEATURE: Feature = Feature {
-    requests: &[(Asked::Operator, Login::NAMESPACE, answer)],
-    ..Feature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
+    requests: &[(IqTarget::Operator, DeviceLogin::NAMESPACE, handle_request)],
+    ..ProtocolFeature::named("XEP-0484", "Fast Authentication Streamlining Tokens", "0.2.0")
 };
 
 /// Installations of one account. A browser that keeps no data is a new one at each login.
 const CLIENTS_MAX: usize = 50;
 
 /// Each request reads the records before it changes them, so they are handled in turn.
-fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     match request.decode()? {
-        AboutAccess::Enable(_) => disabled::enable(user, request.now, effects),
-        AboutAccess::Begin(begin) => sessions::begin_session(user, &begin, effects),
-        AboutAccess::ShowState(_) => with(&disabled::state(user)),
-        AboutAccess::ListDevices(_) => with_all(|_, _, records, _| list(&records)),
-        asked => in_turn(|_, _, _| {
-            with_all(|user, request, all, effects| change(user, request.now, asked, &all, effects))
+        AccessRequest::EnableAccount(_) => disabled::enable(user, request.now, effects),
+        AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
+        AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
+        AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(&records)),
+        asked => exclusive(|_, _, _| {
+            with_clients(|user, request, all, effects| change(user, request.now, asked, &all, effects))
         }),
     }
 }
 
-fn change(user: &mut User, now: Now, asked: AboutAccess, all: &[Record], effects: &mut Effects) -> Answer {
+fn change(
+    user: &mut User,
+    now: Now,
+    asked: AccessRequest,
+    all: &[StoredRecord],
+    effects: &mut Effects,
+) -> HandlerResult {
     match asked {
-        AboutAccess::Login(given) => return login(user, now.unix, given, all, effects),
-        AboutAccess::Bound(Bound { id, resource }) => bound(user, &id, &resource, all, effects),
-        AboutAccess::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
-        AboutAccess::Disable(Disable { reason }) if user.account.is_some() => {
+        AccessRequest::DeviceLogin(given) => return login(user, now.unix, given, all, effects),
+        AccessRequest::RecordBoundResource(RecordBoundResource { id, resource }) => {
+            record_bound_resource(user, &id, &resource, all, effects)
+        }
+        AccessRequest::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
+        AccessRequest::DisableAccount(DisableAccount { reason }) if user.account.is_some() => {
             disabled::disable_by(user, now, None, reason.as_deref(), all, effects);
         }
-        _ => return Err(Condition::ItemNotFound.into()),
+        _ => return Err(StanzaCondition::ItemNotFound.into()),
     }
-    Ok(Reply::Done)
+    Ok(HandlerResponse::Empty)
 }
 
 /// Reads the records of all installations, and passes them to `next`.
-pub(super) fn with_all(
-    next: impl FnOnce(&mut User, &Request<'_>, Vec<Record>, &mut Effects) -> Answer + Send + 'static,
-) -> Answer {
-    let all = Query::Records { collection: CLIENTS, after: None, limit: CLIENTS_MAX as u32 };
-    let next = move |user: &mut User, request: &Request<'_>, rows: Vec<Rows>, effects: &mut Effects| {
-        let Some(Rows::Records(records)) = rows.into_iter().next() else {
-            return Err(Condition::InternalServerError.into());
+pub(super) fn with_clients(
+    next: impl FnOnce(&mut User, &IqRequest<'_>, Vec<StoredRecord>, &mut Effects) -> HandlerResult
+    + Send
+    + 'static,
+) -> HandlerResult {
+    let all = StoreQuery::Records { collection: CLIENTS, after: None, limit: CLIENTS_MAX as u32 };
+    let next = move |user: &mut User,
+                     request: &IqRequest<'_>,
+                     query_result: Vec<QueryResult>,
+                     effects: &mut Effects| {
+        let Some(QueryResult::Records(records)) = query_result.into_iter().next() else {
+            return Err(StanzaCondition::InternalServerError.into());
         };
         next(user, request, records, effects)
     };
-    Ok(Reply::Ask(vec![all], Box::new(next)))
+    Ok(HandlerResponse::Query(vec![all], Box::new(next)))
 }
 
 /// A client has logged in. If it gets a new token, the answer has its expiry time.
-fn login(user: &mut User, now: u64, given: Login, records: &[Record], effects: &mut Effects) -> Answer {
+fn login(
+    user: &mut User,
+    now: u64,
+    given: DeviceLogin,
+    records: &[StoredRecord],
+    effects: &mut Effects,
+) -> HandlerResult {
     if user.disabled.is_some() {
-        return Err(Condition::NotAllowed.into());
+        return Err(StanzaCondition::NotAllowed.into());
     }
     let known = records.iter().find(|record| *record.key == *given.id);
     let known = known.and_then(|record| KnownClient::from_json(&record.value));
     if known.is_none() && records.len() >= CLIENTS_MAX {
-        forget_one(user, now, records, effects);
+        evict_one(user, now, records, effects);
     }
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
@@ -80,28 +102,28 @@ fn login(user: &mut User, now: u64, given: Login, records: &[Record], effects: &
     client.device = given.device.map(Into::into);
     client.resource = given.resource.unwrap_or_default().into();
     match given.used {
-        Some(number) if given.forgets => client.forget(&number),
-        Some(number) => client.used(&number),
+        Some(number) if given.forgets => client.revoke_token(&number),
+        Some(number) => client.record_token_use(&number),
         None => {}
     }
-    let mut answer = LoggedIn { ends: None };
+    let mut handle_request = DeviceLoginResponse { ends: None };
     if let (Some(number), Some(mechanism), Some(credential)) =
         (given.token, given.mechanism, given.credential)
     {
-        let ends = now + TOKEN_MILLISECONDS;
+        let ends = now + TOKEN_TTL_MILLISECONDS;
         let (number, mechanism, credential) = (number.into(), mechanism.into(), credential.into());
         client.new = Some(TokenRecord { number, mechanism, ends, credential });
-        answer.ends = Some(timestamp(ends));
+        handle_request.ends = Some(timestamp(ends));
     }
     effects.put(CLIENTS, given.id, client.to_json());
-    with(&answer)
+    respond_with(&handle_request)
 }
 
 /// Makes room for a further installation. Forgets the one that has been away longest, first of those that lose nothing.
-fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) {
+fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |client: &KnownClient| {
         [&client.current, &client.new].into_iter().flatten().any(|token| token.ends > now)
-            || user.resources.iter().any(|resource| is_of(resource.name(), client))
+            || user.resources.iter().any(|resource| belongs_to(resource.name(), client))
     };
     let clients =
         records.iter().map(|record| (record, KnownClient::from_json(&record.value).unwrap_or_default()));
@@ -114,21 +136,23 @@ fn forget_one(user: &User, now: u64, records: &[Record], effects: &mut Effects) 
         let text = format!(
             "The limit of devices of an account is {CLIENTS_MAX}. The device {name} needs the password at its next login."
         );
-        user.tell_of_limit(&text, effects);
+        user.notify_limit(&text, effects);
     }
 }
 
 /// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
-fn bound(user: &User, id: &str, name: &str, records: &[Record], effects: &mut Effects) {
+fn record_bound_resource(user: &User, id: &str, name: &str, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |name: &str| {
-        user.others().wakeable().iter().any(|it| it.client == name)
+        user.all_listeners().wakeable().iter().any(|it| it.client == name)
             || user.resources.iter().any(|it| it.name() == name)
     };
     for record in records {
         let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
         let is_its = &*record.key == id;
-        if is_its != client.bound.iter().any(|bound| &**bound == name) {
-            client.bound.retain(|bound| &**bound != name && is_in_use(bound));
+        if is_its != client.bound.iter().any(|record_bound_resource| &**record_bound_resource == name) {
+            client.bound.retain(|record_bound_resource| {
+                &**record_bound_resource != name && is_in_use(record_bound_resource)
+            });
             client.bound.extend(is_its.then(|| name.into()));
             effects.put(CLIENTS, record.key.clone(), client.to_json());
         }
@@ -136,9 +160,10 @@ fn bound(user: &User, id: &str, name: &str, records: &[Record], effects: &mut Ef
 }
 
 /// True if a resource belongs to this installation.
-pub(super) fn is_of(resource: &str, client: &KnownClient) -> bool {
+pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
     let is_named_by_server = !client.resource.is_empty() && resource.ends_with(&*client.resource);
-    is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
+    is_named_by_server
+        || client.bound.iter().any(|record_bound_resource| &**record_bound_resource == resource)
 }
 
 /// Removes a client with its tokens, its sessions and its push registration.
@@ -146,32 +171,34 @@ pub(super) fn remove_client(
     user: &mut User,
     now: Now,
     id: &str,
-    records: &[Record],
+    records: &[StoredRecord],
     effects: &mut Effects,
-) -> Result<(), Condition> {
-    let known = records.iter().find(|record| &*record.key == id).ok_or(Condition::ItemNotFound)?;
+) -> Result<(), StanzaCondition> {
+    let known = records.iter().find(|record| &*record.key == id).ok_or(StanzaCondition::ItemNotFound)?;
     effects.delete(CLIENTS, id);
     let Some(client) = KnownClient::from_json(&known.value) else { return Ok(()) };
-    while let Some(index) = user.resources.iter().position(|resource| is_of(resource.name(), &client)) {
-        user.end_resource(now, index, Some(removed()), effects);
+    while let Some(index) = user.resources.iter().position(|resource| belongs_to(resource.name(), &client)) {
+        user.end_resource(now, index, Some(removed_error()), effects);
     }
-    user.tell(now, Fact::ClientsRemoved(&|resource| is_of(resource, &client)), effects);
+    user.emit(now, AccountFact::ClientsRemoved(&|resource| belongs_to(resource, &client)), effects);
     Ok(())
 }
 
 /// The error that ends the sessions of a removed device.
-pub(crate) fn removed() -> StreamError {
+pub(crate) fn removed_error() -> StreamError {
     StreamError::new(StreamCondition::NotAuthorized).with_text("this device was removed from the account")
 }
 
-fn list(records: &[Record]) -> Answer {
-    let device = |record: &Record| {
+fn list(records: &[StoredRecord]) -> HandlerResult {
+    let device = |record: &StoredRecord| {
         let client = KnownClient::from_json(&record.value)?;
         let token_ends = [&client.current, &client.new].into_iter().flatten().map(|token| token.ends).max();
-        let KnownClient { software, device, resource, since, seen, bound, .. } = client;
-        let chosen = bound.into_iter().map(|name| Chosen { resource: name.into() }).collect();
+        let KnownClient { software, device, resource, since, seen, bound: record_bound_resource, .. } =
+            client;
+        let chosen =
+            record_bound_resource.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
         let (id, resource) = (record.key.to_string(), resource.into());
-        Some(Device { id, software, device, resource, since, seen, token_ends, chosen })
+        Some(DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen })
     };
-    with(&Devices { all: records.iter().filter_map(device).collect() })
+    respond_with(&DeviceList { all: records.iter().filter_map(device).collect() })
 }

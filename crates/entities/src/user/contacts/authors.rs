@@ -1,11 +1,11 @@
 //! Rules about senders, for messages that a room sends for somebody: invitations and their answers, private messages,
 //! and mentions. The sender of the stanza is the room, so the rules are applied to its author too.
 
-use crate::protocol::{Internal, rooms::Author};
+use crate::protocol::{InternalElement, rooms::MessageAuthor};
 use crate::user::User;
-use crate::user::received::{Received, Step, refused};
+use crate::user::received::{FilterStep, ReceivedStanza, rejected};
 use stentor_engine::Effects;
-use stentor_xmpp::{Condition, Jid, Stanza, ns};
+use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
 /// The author that a message of any room names: the inviter, the person who declines, or the occupant who mentions.
 pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
@@ -26,23 +26,27 @@ pub(crate) fn named_author(message: &Stanza) -> Option<Jid> {
 impl User {
     /// Stops a message whose author could not send it directly. A room of this server is told, and passes the error on
     /// to the author. Another room gets no error, since it might remove the user for it (XEP-0045 16.1.2).
-    pub(crate) fn judge_author(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { stanza, is_kept, .. } = received;
-        let author = Author::within(stanza).map(|author| author.jid);
-        let is_unwanted = author.iter().any(|it| self.is_blocked(it) || self.is_unwanted_stranger(it))
+    pub(crate) fn filter_by_author(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { stanza, is_reliable, .. } = received;
+        let author = MessageAuthor::from_stanza(stanza).map(|author| author.jid);
+        let is_unwanted = author.iter().any(|it| self.is_blocked(it) || self.is_unwanted_non_contact(it))
             || named_author(stanza).is_some_and(|author| self.is_blocked(&author));
-        let is_of_own_room = || stanza.from().is_some_and(|from| self.hosts.has_rooms(from.domain()));
+        let is_of_own_room = || stanza.from().is_some_and(|from| self.hosts.is_room_service(from.domain()));
         match author {
-            _ if is_unwanted && is_kept && is_of_own_room() => {
-                Step::Done(refused(Condition::ServiceUnavailable))
+            _ if is_unwanted && is_reliable && is_of_own_room() => {
+                FilterStep::Done(rejected(StanzaCondition::ServiceUnavailable))
             }
-            _ if is_unwanted => Step::TAKEN,
+            _ if is_unwanted => FilterStep::CONSUMED,
             Some(_) => {
                 let mut shown = stanza.clone();
-                Author::remove_from(&mut shown);
-                Step::Done(self.outcome_of(Received { stanza: &shown, ..received }, effects))
+                MessageAuthor::remove_from(&mut shown);
+                FilterStep::Done(self.run_filters(ReceivedStanza { stanza: &shown, ..received }, effects))
             }
-            None => Step::Continue,
+            None => FilterStep::Continue,
         }
     }
 }

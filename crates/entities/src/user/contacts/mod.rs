@@ -15,14 +15,16 @@ mod xep_0191_blocking;
 mod xep_0379_preauth;
 
 pub(crate) use authors::named_author;
-pub(crate) use online::Online;
-pub(crate) use presence_resync::{GIVEN_LATELY, Gone, Owed, unmarked};
+pub(crate) use online::OnlineRecords;
+pub(crate) use presence_resync::{
+    PendingPresenceResync, RECENT_HANDOVER_WINDOW, RecentUnavailable, without_directed_marker,
+};
 pub(crate) use rfc_6121_presence::bare_presence;
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
-pub(crate) use rfc_6121_subscription::{State, SubscriptionType};
-pub(crate) use roster::{Item, Roster};
-pub(crate) use sharing::Sharing;
+pub(crate) use rfc_6121_subscription::{SubscriptionState, SubscriptionType};
+pub(crate) use roster::{Roster, RosterItem};
+pub(crate) use sharing::SharedContacts;
 pub(crate) use transfer::exported_contact;
 pub(crate) use xep_0012_last_activity::FEATURE as LAST_ACTIVITY;
-pub(crate) use xep_0191_blocking::{Blocked, FEATURE as BLOCKING, copied_sender, hidden_from};
-pub(crate) use xep_0379_preauth::{Expected, FEATURE as PREAUTH};
+pub(crate) use xep_0191_blocking::{Blocklist, FEATURE as BLOCKING, carbon_sender, hidden_from};
+pub(crate) use xep_0379_preauth::{FEATURE as PREAUTH, PreauthTokens};

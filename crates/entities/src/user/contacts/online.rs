@@ -11,41 +11,41 @@ use crate::stored;
 use crate::user::User;
 use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
-use crate::user::timer::Timer;
+use crate::user::timer::UserTimer;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{Effects, Key, Now, Record};
+use stentor_engine::{Effects, EntityKey, Now, StoredRecord};
 use stentor_xmpp::{Jid, PresenceType};
 
 /// Milliseconds for which a record stays after contacts were notified. This is longer than a link between members may
 /// be down, or an unreachable store may delay a take-over. During that time, a notice on the link can be lost, or one
 /// that the lost owner of a contact had received. The contact's next owner asks again.
-const STAYS: u64 = 120_000;
+const RECORD_TTL: u64 = 120_000;
 /// Milliseconds after which contacts have the notice. If there had been no room for it, an error would have arrived
 /// by then.
-const HEARD_AFTER: u64 = 5_000;
+const DELIVERY_GRACE: u64 = 5_000;
 
 /// Records without a resource, by resourcepart.
 #[derive(Debug, Default)]
-pub(crate) struct Online {
-    records: BTreeMap<Box<str>, Ownerless>,
+pub(crate) struct OnlineRecords {
+    records: BTreeMap<Box<str>, OrphanedRecord>,
     is_due: bool,
 }
 
 #[derive(Debug)]
-enum Ownerless {
+enum OrphanedRecord {
     /// Found when the user was loaded. Its resource may still attach.
-    Found(Shown),
+    Loaded(StoredVisibility),
     /// Contacts were notified at this time, on the monotonic clock.
-    Told(u64),
+    Notified(u64),
     /// Found at this time. A previous owner had already notified all contacts.
-    Heard(u64),
+    PreviouslyNotified(u64),
 }
 
 /// The part of a resource that others see.
 #[derive(Debug, Serialize, Deserialize)]
-struct Shown {
+struct StoredVisibility {
     v: u8,
     is_available: bool,
     /// Recipients of its directed presence.
@@ -56,7 +56,7 @@ struct Shown {
     is_told: bool,
 }
 
-impl Shown {
+impl StoredVisibility {
     /// A resource that these recipients of directed presence may see, and contacts if `is_available`.
     fn new(is_available: bool, directed: Vec<String>) -> Self {
         Self { v: 1, is_available, directed, is_told: false }
@@ -67,15 +67,15 @@ impl Shown {
     }
 }
 
-impl Online {
+impl OnlineRecords {
     /// True if no such record is left.
     pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
     /// True if a previous owner notified contacts of the end of this resource, and then gave the slot away.
-    pub(crate) fn is_heard(&self, name: &str) -> bool {
-        matches!(self.records.get(name), Some(Ownerless::Heard(_)))
+    pub(crate) fn was_previously_notified(&self, name: &str) -> bool {
+        matches!(self.records.get(name), Some(OrphanedRecord::PreviouslyNotified(_)))
     }
 
     /// Forgets all records.
@@ -91,40 +91,40 @@ impl Online {
 
 impl User {
     /// Restores the records when the user is loaded. One that cannot be read counts as a visible resource.
-    pub(crate) fn load_online(&mut self, records: &[Record]) {
+    pub(crate) fn load_online(&mut self, records: &[StoredRecord]) {
         for record in records {
-            let shown = stored::read::<Shown>(&record.value);
-            let shown = shown.unwrap_or_else(|| Shown::new(true, Vec::new()));
-            self.online.records.insert(record.key.as_ref().into(), Ownerless::Found(shown));
+            let visibility = stored::decode::<StoredVisibility>(&record.value);
+            let visibility = visibility.unwrap_or_else(|| StoredVisibility::new(true, Vec::new()));
+            self.online.records.insert(record.key.as_ref().into(), OrphanedRecord::Loaded(visibility));
         }
     }
 
     /// Updates the record of a resource, when it becomes visible or invisible. `is_changed`: the content of the
     /// record has changed.
     pub(crate) fn record_online(&mut self, now: Now, index: usize, is_changed: bool, effects: &mut Effects) {
-        let has_record = |it: &Resource| it.is_recorded || self.is_seen_elsewhere(it);
+        let has_record = |it: &Resource| it.is_recorded || self.is_visible_remotely(it);
         if !self.resources.get(index).is_some_and(has_record) {
             return;
         }
         let Some(resource) = self.resources.get_mut(index) else { return };
         let directed = || resource.directed.iter().flat_map(|directed| directed.iter());
-        if resource.is_shown() {
+        if resource.is_visible() {
             self.online.take(resource.name());
             if is_changed || !resource.is_recorded {
                 let directed = directed().map(|jid| jid.as_str().to_owned()).collect();
-                let shown = Shown::new(resource.presence.is_some(), directed);
-                effects.put(ONLINE, resource.name(), shown.to_json());
+                let visibility = StoredVisibility::new(resource.presence.is_some(), directed);
+                effects.put(ONLINE, resource.name(), visibility.to_json());
             }
             resource.is_recorded = true;
         } else if std::mem::take(&mut resource.is_recorded) {
-            self.online.records.insert(resource.name().into(), Ownerless::Told(now.monotonic));
-            self.remove_online_later(effects);
+            self.online.records.insert(resource.name().into(), OrphanedRecord::Notified(now.monotonic));
+            self.schedule_online_cleanup(effects);
         }
     }
 
     /// True if somebody who sees the resource does not lose his connection together with it.
-    fn is_seen_elsewhere(&self, resource: &Resource) -> bool {
-        let is_remote = |jid: &Jid| matches!(self.hosts.entity_of(jid), Some(Key::Domain(_)));
+    fn is_visible_remotely(&self, resource: &Resource) -> bool {
+        let is_remote = |jid: &Jid| matches!(self.hosts.entity_of(jid), Some(EntityKey::Domain(_)));
         let has_others = self.hosts.federation.is_some() || !self.hosts.components.is_empty();
         self.hosts.is_clustered
             || has_others
@@ -133,82 +133,93 @@ impl User {
     }
 
     /// The resource is about to be restored, since its session attaches once more. Its record is needed again then.
-    pub(crate) fn leave_record(&mut self, name: &str) {
-        self.online.records.insert(name.into(), Ownerless::Found(Shown::new(true, Vec::new())));
+    pub(crate) fn orphan_record(&mut self, name: &str) {
+        self.online
+            .records
+            .insert(name.into(), OrphanedRecord::Loaded(StoredVisibility::new(true, Vec::new())));
     }
 
     /// The slot is about to move. Records of ended resources are marked, so that the next owner does not notify
     /// contacts again. This is skipped if there was no room for the notice to some contact. It also leaves out
     /// resources that ended a moment ago, since such an error may still arrive.
-    pub(crate) fn record_told(&self, now: Now, effects: &mut Effects) {
-        if !self.owed.is_empty() {
+    pub(crate) fn record_notified(&self, now: Now, effects: &mut Effects) {
+        if !self.pending_presence.is_empty() {
             return;
         }
-        let told = Shown { is_told: true, ..Shown::new(true, Vec::new()) }.to_json();
+        let told = StoredVisibility { is_told: true, ..StoredVisibility::new(true, Vec::new()) }.to_json();
         for (name, record) in &self.online.records {
-            if matches!(record, Ownerless::Told(at) if at.saturating_add(HEARD_AFTER) <= now.monotonic) {
+            if matches!(record, OrphanedRecord::Notified(at) if at.saturating_add(DELIVERY_GRACE) <= now.monotonic)
+            {
                 effects.put(ONLINE, name.as_ref(), told.clone());
             }
         }
     }
 
     /// All expected sessions have attached. The other resources were lost with a member, so contacts are notified.
-    pub(crate) fn take_back_lost(&mut self, now: Now, effects: &mut Effects) {
-        if self.gathering.is_some() {
+    pub(crate) fn notify_lost_resources(&mut self, now: Now, effects: &mut Effects) {
+        if self.reattach.is_some() {
             return;
         }
         self.resume_leaving(now, effects);
-        let is_found = |record: &Ownerless| matches!(record, Ownerless::Found(_));
+        let is_found = |record: &OrphanedRecord| matches!(record, OrphanedRecord::Loaded(_));
         if !self.online.records.values().any(is_found) {
             return;
         }
-        let is_given = self.given_at.is_some();
+        let is_given = self.handover_at.is_some();
         let mut records: Vec<_> = std::mem::take(&mut self.online.records).into_iter().collect();
         // Only the last ended resources are remembered, so those of which contacts are notified here come last.
-        records.sort_by_key(|(_, record)| !matches!(record, Ownerless::Found(shown) if shown.is_told));
+        records.sort_by_key(|(_, record)| !matches!(record, OrphanedRecord::Loaded(shown) if shown.is_told));
         for (name, record) in records {
-            let Ownerless::Found(shown) = record else {
+            let OrphanedRecord::Loaded(shown) = record else {
                 self.online.records.insert(name, record);
                 continue;
             };
             match self.jid.with_resource(&name) {
                 Ok(jid) if shown.is_told && is_given => {
-                    self.note_ended(&bare_presence(PresenceType::Unavailable, jid.into()));
-                    self.online.records.insert(name, Ownerless::Heard(now.monotonic));
+                    self.record_ended(&bare_presence(PresenceType::Unavailable, jid.into()));
+                    self.online.records.insert(name, OrphanedRecord::PreviouslyNotified(now.monotonic));
                 }
                 Ok(jid) if self.account.is_some() => {
                     let directed: BTreeSet<Jid> =
                         shown.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
                     self.watch_lost(now, &jid, &directed, effects);
                     let stanza = bare_presence(PresenceType::Unavailable, jid.into());
-                    self.take_back(now, &stanza, shown.is_available, Some(Arc::new(directed)), effects);
-                    self.online.records.insert(name, Ownerless::Told(now.monotonic));
+                    self.send_unavailable(
+                        now,
+                        &stanza,
+                        shown.is_available,
+                        Some(Arc::new(directed)),
+                        effects,
+                    );
+                    self.online.records.insert(name, OrphanedRecord::Notified(now.monotonic));
                 }
                 _ => effects.delete(ONLINE, name),
             }
         }
-        self.remove_online_later(effects);
+        self.schedule_online_cleanup(effects);
     }
 
-    fn remove_online_later(&mut self, effects: &mut Effects) {
+    fn schedule_online_cleanup(&mut self, effects: &mut Effects) {
         if !std::mem::replace(&mut self.online.is_due, true) {
-            Timer::Online.set(STAYS, effects);
+            UserTimer::OnlineCleanup.set(RECORD_TTL, effects);
         }
     }
 
     /// Removes records of resources, some time after contacts were notified of their end.
-    pub(crate) fn remove_online(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn clean_up_online(&mut self, now: Now, effects: &mut Effects) {
         self.online.is_due = false;
-        let is_over = |record: &Ownerless| match record {
-            Ownerless::Told(at) | Ownerless::Heard(at) => at.saturating_add(STAYS) <= now.monotonic,
-            Ownerless::Found(_) => false,
+        let is_over = |record: &OrphanedRecord| match record {
+            OrphanedRecord::Notified(at) | OrphanedRecord::PreviouslyNotified(at) => {
+                at.saturating_add(RECORD_TTL) <= now.monotonic
+            }
+            OrphanedRecord::Loaded(_) => false,
         };
         for (name, _) in self.online.records.extract_if(.., |_, record| is_over(record)) {
             self.ended.retain(|ended| ended.resource() != &*name);
             effects.delete(ONLINE, name);
         }
-        if self.online.records.values().any(|record| !matches!(record, Ownerless::Found(_))) {
-            self.remove_online_later(effects);
+        if self.online.records.values().any(|record| !matches!(record, OrphanedRecord::Loaded(_))) {
+            self.schedule_online_cleanup(effects);
         }
     }
 }

@@ -1,63 +1,57 @@
 //! RFC 6121 section 4: presence. Broadcast, probes, directed presence, priorities.
 
-use super::presence_resync::{AGAIN, THERE};
-use super::sharing::GROUPED;
-use crate::Responsible;
-use crate::user::messages::Stranded;
-use crate::user::sessions::{Available, Source};
-use crate::user::{Fact, Resource, User};
+use super::presence_resync::{AVAILABILITY_PROBE_ID, RESYNC_PROBE_ID};
+use super::sharing::GROUP_PROBE_ID;
+use crate::RouteTarget;
+use crate::user::messages::StrandedScope;
+use crate::user::sessions::{AvailablePresence, StanzaSource};
+use crate::user::{AccountFact, Resource, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use stentor_engine::{Effects, Key, Now};
-use stentor_xmpp::{BareJid, Condition, Jid, PresenceType, Stanza, StanzaError};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError};
 
 /// Recipients of one resource's directed presence. All of them must be notified when it ends.
 const DIRECTED_MAX: usize = 1_000;
 
 impl User {
     /// A resource becomes available, or changes its presence (4.2, 4.4).
-    pub(crate) fn becomes_available(
-        &mut self,
-        now: Now,
-        index: usize,
-        mut stanza: Stanza,
-        effects: &mut Effects,
-    ) {
-        self.amend(now, index, &mut stanza, effects);
-        let Some(available) = Available::of(stanza.clone()) else {
-            return self.refuse(index, &stanza, Condition::BadRequest, effects);
+    pub(crate) fn on_available(&mut self, now: Now, index: usize, mut stanza: Stanza, effects: &mut Effects) {
+        self.rewrite_outgoing(now, index, &mut stanza, effects);
+        let Some(available) = AvailablePresence::parse(stanza.clone()) else {
+            return self.reject(index, &stanza, StanzaCondition::BadRequest, effects);
         };
         let priority = available.priority;
         let Some(resource) = self.resources.get_mut(index) else { return };
         let is_initial = resource.presence.is_none();
-        let took_messages = resource.takes_messages();
+        let took_messages = resource.accepts_messages();
         resource.presence = Some(Box::new(available));
         self.ended.retain(|ended| *ended != resource.jid);
         if priority >= 0 && !took_messages {
-            self.begin_taking(index);
+            self.begin_accepting(index);
         }
-        self.resources.get(index).into_iter().for_each(|resource| resource.show(effects));
+        self.resources.get(index).into_iter().for_each(|resource| resource.send_snapshot(effects));
         self.record_online(now, index, is_initial, effects);
         self.broadcast(&stanza, effects);
         if is_initial {
-            self.tell(now, Fact::Shown(&stanza), effects);
-            self.tell(now, Fact::ContactsAsked, effects);
+            self.emit(now, AccountFact::PresenceBroadcast(&stanza), effects);
+            self.emit(now, AccountFact::ProbingContacts, effects);
             self.probe_contacts(index, effects);
-            self.show_own(index, effects);
-            self.offer_requests(index, effects);
+            self.send_own_presences(index, effects);
+            self.deliver_pending_requests(index, effects);
         }
         if is_initial || (priority >= 0 && !took_messages) {
             if priority >= 0 {
-                self.share_stranded(Stranded::All, effects);
+                self.share_stranded(StrandedScope::All, effects);
             }
-            self.arrived(index, effects);
-            self.begin_reading(index, effects);
+            self.start_delivery(index, effects);
+            self.begin_catch_up(index, effects);
         }
-        self.tell(now, Fact::PresenceSent(index), effects);
+        self.emit(now, AccountFact::PresenceSent(index), effects);
     }
 
     /// A resource becomes unavailable, or ends (4.5).
-    pub(crate) fn becomes_unavailable(
+    pub(crate) fn on_unavailable(
         &mut self,
         now: Now,
         index: usize,
@@ -65,31 +59,31 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.notes.is_greeted = false;
+        resource.listener_data.is_greeted = false;
         let directed = resource.directed.take();
-        self.leaves_seat(now, index, None, effects);
-        self.leaves_stays(index);
+        self.on_remote_leave(now, index, None, effects);
+        self.leave_local_rooms(index);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let was_available = resource.presence.take().is_some();
         let is_by_client = stanza.is_some();
         if is_by_client {
-            resource.show(effects);
+            resource.send_snapshot(effects);
         }
         let stanza =
             stanza.unwrap_or_else(|| bare_presence(PresenceType::Unavailable, resource.jid.clone().into()));
         if self.resources.iter().all(|resource| resource.presence.is_none()) {
-            self.tell(now, Fact::Unavailable, effects);
+            self.emit(now, AccountFact::Unavailable, effects);
         }
         self.record_online(now, index, false, effects);
         if was_available && is_by_client {
             // 4.5.2: the resource that sent it gets it too.
             self.reply(index, &stanza.clone().with_to(&self.jid), effects);
         }
-        self.take_back(now, &stanza, was_available, directed, effects);
+        self.send_unavailable(now, &stanza, was_available, directed, effects);
     }
 
     /// Notifies everybody who has presence of a resource that it is unavailable.
-    pub(crate) fn take_back(
+    pub(crate) fn send_unavailable(
         &mut self,
         now: Now,
         stanza: &Stanza,
@@ -98,10 +92,10 @@ impl User {
         effects: &mut Effects,
     ) {
         if was_available {
-            self.note_ended(stanza);
+            self.record_ended(stanza);
             self.broadcast(stanza, effects);
-            self.tell(now, Fact::Shown(stanza), effects);
-            self.note_last_activity(now, stanza, effects);
+            self.emit(now, AccountFact::PresenceBroadcast(stanza), effects);
+            self.record_last_activity(now, stanza, effects);
         }
         for to in directed.iter().flat_map(|directed| directed.iter()) {
             if was_available && self.sees_presence(to) {
@@ -115,7 +109,7 @@ impl User {
     /// Sends presence to every subscribed contact (4.2.2, 4.4.2, 4.5.2), and to the user's own available resources.
     pub(crate) fn broadcast(&mut self, stanza: &Stanza, effects: &mut Effects) {
         self.send_to(self.roster.subscribers(), stanza, effects);
-        self.reply_to_available(&stanza.clone().with_to(&self.jid), effects);
+        self.send_to_available(&stanza.clone().with_to(&self.jid), effects);
     }
 
     /// Changes the presence of each available client, and sends it again.
@@ -125,7 +119,7 @@ impl User {
             let Some(presence) = &mut resource.presence else { continue };
             change(&mut presence.stanza);
             let stanza = presence.stanza.clone();
-            resource.show(effects);
+            resource.send_snapshot(effects);
             self.broadcast(&stanza, effects);
         }
     }
@@ -153,7 +147,7 @@ impl User {
     }
 
     /// Shows the user's other resources to one that has become available (4.2.2).
-    pub(crate) fn show_own(&mut self, index: usize, effects: &mut Effects) {
+    pub(crate) fn send_own_presences(&mut self, index: usize, effects: &mut Effects) {
         let others = self.resources.iter().enumerate().filter(|(other, _)| *other != index);
         let presences: Vec<Stanza> =
             others.filter_map(|(_, other)| other.presence.as_ref().map(|p| p.stanza.clone())).collect();
@@ -170,28 +164,28 @@ impl User {
     }
 
     /// Answers a probe from a contact (4.3.2), or from a recipient of directed presence (4.6.6).
-    pub(crate) fn probed(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
+    pub(crate) fn on_probe(&mut self, now: Now, probe: &Stanza, effects: &mut Effects) {
         let Some(from) = probe.from() else { return };
-        if probe.id() == Some(GROUPED) {
-            return self.greet_member(now, from, effects);
+        if probe.id() == Some(GROUP_PROBE_ID) {
+            return self.on_group_probe(now, from, effects);
         }
         let asked = probe.to().and_then(Jid::resource);
         let answers = if self.sees_presence(from) {
             match asked {
                 // If nobody is available, the contact's clients already know since when.
-                None if probe.id() == Some(THERE) => self.shown().collect(),
-                None if probe.id() == Some(AGAIN) => {
-                    let all: Vec<Stanza> = self.shown().chain(self.ended()).collect();
+                None if probe.id() == Some(AVAILABILITY_PROBE_ID) => self.current_presences().collect(),
+                None if probe.id() == Some(RESYNC_PROBE_ID) => {
+                    let all: Vec<Stanza> = self.current_presences().chain(self.ended_presences()).collect();
                     // Another server that has lost its knowledge needs an answer in any case.
-                    let is_remote = matches!(self.hosts.entity_of(from), Some(Key::Domain(_)));
-                    if all.is_empty() && is_remote { self.whole_presence(probe) } else { all }
+                    let is_remote = matches!(self.hosts.entity_of(from), Some(EntityKey::Domain(_)));
+                    if all.is_empty() && is_remote { self.full_presence(probe) } else { all }
                 }
-                None => self.whole_presence(probe),
-                Some(name) => self.mere_presence(probe, |resource| resource.name() == name),
+                None => self.full_presence(probe),
+                Some(name) => self.minimal_presence(probe, |resource| resource.name() == name),
             }
         } else {
-            self.mere_presence(probe, |resource| {
-                resource.has_shown_itself(from) && asked == Some(resource.name())
+            self.minimal_presence(probe, |resource| {
+                resource.has_directed_presence(from) && asked == Some(resource.name())
             })
         };
         for mut answer in answers {
@@ -207,14 +201,14 @@ impl User {
         }
     }
 
-    fn shown(&self) -> impl Iterator<Item = Stanza> {
+    fn current_presences(&self) -> impl Iterator<Item = Stanza> {
         self.resources.iter().filter_map(|resource| Some(resource.presence.as_ref()?.stanza.clone()))
     }
 
     /// The last presence of each available resource (4.3.2, 4). If there is none, the time since which nobody is
     /// available (3).
-    fn whole_presence(&self, probe: &Stanza) -> Vec<Stanza> {
-        let presences: Vec<Stanza> = self.shown().collect();
+    fn full_presence(&self, probe: &Stanza) -> Vec<Stanza> {
+        let presences: Vec<Stanza> = self.current_presences().collect();
         if !presences.is_empty() {
             return presences;
         }
@@ -228,11 +222,11 @@ impl User {
 
     /// Presence that only shows that a resource is available (4.3.2 for a full JID, 4.6.6). If it is not, or the
     /// sender may not know it, the answer is the same as for an account that does not exist (4.3.2, 1).
-    fn mere_presence(&self, probe: &Stanza, is_meant: impl Fn(&Resource) -> bool) -> Vec<Stanza> {
+    fn minimal_presence(&self, probe: &Stanza, predicate: impl Fn(&Resource) -> bool) -> Vec<Stanza> {
         let from = probe.from();
-        if let Some(resource) = self.resources.iter().find(|resource| is_meant(resource)) {
+        if let Some(resource) = self.resources.iter().find(|resource| predicate(resource)) {
             let is_there =
-                resource.presence.is_some() || from.is_some_and(|from| resource.has_shown_itself(from));
+                resource.presence.is_some() || from.is_some_and(|from| resource.has_directed_presence(from));
             let kind = if is_there { PresenceType::Available } else { PresenceType::Unavailable };
             let mut answer = bare_presence(kind, resource.jid.clone().into());
             answer.set_id(probe.id());
@@ -250,7 +244,7 @@ impl User {
 
     /// Handles presence from a contact, or directed presence (8.5.2.1.2, 8.5.3.1).
     /// `hidden` are names of resources that must not get it.
-    pub(crate) fn notified(&mut self, stanza: &Stanza, hidden: &[String], effects: &mut Effects) {
+    pub(crate) fn deliver_presence(&mut self, stanza: &Stanza, hidden: &[String], effects: &mut Effects) {
         if let (PresenceType::Unavailable, Some(from)) = (stanza.presence_type(), stanza.from()) {
             // 4.6.1: a recipient that has become unavailable needs no notice when we do. It may be unavailable to one
             // resource only, as a room is.
@@ -258,14 +252,17 @@ impl User {
             for resource in self.resources.iter_mut().filter(|r| named.is_none_or(|named| r.name() == named))
             {
                 // A room of this server says which stay has ended.
-                let has_stay = resource.heard.as_ref().is_some_and(|heard| heard.get(from.bare()).is_some());
-                if !has_stay && resource.forget_directed(from) {
-                    resource.show(effects);
+                let has_stay = resource
+                    .room_cursors
+                    .as_ref()
+                    .is_some_and(|room_cursors| room_cursors.get(from.bare()).is_some());
+                if !has_stay && resource.remove_directed(from) {
+                    resource.send_snapshot(effects);
                 }
             }
         }
         match stanza.to().and_then(Jid::resource) {
-            None if hidden.is_empty() => self.reply_to_available(stanza, effects),
+            None if hidden.is_empty() => self.send_to_available(stanza, effects),
             None => {
                 for index in 0..self.resources.len() {
                     let is_shown = |resource: &&Resource| {
@@ -276,24 +273,24 @@ impl User {
                     }
                 }
             }
-            Some(_) => self.deliver_to_named(stanza.clone(), effects),
+            Some(_) => self.deliver_to_addressed(stanza.clone(), effects),
         }
     }
 
     /// Sends a stanza to every available resource, whatever its priority.
-    pub(crate) fn reply_to_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
+    pub(crate) fn send_to_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
         let bytes = stanza.to_bytes();
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index) else { break };
             if resource.presence.is_some() {
-                resource.deliver(bytes.clone(), Source::Passing, effects);
+                resource.deliver(bytes.clone(), StanzaSource::Transient, effects);
                 self.check_queue(index, effects);
             }
         }
     }
 
     /// Handles directed presence of a resource (4.6).
-    pub(crate) fn sent_directed(
+    pub(crate) fn on_directed_presence(
         &mut self,
         now: Now,
         index: usize,
@@ -303,46 +300,46 @@ impl User {
         let Some(to) = stanza.to().cloned() else { return };
         match stanza.presence_type() {
             PresenceType::Available => {
-                self.amend(now, index, &mut stanza, effects);
-                self.takes_seat(now, index, &stanza, effects);
+                self.rewrite_outgoing(now, index, &mut stanza, effects);
+                self.on_remote_join(now, index, &stanza, effects);
             }
-            _ => self.leaves_seat(now, index, Some(&to), effects),
+            _ => self.on_remote_leave(now, index, Some(&to), effects),
         }
         let is_subscribed = self.sees_presence(&to);
-        let is_served = self.hosts.responsible(&to) != Responsible::Nobody;
+        let is_served = self.hosts.resolve(&to) != RouteTarget::Unroutable;
         let Some(resource) = self.resources.get_mut(index) else { return };
         if stanza.presence_type() == PresenceType::Unavailable {
-            if resource.forget_directed(&to) {
-                resource.show(effects);
+            if resource.remove_directed(&to) {
+                resource.send_snapshot(effects);
                 self.record_online(now, index, true, effects);
             }
         } else {
             let gets_broadcast = is_subscribed && resource.presence.is_some();
             if !gets_broadcast && is_served {
                 let is_new = !resource.directed.as_ref().is_some_and(|directed| directed.contains(&to));
-                if is_new && !resource.note_directed(to, DIRECTED_MAX) {
+                if is_new && !resource.add_directed(to, DIRECTED_MAX) {
                     let text =
                         format!("a client can direct presence to {DIRECTED_MAX} addresses, rooms included");
-                    let error = StanzaError::new(Condition::ResourceConstraint).with_text(text);
-                    return self.refuse(index, &stanza, error, effects);
+                    let error = StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text);
+                    return self.reject(index, &stanza, error, effects);
                 }
-                resource.show(effects);
+                resource.send_snapshot(effects);
                 self.record_online(now, index, is_new, effects);
             }
         }
         self.mark_directed(&mut stanza);
-        self.name_stay(now, index, &mut stanza, effects);
-        self.relay_or_refuse(index, stanza, effects);
+        self.tag_occupant_session(now, index, &mut stanza, effects);
+        self.relay_or_reject(index, stanza, effects);
     }
 
     /// Sends the current presence of every available resource to a contact that was just approved, or `unavailable`
     /// to one whose subscription ends (3.1.6, 3.2.2).
-    pub(crate) fn show_to(&self, contact: &BareJid, is_available: bool, effects: &mut Effects) {
-        self.show_to_address(&contact.to_jid(), is_available, effects);
+    pub(crate) fn send_presence_to(&self, contact: &BareJid, is_available: bool, effects: &mut Effects) {
+        self.send_presence_to_address(&contact.to_jid(), is_available, effects);
     }
 
     /// The same for a contact or one of its clients.
-    pub(crate) fn show_to_address(&self, to: &Jid, is_available: bool, effects: &mut Effects) {
+    pub(crate) fn send_presence_to_address(&self, to: &Jid, is_available: bool, effects: &mut Effects) {
         for resource in &self.resources {
             let Some(presence) = &resource.presence else { continue };
             let gone = || bare_presence(PresenceType::Unavailable, resource.jid.to_jid());

@@ -1,24 +1,24 @@
 //! RFC 6121 section 2: the roster. Get, set, push, versioning (2.6).
 
-use super::rfc_6121_subscription::State;
-use super::roster::Item;
+use super::rfc_6121_subscription::SubscriptionState;
+use super::roster::RosterItem;
 use crate::user::collection::{ROSTER, STATE};
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
-use crate::user::{Fact, User};
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, Now};
-use stentor_xml::{ElementBuilder, Node};
-use stentor_xmpp::{BareJid, Condition, IqType, Stanza, StanzaError, ns};
+use stentor_xml::{ElementBuilder, ElementRef};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[
-        (Asked::OwnAccount, ns::ROSTER, User::roster_iq),
-        (Asked::Account, ns::ROSTER, |user, request, _| user.foreign_roster_iq(request)),
+        (IqTarget::OwnAccount, ns::ROSTER, User::roster_iq),
+        (IqTarget::Account, ns::ROSTER, |user, request, _| user.reject_roster_iq(request)),
         // Appendix E.1.3: clients of RFC 3921 establish a session. There is nothing left to do for that.
-        (Asked::OwnAccount, ns::SESSION, |_, _, _| Ok(Reply::Done)),
-        (Asked::Server, ns::SESSION, |_, _, _| Ok(Reply::Done)),
+        (IqTarget::OwnAccount, ns::SESSION, |_, _, _| Ok(HandlerResponse::Empty)),
+        (IqTarget::Server, ns::SESSION, |_, _, _| Ok(HandlerResponse::Empty)),
     ],
-    ..Feature::named("RFC 6121", "XMPP: Instant Messaging and Presence", "")
+    ..ProtocolFeature::named("RFC 6121", "XMPP: Instant Messaging and Presence", "")
 };
 
 /// Bytes of a contact's name, and of a group's (RFC 6121 2.3.3 asks for a limit).
@@ -28,13 +28,13 @@ const GROUPS_MAX: usize = 64;
 
 impl User {
     /// The error for a contact that finds no room on the roster.
-    pub(super) fn roster_full(&self) -> StanzaError {
+    pub(super) fn roster_full_error(&self) -> StanzaError {
         let text = format!("the roster can have {} contacts", self.hosts.limits.roster_items_max);
-        StanzaError::new(Condition::ResourceConstraint).with_text(text)
+        StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text)
     }
 
     /// A roster get (2.2), which also asks for pushes, or a roster set (2.3 to 2.5).
-    fn roster_iq(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    fn roster_iq(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
         match request.kind {
             IqType::Get => self.roster_get(request),
             _ => self.roster_set(request, effects),
@@ -43,59 +43,59 @@ impl User {
 
     /// 2.1.5: only the account's own clients may use its roster. The error does not reveal whether the account
     /// exists.
-    fn foreign_roster_iq(&self, request: &Request<'_>) -> Answer {
+    fn reject_roster_iq(&self, request: &IqRequest<'_>) -> HandlerResult {
         if request.kind == IqType::Get {
             self.check_trusted(request)?;
         }
-        Err(Condition::Forbidden.into())
+        Err(StanzaCondition::Forbidden.into())
     }
 
     /// 2.1.6: a client that has asked for the roster gets its changes.
-    pub(crate) fn asks_for_roster(&mut self, request: &Request<'_>, effects: &mut Effects) {
+    pub(crate) fn mark_interested(&mut self, request: &IqRequest<'_>, effects: &mut Effects) {
         if let Some(resource) = self.client_of(request)
             && !std::mem::replace(&mut resource.is_interested, true)
         {
-            resource.show(effects);
+            resource.send_snapshot(effects);
         }
     }
 
-    fn roster_get(&self, request: &Request<'_>) -> Answer {
+    fn roster_get(&self, request: &IqRequest<'_>) -> HandlerResult {
         let version = self.roster.version.to_string();
         if request.payload.attribute("ver") == Some(&version) {
             // 2.6.3: the client has the current version.
-            return Ok(Reply::Done);
+            return Ok(HandlerResponse::Empty);
         }
         let mut query = ElementBuilder::new("query", ns::ROSTER).attr("ver", &version);
         for item in self.roster.iter().filter(|item| item.is_visible()) {
             query = item.write(query);
         }
-        Ok(Reply::With(query.build()))
+        Ok(HandlerResponse::Payload(query.build()))
     }
 
-    fn roster_set(&mut self, request: &Request<'_>, effects: &mut Effects) -> Answer {
+    fn roster_set(&mut self, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
         let mut items = request.payload.children();
         // 2.1.5: exactly one item.
         let (Some(given), None) = (items.next(), items.next()) else {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         };
         if !given.is("item", ns::ROSTER) {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
-        let jid = given.attribute("jid").ok_or(Condition::BadRequest)?;
-        let jid = BareJid::parse(jid).map_err(|_| Condition::JidMalformed)?;
+        let jid = given.attribute("jid").ok_or(StanzaCondition::BadRequest)?;
+        let jid = BareJid::parse(jid).map_err(|_| StanzaCondition::JidMalformed)?;
         if jid == self.jid {
             // 2.3.3 allows refusing the user's own address. The user's resources see each other without it.
-            return Err(Condition::NotAllowed.into());
+            return Err(StanzaCondition::NotAllowed.into());
         }
         if given.attribute("subscription") == Some("remove") {
             return self.roster_remove(request.now, &jid, effects);
         }
         let mut item = match self.roster.get(&jid) {
-            Some(item) => item.own(),
-            None if self.roster.visible() >= self.hosts.limits.roster_items_max => {
-                return Err(self.roster_full());
+            Some(item) => item.without_shares(),
+            None if self.roster.visible_count() >= self.hosts.limits.roster_items_max => {
+                return Err(self.roster_full_error());
             }
-            None => Item::new(jid),
+            None => RosterItem::new(jid),
         };
         // A client repeats the name and the groups that it was shown. Those of a group do not become the user's own.
         let (shares, mut groups) = (self.roster.shares(&item.jid), groups(given)?);
@@ -104,71 +104,72 @@ impl User {
         if item.name.is_some() || name != shared_name {
             item.name = name.map(Into::into);
         }
-        groups.retain(|group| item.more.groups.contains(group) || shares.iter().all(|it| it.label != *group));
+        groups
+            .retain(|group| item.extras.groups.contains(group) || shares.iter().all(|it| it.label != *group));
         item.is_listed |= shares.is_empty() || !groups.is_empty();
         item.set_groups(groups);
         if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
-            return Err(beyond(format!("the name of a contact may have {NAME_BYTES_MAX} bytes")));
+            return Err(limit_error(format!("the name of a contact may have {NAME_BYTES_MAX} bytes")));
         }
         // A component (XEP-0356) decides for its own addresses, so nobody has to approve.
-        if request.from.domain() == item.jid.domain() && self.roster_right(request.stanza) == Some(true) {
+        if request.from.domain() == item.jid.domain() && self.roster_privilege(request.stanza) == Some(true) {
             item.subscription.state = match given.attribute("subscription") {
-                Some("both") => State::Both,
-                Some("to") => State::To,
-                Some("from") => State::From,
+                Some("both") => SubscriptionState::Both,
+                Some("to") => SubscriptionState::To,
+                Some("from") => SubscriptionState::From,
                 _ => item.subscription.state,
             };
         }
         self.change_item(request.now, item, true, effects);
-        Ok(Reply::Done)
+        Ok(HandlerResponse::Empty)
     }
 
     /// Removes a contact (2.5). This also ends both subscriptions.
-    fn roster_remove(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) -> Answer {
+    fn roster_remove(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) -> HandlerResult {
         let Some(item) = self.roster.get(jid).filter(|item| item.is_visible()).cloned() else {
-            return Err(Condition::ItemNotFound.into());
+            return Err(StanzaCondition::ItemNotFound.into());
         };
         if let Some(share) = item.shares().first() {
             // The push is for a client that has removed the contact without waiting for the answer.
-            self.change_item(now, item.own(), true, effects);
+            self.change_item(now, item.without_shares(), true, effects);
             let text = format!("this contact is in your group {}", share.label);
-            return Err(StanzaError::new(Condition::NotAllowed).with_text(text));
+            return Err(StanzaError::new(StanzaCondition::NotAllowed).with_text(text));
         }
-        self.leave(now, jid, effects);
-        self.replace_item(now, Item::new(item.jid), effects);
+        self.cancel_subscriptions(now, jid, effects);
+        self.replace_item(now, RosterItem::new(item.jid), effects);
         self.put_roster_version(effects);
-        Ok(Reply::Done)
+        Ok(HandlerResponse::Empty)
     }
 
     /// Stores the user's own item of a contact, and pushes it to the clients that see it. The contact's groups stay.
-    pub(crate) fn change_item(&mut self, now: Now, own: Item, is_pushed: bool, effects: &mut Effects) {
+    pub(crate) fn change_item(&mut self, now: Now, own: RosterItem, is_pushed: bool, effects: &mut Effects) {
         let (jid, shares) = (own.jid.clone(), self.roster.shares(&own.jid).to_vec());
-        self.put_item_of_roster(now, own.with_shares(shares), effects);
+        self.store_roster_item(now, own.with_shares(shares), effects);
         if is_pushed {
-            self.push(now, &jid, false, effects);
+            self.push_roster_item(now, &jid, false, effects);
             self.put_roster_version(effects);
         }
     }
 
     /// Replaces and pushes a whole item, also with its groups. The caller stores the roster's version.
-    pub(super) fn replace_item(&mut self, now: Now, item: Item, effects: &mut Effects) {
+    pub(super) fn replace_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
         let (jid, is_removed) = (item.jid.clone(), !item.is_visible());
         match item.is_empty() {
-            true => self.forget_item(now, &jid, effects),
-            false => self.put_item_of_roster(now, item, effects),
+            true => self.delete_item(now, &jid, effects),
+            false => self.store_roster_item(now, item, effects),
         }
-        self.push(now, &jid, is_removed, effects);
+        self.push_roster_item(now, &jid, is_removed, effects);
     }
 
-    fn put_item_of_roster(&mut self, now: Now, item: Item, effects: &mut Effects) {
+    fn store_roster_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
         effects.put(ROSTER, item.jid.as_str(), item.to_json());
-        self.tell(now, Fact::RosterChanging(&item.jid), effects);
+        self.emit(now, AccountFact::RosterChanging(&item.jid), effects);
         self.roster.put(item);
     }
 
     /// Removes an item that has no content any more.
-    pub(crate) fn forget_item(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
-        self.tell(now, Fact::RosterChanging(jid), effects);
+    pub(crate) fn delete_item(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
+        self.emit(now, AccountFact::RosterChanging(jid), effects);
         self.roster.remove(jid);
         effects.delete(ROSTER, jid.as_str());
     }
@@ -179,7 +180,7 @@ impl User {
     }
 
     /// Sends a roster push (2.1.6) with the next version, to every resource that asked for the roster.
-    fn push(&mut self, now: Now, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
+    fn push_roster_item(&mut self, now: Now, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
         self.roster.version += 1;
         let query = ElementBuilder::new("query", ns::ROSTER).attr("ver", self.roster.version.to_string());
         let query = match self.roster.get(jid).filter(|_| !is_removed) {
@@ -187,7 +188,7 @@ impl User {
             None => query.open("item", ns::ROSTER).attr("jid", jid.as_str()).attr("subscription", "remove"),
         };
         let query = query.build();
-        self.tell(now, Fact::RosterChanged(&query), effects);
+        self.emit(now, AccountFact::RosterChanged(&query), effects);
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get_mut(index).filter(|r| r.is_interested) else { continue };
             let push = Stanza::iq(IqType::Set, &resource.next_iq_id()).with_to(&resource.jid).with(&query);
@@ -197,24 +198,24 @@ impl User {
 }
 
 /// The error for an item that is beyond the limit in this text (2.3.3).
-fn beyond(text: String) -> StanzaError {
-    StanzaError::new(Condition::NotAcceptable).with_text(text)
+fn limit_error(text: String) -> StanzaError {
+    StanzaError::new(StanzaCondition::NotAcceptable).with_text(text)
 }
 
 /// The groups of an item (2.1.2.6). None may be empty, too long, or there twice.
-fn groups(item: Node<'_>) -> Result<Vec<Box<str>>, StanzaError> {
+fn groups(item: ElementRef<'_>) -> Result<Vec<Box<str>>, StanzaError> {
     let mut groups: Vec<Box<str>> = Vec::new();
     for group in item.children().filter(|child| child.is("group", ns::ROSTER)) {
         let name: Box<str> = group.text().into();
         // 2.3.3.
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
-            return Err(beyond(format!("the name of a group must have 1 to {NAME_BYTES_MAX} bytes")));
+            return Err(limit_error(format!("the name of a group must have 1 to {NAME_BYTES_MAX} bytes")));
         }
         if groups.len() >= GROUPS_MAX {
-            return Err(beyond(format!("a contact can be in {GROUPS_MAX} groups")));
+            return Err(limit_error(format!("a contact can be in {GROUPS_MAX} groups")));
         }
         if groups.contains(&name) {
-            return Err(Condition::BadRequest.into());
+            return Err(StanzaCondition::BadRequest.into());
         }
         groups.push(name);
     }

@@ -9,7 +9,7 @@ use stentor_xmpp::PresenceType;
 /// The nine states (RFC 6121 A.1), from the user's perspective. `None` includes a contact who is not in the
 /// roster at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub(crate) enum State {
+pub(crate) enum SubscriptionState {
     /// Neither is subscribed, and neither has asked.
     #[default]
     None,
@@ -33,9 +33,9 @@ pub(crate) enum State {
 
 /// A user's relation to one contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub(crate) struct Subscription {
+pub(crate) struct RosterSubscription {
     /// The state of appendix A.
-    pub state: State,
+    pub state: SubscriptionState,
     /// True if the user approved a request that the contact has not made yet (3.4).
     pub approved: bool,
 }
@@ -55,7 +55,7 @@ pub(crate) enum SubscriptionType {
 
 /// Presence that follows a change of the contact's subscription, from each available resource of the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Notify {
+pub(crate) enum FollowUpPresence {
     /// Current presence, after the `subscribed` (3.1.5).
     Available,
     /// `unavailable`, before the `unsubscribed` (3.2.2, 3.3.3).
@@ -64,35 +64,35 @@ pub(crate) enum Notify {
 
 /// The result of a stanza that the user sent to a contact (A.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Outbound {
+pub(crate) struct OutboundTransition {
     /// The resulting subscription.
-    pub subscription: Subscription,
+    pub subscription: RosterSubscription,
     /// True if the stanza goes on to the contact, from the user's bare JID to the contact's.
     pub route: bool,
     /// True if the roster item is pushed to the user's interested resources, after routing. If
-    /// [`Subscription::needs_item`], a missing item is created. Without an item, nothing is pushed.
+    /// [`RosterSubscription::needs_item`], a missing item is created. Without an item, nothing is pushed.
     pub push: bool,
     /// Presence that the contact gets in addition.
-    pub notify: Option<Notify>,
+    pub notify: Option<FollowUpPresence>,
 }
 
 /// The result of a stanza that a contact sent to the user (A.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Inbound {
+pub(crate) struct InboundTransition {
     /// The resulting subscription.
-    pub subscription: Subscription,
+    pub subscription: RosterSubscription,
     /// True if the stanza is delivered, before the push. A `subscribe` goes to the available resources, and is stored
     /// completely until it is answered (3.1.3). The others go to the interested resources.
     pub deliver: bool,
-    /// As in [`Outbound`].
+    /// As in [`OutboundTransition`].
     pub push: bool,
     /// The answer on behalf of the user, from bare JID to bare JID.
     pub reply: Option<SubscriptionType>,
     /// Presence that the contact gets in addition.
-    pub notify: Option<Notify>,
+    pub notify: Option<FollowUpPresence>,
 }
 
-impl State {
+impl SubscriptionState {
     /// All nine, in the order of A.1.
     #[cfg(test)]
     pub(crate) const ALL: [Self; 9] = [
@@ -180,7 +180,7 @@ impl State {
     }
 }
 
-impl Subscription {
+impl RosterSubscription {
     /// The `subscription` attribute of the roster item (2.1.2.5).
     pub(crate) fn attribute(self) -> &'static str {
         match (self.state.is_to(), self.state.is_from()) {
@@ -197,19 +197,19 @@ impl Subscription {
     }
 
     /// Restores the stored values: [`attribute`](Self::attribute), [`asks`](Self::asks), `approved`, and
-    /// [`is_pending_in`](State::is_pending_in). Flags that add nothing to the attribute are dropped. `None` for an
+    /// [`is_pending_in`](SubscriptionState::is_pending_in). Flags that add nothing to the attribute are dropped. `None` for an
     /// unknown attribute.
     pub(crate) fn from_stored(attribute: &str, asks: bool, approved: bool, pending_in: bool) -> Option<Self> {
         let state = match (attribute, asks, pending_in) {
-            ("none", false, false) => State::None,
-            ("none", true, false) => State::NonePendingOut,
-            ("none", false, true) => State::NonePendingIn,
-            ("none", true, true) => State::NonePendingOutIn,
-            ("to", _, false) => State::To,
-            ("to", _, true) => State::ToPendingIn,
-            ("from", false, _) => State::From,
-            ("from", true, _) => State::FromPendingOut,
-            ("both", _, _) => State::Both,
+            ("none", false, false) => SubscriptionState::None,
+            ("none", true, false) => SubscriptionState::NonePendingOut,
+            ("none", false, true) => SubscriptionState::NonePendingIn,
+            ("none", true, true) => SubscriptionState::NonePendingOutIn,
+            ("to", _, false) => SubscriptionState::To,
+            ("to", _, true) => SubscriptionState::ToPendingIn,
+            ("from", false, _) => SubscriptionState::From,
+            ("from", true, _) => SubscriptionState::FromPendingOut,
+            ("both", _, _) => SubscriptionState::Both,
             _ => return None,
         };
         Some(Self { state, approved })
@@ -221,7 +221,7 @@ impl Subscription {
     }
 
     /// The user sends `stanza` to the contact (A.2).
-    pub(crate) fn outbound(self, stanza: SubscriptionType) -> Outbound {
+    pub(crate) fn outbound(self, stanza: SubscriptionType) -> OutboundTransition {
         let state = self.state.after_outbound(stanza);
         let is_granted = state.is_from() && !self.state.is_from();
         let is_cancelled = self.state.is_from() && !state.is_from();
@@ -237,37 +237,50 @@ impl Subscription {
         let subscription = Self { state, approved };
         // 3.2.2, 3: a denial is pushed too, even if the item looks the same.
         let is_denial = route && stanza == SubscriptionType::Unsubscribed;
-        let notify = is_granted.then_some(Notify::Available).or(is_cancelled.then_some(Notify::Unavailable));
-        Outbound { subscription, route, push: subscription.shows_other_than(self) || is_denial, notify }
+        let presence = is_granted
+            .then_some(FollowUpPresence::Available)
+            .or(is_cancelled.then_some(FollowUpPresence::Unavailable));
+        OutboundTransition {
+            subscription,
+            route,
+            push: subscription.differs_visibly(self) || is_denial,
+            notify: presence,
+        }
     }
 
     /// The contact sends `stanza` to the user (A.3).
-    pub(crate) fn inbound(self, stanza: SubscriptionType) -> Inbound {
+    pub(crate) fn inbound(self, stanza: SubscriptionType) -> InboundTransition {
         if stanza == SubscriptionType::Subscribe && (self.state.is_from() || self.approved) {
-            return self.approve_at_once();
+            return self.auto_approve();
         }
         let state = self.state.after_inbound(stanza);
         let is_changed = state != self.state;
         let subscription = Self { state, ..self };
         let is_unsubscribe = stanza == SubscriptionType::Unsubscribe;
-        Inbound {
+        InboundTransition {
             subscription,
             // A.3: if the state does not change, nothing is delivered.
             deliver: is_changed,
-            push: subscription.shows_other_than(self),
+            push: subscription.differs_visibly(self),
             reply: (is_unsubscribe && is_changed).then_some(SubscriptionType::Unsubscribed),
-            notify: (self.state.is_from() && !state.is_from()).then_some(Notify::Unavailable),
+            notify: (self.state.is_from() && !state.is_from()).then_some(FollowUpPresence::Unavailable),
         }
     }
 
     /// Answers a request without asking the user. Either the contact is subscribed already (table 6, note 2), or the
     /// request was approved before (3.4.2). In both cases, the contact's server needs the current presence.
-    fn approve_at_once(self) -> Inbound {
+    fn auto_approve(self) -> InboundTransition {
         let state = self.state.after_inbound(SubscriptionType::Subscribe);
         let subscription =
             Self { state: state.after_outbound(SubscriptionType::Subscribed), approved: false };
-        let (reply, notify) = (Some(SubscriptionType::Subscribed), Some(Notify::Available));
-        Inbound { subscription, deliver: false, push: subscription.shows_other_than(self), reply, notify }
+        let (reply, presence) = (Some(SubscriptionType::Subscribed), Some(FollowUpPresence::Available));
+        InboundTransition {
+            subscription,
+            deliver: false,
+            push: subscription.differs_visibly(self),
+            reply,
+            notify: presence,
+        }
     }
 
     /// The user removes the contact from the roster (2.5.2). Returns the stanzas that the contact gets on behalf of
@@ -281,7 +294,7 @@ impl Subscription {
         first.into_iter().chain(unsubscribed.then_some(SubscriptionType::Unsubscribed))
     }
 
-    fn shows_other_than(self, other: Self) -> bool {
+    fn differs_visibly(self, other: Self) -> bool {
         (self.attribute(), self.asks(), self.approved) != (other.attribute(), other.asks(), other.approved)
     }
 }

@@ -2,20 +2,20 @@
 
 use super::SubscriptionType::{Subscribe, Subscribed, Unsubscribe, Unsubscribed};
 use super::*;
-use Direction::{Inbound, Outbound};
+use TransitionDirection::{Inbound, Outbound};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Direction {
+enum TransitionDirection {
     Outbound,
     Inbound,
 }
 
-type Row = (&'static str, &'static str, &'static str);
+type TransitionRow = (&'static str, &'static str, &'static str);
 
 /// Section and table; then rows with the existing state, "ROUTE?" or "DELIVER?" with the number of the note, and the
 /// resulting state.
 #[rustfmt::skip]
-const TABLES: [(&str, &str, Direction, SubscriptionType, [Row; 9]); 8] = [
+const TABLES: [(&str, &str, TransitionDirection, SubscriptionType, [TransitionRow; 9]); 8] = [
     ("A.2.1", "Table 2", Outbound, Subscribe, [
         ("None", "MUST [1]", "None + Pending Out"),
         ("None + Pending Out", "MUST", "no state change"),
@@ -106,7 +106,7 @@ const TABLES: [(&str, &str, Direction, SubscriptionType, [Row; 9]); 8] = [
     ]),
 ];
 
-fn state(name: &str) -> State {
+fn state(name: &str) -> SubscriptionState {
     let names = [
         "None",
         "None + Pending Out",
@@ -118,7 +118,7 @@ fn state(name: &str) -> State {
         "From + Pending Out",
         "Both",
     ];
-    State::ALL[names.iter().position(|n| *n == name).unwrap()]
+    SubscriptionState::ALL[names.iter().position(|n| *n == name).unwrap()]
 }
 
 #[test]
@@ -127,13 +127,13 @@ fn appendix_a() {
     for (section, table, direction, stanza, table_rows) in TABLES {
         for (existing, passes, new) in table_rows {
             let row = format!("RFC 6121 {section}, {table}, row {existing:?}");
-            let before = Subscription { state: state(existing), approved: false };
-            let (mark, note) = passes.split_once(' ').unwrap_or((passes, ""));
+            let before = RosterSubscription { state: state(existing), approved: false };
+            let (dedup_key, note) = passes.split_once(' ').unwrap_or((passes, ""));
             let expected = match new {
                 "no state change" => before,
-                "pre-approval [1]" => Subscription { approved: true, ..before },
+                "pre-approval [1]" => RosterSubscription { approved: true, ..before },
                 "no state change [1]" => before,
-                name => Subscription { state: state(name), approved: false },
+                name => RosterSubscription { state: state(name), approved: false },
             };
             let (after, does_pass, reply) = match direction {
                 Outbound => {
@@ -146,7 +146,7 @@ fn appendix_a() {
                 }
             };
             assert_eq!(after, expected, "{row}: new state");
-            assert_eq!(does_pass, mark == "MUST", "{row}: {passes}");
+            assert_eq!(does_pass, dedup_key == "MUST", "{row}: {passes}");
             let expected_reply = match (direction, stanza, note) {
                 (Inbound, Subscribe, "[2]") => Some(Subscribed),
                 (Inbound, Unsubscribe, "[1]") => Some(Unsubscribed),
@@ -159,14 +159,14 @@ fn appendix_a() {
     assert_eq!(rows, 72, "nine rows in each of tables 2 to 9");
 }
 
-fn with(state: State, approved: bool) -> Subscription {
-    Subscription { state, approved }
+fn with(state: SubscriptionState, approved: bool) -> RosterSubscription {
+    RosterSubscription { state, approved }
 }
 
 #[test]
 fn pre_approval() {
     let approved = |state| with(state, true);
-    for from in [State::None, State::NonePendingOut, State::To] {
+    for from in [SubscriptionState::None, SubscriptionState::NonePendingOut, SubscriptionState::To] {
         // 3.4.2, 3 and 4: the approval is stored and pushed, but not routed. A missing item is created.
         let outcome = with(from, false).outbound(Subscribed);
         assert_eq!(
@@ -188,27 +188,38 @@ fn pre_approval() {
         assert_eq!(outcome.notify, None, "3.2.2: {from:?}");
     }
     // 3.4.2: the request is answered, and not delivered.
-    for (before, after) in
-        [(State::None, State::From), (State::NonePendingOut, State::FromPendingOut), (State::To, State::Both)]
-    {
-        let expected = super::Inbound {
+    for (before, after) in [
+        (SubscriptionState::None, SubscriptionState::From),
+        (SubscriptionState::NonePendingOut, SubscriptionState::FromPendingOut),
+        (SubscriptionState::To, SubscriptionState::Both),
+    ] {
+        let expected = InboundTransition {
             subscription: with(after, false),
             deliver: false,
             push: true,
             reply: Some(Subscribed),
-            notify: Some(Notify::Available),
+            notify: Some(FollowUpPresence::Available),
         };
         assert_eq!(approved(before).inbound(Subscribe), expected, "3.4.2: {before:?}");
     }
     // A pre-approval survives changes in the other direction.
-    assert_eq!(approved(State::None).outbound(Subscribe).subscription, approved(State::NonePendingOut));
-    assert_eq!(approved(State::NonePendingOut).inbound(Subscribed).subscription, approved(State::To));
-    assert_eq!(approved(State::To).inbound(Unsubscribed).subscription, approved(State::None));
+    assert_eq!(
+        approved(SubscriptionState::None).outbound(Subscribe).subscription,
+        approved(SubscriptionState::NonePendingOut)
+    );
+    assert_eq!(
+        approved(SubscriptionState::NonePendingOut).inbound(Subscribed).subscription,
+        approved(SubscriptionState::To)
+    );
+    assert_eq!(
+        approved(SubscriptionState::To).inbound(Unsubscribed).subscription,
+        approved(SubscriptionState::None)
+    );
 }
 
 #[test]
 fn roster_push_follows_each_change() {
-    use State as S;
+    use SubscriptionState as S;
     #[rustfmt::skip]
     let rows = [
         // Section, existing state, direction, stanza, pushed.
@@ -242,22 +253,27 @@ fn roster_push_follows_each_change() {
 /// A subscribed contact gets presence, and a last notice when the subscription ends. Nobody else gets any.
 #[test]
 fn presence_follows_the_subscription() {
-    for before in State::ALL {
+    for before in SubscriptionState::ALL {
         for stanza in [Subscribe, Unsubscribe, Subscribed, Unsubscribed] {
             let sent = with(before, false).outbound(stanza);
             let received = with(before, false).inbound(stanza);
-            for (what, after, notify) in [
+            for (what, after, presence) in [
                 ("sent", sent.subscription.state, sent.notify),
                 ("received", received.subscription.state, received.notify),
             ] {
                 let expected = match (before.is_from(), after.is_from()) {
-                    (false, true) => Some(Notify::Available),
-                    (true, false) => Some(Notify::Unavailable),
+                    (false, true) => Some(FollowUpPresence::Available),
+                    (true, false) => Some(FollowUpPresence::Unavailable),
                     // The contact's server asks because it has lost the state.
-                    (true, true) if what == "received" && stanza == Subscribe => Some(Notify::Available),
+                    (true, true) if what == "received" && stanza == Subscribe => {
+                        Some(FollowUpPresence::Available)
+                    }
                     _ => None,
                 };
-                assert_eq!(notify, expected, "RFC 6121 3.1.5, 3.2.2, 3.3.3: {stanza:?} {what} in {before:?}");
+                assert_eq!(
+                    presence, expected,
+                    "RFC 6121 3.1.5, 3.2.2, 3.3.3: {stanza:?} {what} in {before:?}"
+                );
             }
         }
     }
@@ -268,7 +284,7 @@ fn presence_follows_the_subscription() {
 #[test]
 fn two_sides_agree() {
     /// Delivers a stanza to the other side, and the replies that it causes.
-    fn deliver(sides: &mut [Subscription; 2], to: usize, stanza: SubscriptionType, depth: usize) {
+    fn deliver(sides: &mut [RosterSubscription; 2], to: usize, stanza: SubscriptionType, depth: usize) {
         assert!(depth < 4, "a loop of replies");
         let outcome = sides[to].inbound(stanza);
         sides[to] = outcome.subscription;
@@ -279,7 +295,7 @@ fn two_sides_agree() {
     let stanzas = [Subscribe, Unsubscribe, Subscribed, Unsubscribed];
     let steps = 5;
     for script in 0..8_usize.pow(steps) {
-        let mut sides = [Subscription::default(); 2];
+        let mut sides = [RosterSubscription::default(); 2];
         for step in 0..steps {
             let choice = script / 8_usize.pow(step) % 8;
             let (from, stanza) = (choice / 4, stanzas[choice % 4]);
@@ -297,16 +313,23 @@ fn two_sides_agree() {
 
 #[test]
 fn subscription_state_is_read_back() {
-    for state in State::ALL {
+    for state in SubscriptionState::ALL {
         for approved in [false, true] {
             let kept = with(state, approved);
-            let read =
-                Subscription::from_stored(kept.attribute(), kept.asks(), approved, state.is_pending_in());
+            let read = RosterSubscription::from_stored(
+                kept.attribute(),
+                kept.asks(),
+                approved,
+                state.is_pending_in(),
+            );
             assert_eq!(read, Some(kept), "RFC 6121 A.1: {state:?}");
         }
     }
-    assert_eq!(Subscription::from_stored("remove", false, false, false), None);
-    assert_eq!(Subscription::from_stored("both", true, false, true), Some(with(State::Both, false)));
+    assert_eq!(RosterSubscription::from_stored("remove", false, false, false), None);
+    assert_eq!(
+        RosterSubscription::from_stored("both", true, false, true),
+        Some(with(SubscriptionState::Both, false))
+    );
 }
 
 #[test]
@@ -314,11 +337,11 @@ fn removal_ends_existing_subscriptions() {
     let check = |state, expected: &[SubscriptionType]| {
         assert_eq!(with(state, false).removal().collect::<Vec<_>>(), expected, "RFC 6121 2.5.2: {state:?}");
     };
-    check(State::None, &[]);
-    check(State::To, &[Unsubscribe]);
-    check(State::From, &[Unsubscribed]);
-    check(State::Both, &[Unsubscribe, Unsubscribed]);
-    check(State::NonePendingOut, &[Unsubscribe]);
-    check(State::NonePendingIn, &[Unsubscribed]);
-    check(State::NonePendingOutIn, &[Unsubscribe, Unsubscribed]);
+    check(SubscriptionState::None, &[]);
+    check(SubscriptionState::To, &[Unsubscribe]);
+    check(SubscriptionState::From, &[Unsubscribed]);
+    check(SubscriptionState::Both, &[Unsubscribe, Unsubscribed]);
+    check(SubscriptionState::NonePendingOut, &[Unsubscribe]);
+    check(SubscriptionState::NonePendingIn, &[Unsubscribed]);
+    check(SubscriptionState::NonePendingOutIn, &[Unsubscribe, Unsubscribed]);
 }

@@ -1,10 +1,10 @@
 //! The roster as data: contacts and their items, as they are loaded, stored and shown.
 //!
 //! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all readers
-//! use those. Whoever changes an item begins with the user's own layer ([`Roster::own`]).
+//! use those. Whoever changes an item begins with the user's own layer ([`Roster::own_item`]).
 
-use super::rfc_6121_subscription::{State, Subscription};
-use crate::seldom::{Empty, Seldom};
+use super::rfc_6121_subscription::{RosterSubscription, SubscriptionState};
+use crate::lazy_box::{ConstEmpty, LazyBox};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_xml::ElementBuilder;
@@ -13,45 +13,45 @@ use stentor_xmpp::{BareJid, ns};
 /// Contacts, by address.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
-    items: Vec<Item>,
+    items: Vec<RosterItem>,
     /// The number of changes that clients see (RFC 6121 2.6).
     pub version: u64,
 }
 
 /// One contact.
 #[derive(Clone, Debug)]
-pub(crate) struct Item {
+pub(crate) struct RosterItem {
     pub jid: BareJid,
     pub name: Option<Box<str>>,
-    pub subscription: Subscription,
+    pub subscription: RosterSubscription,
     /// True if the user has added the contact. If not, there may only be a request from the contact.
     pub is_listed: bool,
-    pub more: Seldom<More>,
+    pub extras: LazyBox<RosterItemExtras>,
 }
 
 /// The parts of an item that few contacts have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct More {
+pub(crate) struct RosterItemExtras {
     pub groups: Vec<Box<str>>,
     /// The complete subscription request that waits for the user's answer (RFC 6121 3.1.3).
     pub request: Option<Box<str>>,
     /// Set if the contact is in a group with the user.
-    shared: Option<Box<Shared>>,
+    shared: Option<Box<SharedRosterLayer>>,
 }
 
 /// The groups that give an item, and the fields that it has without them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Shared {
-    shares: Box<[Share]>,
+struct SharedRosterLayer {
+    shares: Box<[SharedGroupEntry]>,
     name: Option<Box<str>>,
     groups: Box<[Box<str>]>,
-    subscription: Subscription,
+    subscription: RosterSubscription,
     is_listed: bool,
 }
 
 /// The part of an item that one group gives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Share {
+pub(crate) struct SharedGroupEntry {
     /// The group's id.
     pub id: Box<str>,
     /// The group's name, which clients see as a group of the roster.
@@ -61,13 +61,13 @@ pub(crate) struct Share {
     pub name: Option<Box<str>>,
 }
 
-impl Empty for More {
+impl ConstEmpty for RosterItemExtras {
     const EMPTY: &'static Self = &Self { groups: Vec::new(), request: None, shared: None };
 }
 
 /// An item as it is stored.
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredRosterItem {
     v: u8,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     name: Option<Box<str>>,
@@ -77,7 +77,8 @@ struct Stored {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     listed: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    ask: bool,
+    #[serde(rename = "ask")]
+    request_id: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pending_in: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -85,88 +86,99 @@ struct Stored {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     request: Option<Box<str>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    shares: Vec<Share>,
+    shares: Vec<SharedGroupEntry>,
 }
 
-impl Item {
+impl RosterItem {
     /// An item without any content.
     pub(crate) fn new(jid: BareJid) -> Self {
-        let (subscription, more) = Default::default();
-        Self { jid, name: None, subscription, is_listed: false, more }
+        let (subscription, extras) = Default::default();
+        Self { jid, name: None, subscription, is_listed: false, extras }
     }
 
     /// Sets the groups that the user has put the contact in.
     pub(crate) fn set_groups(&mut self, groups: Vec<Box<str>>) {
-        self.more = More { groups, ..(*self.more).clone() }.into();
+        self.extras = RosterItemExtras { groups, ..(*self.extras).clone() }.into();
     }
 
     /// Sets the subscription request that waits for the user's answer.
     pub(crate) fn set_request(&mut self, request: Option<Box<str>>) {
-        self.more = More { request, ..(*self.more).clone() }.into();
+        self.extras = RosterItemExtras { request, ..(*self.extras).clone() }.into();
     }
 
     /// The groups that give this item.
-    pub(crate) fn shares(&self) -> &[Share] {
-        self.more.shared.as_ref().map_or(&[], |shared| &shared.shares)
+    pub(crate) fn shares(&self) -> &[SharedGroupEntry] {
+        self.extras.shared.as_ref().map_or(&[], |shared| &shared.shares)
     }
 
     /// The item as it would be without groups.
-    pub(crate) fn own(&self) -> Self {
-        let Some(own) = &self.more.shared else { return self.clone() };
-        let more =
-            More { groups: own.groups.to_vec(), request: self.more.request.clone(), shared: None }.into();
+    pub(crate) fn without_shares(&self) -> Self {
+        let Some(own) = &self.extras.shared else { return self.clone() };
+        let extras = RosterItemExtras {
+            groups: own.groups.to_vec(),
+            request: self.extras.request.clone(),
+            shared: None,
+        }
+        .into();
         let (jid, name) = (self.jid.clone(), own.name.clone());
-        Self { jid, name, subscription: own.subscription, is_listed: own.is_listed, more }
+        Self { jid, name, subscription: own.subscription, is_listed: own.is_listed, extras }
     }
 
     /// The user's own item with what these groups add: subscriptions in both directions, their names as groups of the
     /// roster, and a name unless the user has chosen one.
-    pub(crate) fn with_shares(self, shares: Vec<Share>) -> Self {
+    pub(crate) fn with_shares(self, shares: Vec<SharedGroupEntry>) -> Self {
         if shares.is_empty() {
             return self;
         }
-        let Self { jid, name, subscription, is_listed, more } = self;
-        let mut groups = more.groups.clone();
-        for share in &shares {
-            if !groups.contains(&share.label) {
-                groups.push(share.label.clone());
+        let Self { jid, name, subscription, is_listed, extras } = self;
+        let mut groups = extras.groups.clone();
+        for entry in &shares {
+            if !groups.contains(&entry.label) {
+                groups.push(entry.label.clone());
             }
         }
         groups.shrink_to_fit();
-        let shown = name.clone().or_else(|| shares.iter().find_map(|share| share.name.clone()));
-        let own_groups = more.groups.clone().into();
-        let shared = Shared { shares: shares.into(), name, groups: own_groups, subscription, is_listed };
-        let more = More { groups, request: more.request.clone(), shared: Some(Box::new(shared)) }.into();
-        let subscription = Subscription { state: State::Both, approved: false };
-        Self { jid, name: shown, subscription, is_listed: true, more }
+        let shown = name.clone().or_else(|| shares.iter().find_map(|entry| entry.name.clone()));
+        let own_groups = extras.groups.clone().into();
+        let shared =
+            SharedRosterLayer { shares: shares.into(), name, groups: own_groups, subscription, is_listed };
+        let extras =
+            RosterItemExtras { groups, request: extras.request.clone(), shared: Some(Box::new(shared)) }
+                .into();
+        let subscription = RosterSubscription { state: SubscriptionState::Both, approved: false };
+        Self { jid, name: shown, subscription, is_listed: true, extras }
     }
 
     /// As stored: the user's own item, and the groups beside it.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        let own = self.own();
-        let stored = Stored {
+        let own = self.without_shares();
+        let stored = StoredRosterItem {
             v: 1,
             name: own.name,
-            groups: own.more.groups.clone(),
+            groups: own.extras.groups.clone(),
             subscription: own.subscription.attribute().to_owned(),
             listed: own.is_listed,
-            ask: own.subscription.state.is_pending_out(),
+            request_id: own.subscription.state.is_pending_out(),
             pending_in: own.subscription.state.is_pending_in(),
             approved: own.subscription.approved,
-            request: own.more.request.clone(),
+            request: own.extras.request.clone(),
             shares: self.shares().to_vec(),
         };
-        stored::write(&stored)
+        stored::encode(&stored)
     }
 
     /// Reads what `to_json` wrote. `None` if it cannot be read.
     pub(crate) fn parse(jid: &str, json: &[u8]) -> Option<Self> {
-        let stored: Stored = stored::read(json)?;
-        let subscription =
-            Subscription::from_stored(&stored.subscription, stored.ask, stored.approved, stored.pending_in)?;
+        let stored: StoredRosterItem = stored::decode(json)?;
+        let subscription = RosterSubscription::from_stored(
+            &stored.subscription,
+            stored.request_id,
+            stored.approved,
+            stored.pending_in,
+        )?;
         let jid = BareJid::parse(jid).ok()?;
-        let more = More { groups: stored.groups, request: stored.request, shared: None }.into();
-        let own = Self { jid, name: stored.name, subscription, is_listed: stored.listed, more };
+        let extras = RosterItemExtras { groups: stored.groups, request: stored.request, shared: None }.into();
+        let own = Self { jid, name: stored.name, subscription, is_listed: stored.listed, extras };
         Some(own.with_shares(stored.shares))
     }
 
@@ -177,7 +189,7 @@ impl Item {
 
     /// True if the item has no content, and need not be stored.
     pub(crate) fn is_empty(&self) -> bool {
-        !self.is_visible() && self.subscription == Subscription::default()
+        !self.is_visible() && self.subscription == RosterSubscription::default()
     }
 
     /// Writes it as an `<item/>` of the query (RFC 6121 2.1.2).
@@ -193,7 +205,7 @@ impl Item {
         if self.subscription.approved {
             item = item.attr("approved", "true");
         }
-        for group in &self.more.groups {
+        for group in &self.extras.groups {
             item = item.open("group", ns::ROSTER).text(group).close();
         }
         item.close()
@@ -202,7 +214,7 @@ impl Item {
 
 impl Roster {
     /// Restores a stored item.
-    pub(crate) fn recover(&mut self, item: Item) {
+    pub(crate) fn recover(&mut self, item: RosterItem) {
         self.put(item);
     }
 
@@ -212,26 +224,26 @@ impl Roster {
     }
 
     /// The item of a contact.
-    pub(crate) fn get(&self, jid: &BareJid) -> Option<&Item> {
+    pub(crate) fn get(&self, jid: &BareJid) -> Option<&RosterItem> {
         self.items.binary_search_by(|item| item.jid.cmp(jid)).ok().and_then(|at| self.items.get(at))
     }
 
     /// The item of a contact as it would be without groups. It is empty if there is none.
-    pub(crate) fn own(&self, jid: &BareJid) -> Item {
-        self.get(jid).map_or_else(|| Item::new(jid.clone()), Item::own)
+    pub(crate) fn own_item(&self, jid: &BareJid) -> RosterItem {
+        self.get(jid).map_or_else(|| RosterItem::new(jid.clone()), RosterItem::without_shares)
     }
 
     /// The groups that put a contact on the roster.
-    pub(crate) fn shares(&self, jid: &BareJid) -> &[Share] {
-        self.get(jid).map_or(&[], Item::shares)
+    pub(crate) fn shares(&self, jid: &BareJid) -> &[SharedGroupEntry] {
+        self.get(jid).map_or(&[], RosterItem::shares)
     }
 
     /// Sets the item of a contact.
-    pub(crate) fn put(&mut self, item: Item) {
+    pub(crate) fn put(&mut self, item: RosterItem) {
         match self.items.binary_search_by(|other| other.jid.cmp(&item.jid)) {
             Ok(at) => {
-                if let Some(place) = self.items.get_mut(at) {
-                    *place = item;
+                if let Some(existing) = self.items.get_mut(at) {
+                    *existing = item;
                 }
             }
             Err(at) => self.items.insert(at, item),
@@ -239,23 +251,23 @@ impl Roster {
     }
 
     /// Removes an item.
-    pub(crate) fn remove(&mut self, jid: &BareJid) -> Option<Item> {
+    pub(crate) fn remove(&mut self, jid: &BareJid) -> Option<RosterItem> {
         let at = self.items.binary_search_by(|item| item.jid.cmp(jid)).ok()?;
         Some(self.items.remove(at))
     }
 
     /// The number of contacts that clients see.
-    pub(crate) fn visible(&self) -> usize {
+    pub(crate) fn visible_count(&self) -> usize {
         self.items.iter().filter(|item| item.is_visible()).count()
     }
 
     /// The number of contacts that have only sent a request.
-    pub(crate) fn requests(&self) -> usize {
-        self.items.len() - self.visible()
+    pub(crate) fn request_count(&self) -> usize {
+        self.items.len() - self.visible_count()
     }
 
     /// All, by address.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Item> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &RosterItem> {
         self.items.iter()
     }
 

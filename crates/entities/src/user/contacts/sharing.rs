@@ -1,19 +1,19 @@
 //! Contacts that the server puts on a roster, such as the members of a group.
 
-use super::presence_resync::THERE;
+use super::presence_resync::AVAILABILITY_PROBE_ID;
 use super::rfc_6121_presence::bare_presence;
-use super::roster::Share;
+use super::roster::SharedGroupEntry;
 use crate::pubsub::model::item::NODES;
-use crate::user::{Fact, User};
+use crate::user::{AccountFact, User};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{BareJid, Jid, PresenceType};
 
 /// The id of the probe by which an account says that the recipient was put on its roster.
-pub(super) const GROUPED: &str = "grouped";
+pub(super) const GROUP_PROBE_ID: &str = "grouped";
 
 /// The contacts that one source gives to an account.
-pub(crate) struct Sharing<'a> {
+pub(crate) struct SharedContacts<'a> {
     pub id: &'a str,
     /// The roster's group in which they stand.
     pub label: &'a str,
@@ -23,25 +23,33 @@ pub(crate) struct Sharing<'a> {
 
 impl User {
     /// Makes the roster have exactly these contacts of the group. Returns the number of those for which it has no room.
-    pub(crate) fn share_contacts(&mut self, now: Now, sharing: Sharing<'_>, effects: &mut Effects) -> usize {
-        let (Sharing { id, label, contacts }, version) = (sharing, self.roster.version);
+    pub(crate) fn share_contacts(
+        &mut self,
+        now: Now,
+        sharing: SharedContacts<'_>,
+        effects: &mut Effects,
+    ) -> usize {
+        let (SharedContacts { id, label, contacts }, version) = (sharing, self.roster.version);
         let mut wanted: BTreeMap<&str, Option<&str>> =
             contacts.iter().map(|(local, name)| (local.as_str(), name.as_deref())).collect();
-        let share =
-            |name: Option<&str>| Share { id: id.into(), label: label.into(), name: name.map(Into::into) };
+        let entry = |name: Option<&str>| SharedGroupEntry {
+            id: id.into(),
+            label: label.into(),
+            name: name.map(Into::into),
+        };
         let mut changes = Vec::new();
         for item in self.roster.iter() {
-            let Some(given) = item.shares().iter().find(|share| *share.id == *id) else { continue };
+            let Some(given) = item.shares().iter().find(|entry| *entry.id == *id) else { continue };
             match item.jid.local().and_then(|local| wanted.remove(local)) {
                 Some(name) if (&*given.label, given.name.as_deref()) == (label, name) => {}
-                name => changes.push((item.jid.clone(), name.map(share))),
+                name => changes.push((item.jid.clone(), name.map(entry))),
             }
         }
-        for (contact, share) in changes {
-            self.share_contact(now, &contact, id, share, effects);
+        for (contact, entry) in changes {
+            self.share_contact(now, &contact, id, entry, effects);
         }
         let (mut room, mut missing) =
-            (self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible()), 0);
+            (self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count()), 0);
         for (local, name) in wanted {
             let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
             let needed = usize::from(self.roster.get(&contact).is_none_or(|item| !item.is_visible()));
@@ -50,7 +58,7 @@ impl User {
                 continue;
             }
             room -= needed;
-            self.share_contact(now, &contact, id, Some(share(name)), effects);
+            self.share_contact(now, &contact, id, Some(entry(name)), effects);
         }
         if self.roster.version != version {
             self.put_roster_version(effects);
@@ -64,22 +72,22 @@ impl User {
         now: Now,
         contact: &BareJid,
         id: &str,
-        share: Option<Share>,
+        entry: Option<SharedGroupEntry>,
         effects: &mut Effects,
     ) {
-        let (own, before) = (self.roster.own(contact), self.roster.shares(contact));
-        let mut shares: Vec<Share> =
-            before.iter().filter(|other| *other.id != *id).cloned().chain(share).collect();
+        let (own, before) = (self.roster.own_item(contact), self.roster.shares(contact));
+        let mut shares: Vec<SharedGroupEntry> =
+            before.iter().filter(|other| *other.id != *id).cloned().chain(entry).collect();
         shares.sort_by(|one, other| one.id.cmp(&other.id));
         let (state, was_shared, is_shared) = (own.subscription.state, !before.is_empty(), !shares.is_empty());
         self.replace_item(now, own.with_shares(shares), effects);
         if was_shared && !is_shared && !state.is_from() {
-            self.show_to(contact, false, effects);
+            self.send_presence_to(contact, false, effects);
         }
         if is_shared && !was_shared && !(state.is_from() && state.is_to()) {
-            self.tell(now, Fact::Subscribed(contact), effects);
-            if self.is_available() || self.others().has_records_in(NODES) {
-                self.probe(contact, GROUPED, effects);
+            self.emit(now, AccountFact::Subscribed(contact), effects);
+            if self.is_available() || self.all_listeners().has_records_in(NODES) {
+                self.probe(contact, GROUP_PROBE_ID, effects);
             }
         }
     }
@@ -94,14 +102,14 @@ impl User {
         self.send_copy(&probe, contact.to_jid(), effects);
     }
 
-    /// Handles a probe with the id [`GROUPED`]. Two members get their updates one after the other. The probe of the first
+    /// Handles a probe with the id [`GROUP_PROBE_ID`]. Two members get their updates one after the other. The probe of the first
     /// is ignored, and that of the second starts the exchange. So no client gets presence before the roster push.
-    pub(super) fn greet_member(&mut self, now: Now, from: &Jid, effects: &mut Effects) {
+    pub(super) fn on_group_probe(&mut self, now: Now, from: &Jid, effects: &mut Effects) {
         let contact = from.to_bare();
         if self.is_available() && !self.roster.shares(&contact).is_empty() {
-            self.show_to(&contact, true, effects);
-            self.probe(&contact, THERE, effects);
-            self.tell(now, Fact::Subscribed(&contact), effects);
+            self.send_presence_to(&contact, true, effects);
+            self.probe(&contact, AVAILABILITY_PROBE_ID, effects);
+            self.emit(now, AccountFact::Subscribed(&contact), effects);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! RFC 6121 section 3: subscription requests, approvals and cancellations, sent and received.
 //! [`super::rfc_6121_subscription`] has the states and their tables. This module carries out the results.
 
-use super::rfc_6121_subscription::{Notify, Subscription, SubscriptionType};
-use super::roster::Item;
-use crate::Responsible;
-use crate::user::{Fact, User};
-use stentor_engine::{Effects, Event, Now};
-use stentor_xmpp::{BareJid, Condition, Kind, PresenceType, Stanza, StanzaError};
+use super::rfc_6121_subscription::{FollowUpPresence, RosterSubscription, SubscriptionType};
+use super::roster::RosterItem;
+use crate::RouteTarget;
+use crate::user::{AccountFact, User};
+use stentor_engine::{Effects, EntityEvent, Now};
+use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are refused,
 /// so that mass requests cannot exhaust the server (3.1.3).
@@ -16,7 +16,7 @@ const REQUEST_BYTES_MAX: usize = 8 * 1024;
 
 impl User {
     /// Handles a subscription stanza from one of the user's own clients (A.2).
-    pub(crate) fn sent_subscription(
+    pub(crate) fn on_outbound_subscription(
         &mut self,
         now: Now,
         index: usize,
@@ -29,53 +29,54 @@ impl User {
             // 4.2.2: users are always subscribed to themselves.
             return;
         }
-        let target = match self.hosts.responsible(&contact.to_jid()) {
-            Responsible::Entity(target) => target,
+        let target = match self.hosts.resolve(&contact.to_jid()) {
+            RouteTarget::Entity(target) => target,
             // 3.1.2: a server has no presence.
-            Responsible::Server => {
-                return self.refuse(index, &stanza, Condition::ServiceUnavailable, effects);
+            RouteTarget::Server => {
+                return self.reject(index, &stanza, StanzaCondition::ServiceUnavailable, effects);
             }
-            Responsible::Nobody => {
-                return self.refuse(index, &stanza, Condition::RemoteServerNotFound, effects);
+            RouteTarget::Unroutable => {
+                return self.reject(index, &stanza, StanzaCondition::RemoteServerNotFound, effects);
             }
         };
         let is_new = self.roster.get(&contact).is_none_or(|item| !item.is_visible());
-        let (item, is_shared) = (self.roster.own(&contact), !self.roster.shares(&contact).is_empty());
+        let (item, is_shared) = (self.roster.own_item(&contact), !self.roster.shares(&contact).is_empty());
         let change = item.subscription.outbound(kind);
         let limits = &self.hosts.limits;
-        let is_full =
-            is_new && change.subscription.needs_item() && self.roster.visible() >= limits.roster_items_max;
+        let is_full = is_new
+            && change.subscription.needs_item()
+            && self.roster.visible_count() >= limits.roster_items_max;
         if is_full {
-            return self.refuse(index, &stanza, self.roster_full(), effects);
+            return self.reject(index, &stanza, self.roster_full_error(), effects);
         }
-        if change.route && self.mail.is_full(limits, &target) {
+        if change.route && self.delivery.is_full(limits, &target) {
             let text = "too many of your stanzas are still on their way";
-            let error = StanzaError::new(Condition::ResourceConstraint).with_text(text);
-            return self.refuse(index, &stanza, error, effects);
+            let error = StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text);
+            return self.reject(index, &stanza, error, effects);
         }
         // 3.1.2: from bare JID to bare JID. This comes last, since an error must go to the full JID that sent the
         // stanza (RFC 6120 8.3.1).
         stanza.set_from(Some(self.jid.to_jid()));
         stanza.set_to(Some(contact.to_jid()));
-        if change.notify == Some(Notify::Unavailable) && !is_shared {
-            self.show_to(&contact, false, effects);
+        if change.notify == Some(FollowUpPresence::Unavailable) && !is_shared {
+            self.send_presence_to(&contact, false, effects);
         }
         if change.route {
             self.send_subscription(now, stanza, effects);
         }
-        self.move_to(now, item, change.subscription, change.push, effects);
-        if change.notify == Some(Notify::Available) && !self.keeps_sent() {
-            self.show_to(&contact, true, effects);
+        self.set_subscription(now, item, change.subscription, change.push, effects);
+        if change.notify == Some(FollowUpPresence::Available) && !self.stores_outgoing() {
+            self.send_presence_to(&contact, true, effects);
         }
     }
 
     /// Answers a request that is beyond the limit in this text.
-    fn refuse_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
-        self.bounce(request, StanzaError::new(Condition::PolicyViolation).with_text(text), effects);
+    fn reject_subscription(&self, request: &Stanza, text: String, effects: &mut Effects) {
+        self.bounce(request, StanzaError::new(StanzaCondition::PolicyViolation).with_text(text), effects);
     }
 
     /// Handles a subscription stanza from a contact (A.3).
-    pub(crate) fn received_subscription(
+    pub(crate) fn on_inbound_subscription(
         &mut self,
         now: Now,
         kind: SubscriptionType,
@@ -90,56 +91,57 @@ impl User {
         let mut stanza = stanza.clone();
         // 3.1.3: it is treated as if it were sent to the bare JID.
         stanza.set_to(Some(self.jid.to_jid()));
-        let (mut item, is_shared) = (self.roster.own(&contact), !self.roster.shares(&contact).is_empty());
+        let (mut item, is_shared) =
+            (self.roster.own_item(&contact), !self.roster.shares(&contact).is_empty());
         let is_expected = kind == SubscriptionType::Subscribe && self.use_token(now, &stanza, effects);
         // The token works like a pre-approval by the user (3.4).
         item.subscription.approved |= is_expected;
         let change = item.subscription.inbound(kind);
         if change.deliver && kind == SubscriptionType::Subscribe {
-            if !item.is_visible() && self.roster.requests() >= REQUESTS_MAX {
+            if !item.is_visible() && self.roster.request_count() >= REQUESTS_MAX {
                 let text = format!("{REQUESTS_MAX} requests already wait for an answer of the recipient");
-                return self.refuse_subscription(&stanza, text, effects);
+                return self.reject_subscription(&stanza, text, effects);
             }
             if stanza.size() > REQUEST_BYTES_MAX {
                 let text = format!("a subscription request may have {REQUEST_BYTES_MAX} bytes");
-                return self.refuse_subscription(&stanza, text, effects);
+                return self.reject_subscription(&stanza, text, effects);
             }
             item.set_request(Some(text(&stanza)));
         }
-        if change.notify == Some(Notify::Unavailable) && !is_shared {
-            self.show_to(&contact, false, effects);
+        if change.notify == Some(FollowUpPresence::Unavailable) && !is_shared {
+            self.send_presence_to(&contact, false, effects);
         }
         if let Some(reply) = change.reply {
-            self.write_to(now, &contact, reply, effects);
+            self.send_subscription_to(now, &contact, reply, effects);
         }
         match (change.deliver, kind) {
             (true, SubscriptionType::Subscribe) => {
-                self.reply_to_available(&stanza, effects);
-                self.tell(now, Fact::Passed(&stanza), effects);
+                self.send_to_available(&stanza, effects);
+                self.emit(now, AccountFact::DeliveredTransient(&stanza), effects);
             }
             // For clients, nothing ends as long as the contact is in a group with the user.
             (true, SubscriptionType::Unsubscribe | SubscriptionType::Unsubscribed) if is_shared => {}
-            (true, _) => self.reply_to_interested(&stanza, effects),
+            (true, _) => self.send_to_interested(&stanza, effects),
             (false, _) => {}
         }
-        self.move_to(now, item, change.subscription, change.push, effects);
-        if change.notify == Some(Notify::Available) && !self.keeps_sent() {
-            self.show_to(&contact, true, effects);
+        self.set_subscription(now, item, change.subscription, change.push, effects);
+        if change.notify == Some(FollowUpPresence::Available) && !self.stores_outgoing() {
+            self.send_presence_to(&contact, true, effects);
         }
         if is_expected {
             self.subscribe_back(now, &contact, effects);
         }
         if kind == SubscriptionType::Subscribed && change.deliver {
-            self.tell(now, Fact::Subscribed(&contact), effects);
+            self.emit(now, AccountFact::Subscribed(&contact), effects);
         }
     }
 
     /// Gives the user's own item of a contact another subscription.
-    pub(crate) fn move_to(
+    pub(crate) fn set_subscription(
         &mut self,
         now: Now,
-        mut item: Item,
-        next: Subscription,
+        mut item: RosterItem,
+        next: RosterSubscription,
         is_pushed: bool,
         effects: &mut Effects,
     ) {
@@ -152,7 +154,7 @@ impl User {
         }
         if item.is_empty() && self.roster.shares(&item.jid).is_empty() {
             if self.roster.get(&item.jid).is_some() {
-                self.forget_item(now, &item.jid, effects);
+                self.delete_item(now, &item.jid, effects);
             }
         } else if !is_same || is_pushed || self.roster.get(&item.jid).is_none() {
             self.change_item(now, item, is_pushed, effects);
@@ -160,19 +162,25 @@ impl User {
     }
 
     /// Ends both subscriptions of a contact that is removed from the roster (2.5.2).
-    pub(crate) fn leave(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
+    pub(crate) fn cancel_subscriptions(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
         let Some(item) = self.roster.get(contact) else { return };
-        let subscription = item.own().subscription;
+        let subscription = item.without_shares().subscription;
         if item.subscription.state.is_from() {
-            self.show_to(contact, false, effects);
+            self.send_presence_to(contact, false, effects);
         }
         for kind in subscription.removal() {
-            self.write_to(now, contact, kind, effects);
+            self.send_subscription_to(now, contact, kind, effects);
         }
     }
 
     /// Sends a contact a request or an answer in the user's name.
-    pub(super) fn write_to(&mut self, now: Now, to: &BareJid, kind: SubscriptionType, effects: &mut Effects) {
+    pub(super) fn send_subscription_to(
+        &mut self,
+        now: Now,
+        to: &BareJid,
+        kind: SubscriptionType,
+        effects: &mut Effects,
+    ) {
         let stanza = Stanza::presence(kind.into()).with_from(&self.jid).with_to(to);
         self.send_subscription(now, stanza, effects);
     }
@@ -180,48 +188,48 @@ impl User {
     /// Requests and answers change the stored state of both sides, so they are sent by mail.
     pub(crate) fn send_subscription(&mut self, now: Now, stanza: Stanza, effects: &mut Effects) {
         let Some(target) = stanza.to().and_then(|to| self.hosts.entity_of(to)) else { return };
-        if self.keeps_sent() {
-            self.mail.post(now, target, stanza, effects);
+        if self.stores_outgoing() {
+            self.delivery.post(now, target, stanza, effects);
         } else {
-            effects.send(target, Event::Relay(stanza));
+            effects.send(target, EntityEvent::Relay(stanza));
         }
     }
 
     /// True if there is an account, and its host stores what it sends.
-    pub(crate) fn keeps_sent(&self) -> bool {
-        self.account.is_some() && self.keeps()
+    pub(crate) fn stores_outgoing(&self) -> bool {
+        self.account.is_some() && self.stores_messages()
     }
 
     /// A request or an answer has arrived at the contact. After an approval, presence follows (3.1.5). It cannot be
     /// sent earlier. Before the contact has the approval, its clients do not ask for presence when they come online,
     /// and do not get any.
-    pub(crate) fn subscription_arrived(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+    pub(crate) fn on_subscription_delivered(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let is_approval =
-            stanza.kind() == Kind::Presence && stanza.presence_type() == PresenceType::Subscribed;
+            stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Subscribed;
         if let Some(to) = stanza.to().filter(|to| is_approval && self.sees_presence(to)) {
             // A single server has records only of clients that are seen elsewhere. This contact may be the first one.
             (0..self.resources.len()).for_each(|index| self.record_online(now, index, false, effects));
-            self.show_to(&to.to_bare(), true, effects);
-            self.tell(now, Fact::Approved(&to.to_bare()), effects);
+            self.send_presence_to(&to.to_bare(), true, effects);
+            self.emit(now, AccountFact::Approved(&to.to_bare()), effects);
         }
     }
 
     /// Shows open requests to a resource that becomes available (3.1.3).
-    pub(crate) fn offer_requests(&mut self, index: usize, effects: &mut Effects) {
-        for request in self.requests() {
+    pub(crate) fn deliver_pending_requests(&mut self, index: usize, effects: &mut Effects) {
+        for request in self.pending_requests() {
             self.reply(index, &request, effects);
         }
     }
 
     /// The open requests of people who are not blocked.
-    pub(crate) fn requests(&self) -> Vec<Stanza> {
-        let waiting = self.roster.iter().filter_map(|item| item.more.request.as_deref());
+    pub(crate) fn pending_requests(&self) -> Vec<Stanza> {
+        let waiting = self.roster.iter().filter_map(|item| item.extras.request.as_deref());
         let requests = waiting.filter_map(|request| Stanza::parse(request).ok());
-        requests.filter(|request| !self.is_of_blocked(request)).collect()
+        requests.filter(|request| !self.is_from_blocked(request)).collect()
     }
 
     /// Sends answers and cancellations to every resource that asked for the roster (3.1.6, 3.2.3, 3.3.3).
-    fn reply_to_interested(&mut self, stanza: &Stanza, effects: &mut Effects) {
+    fn send_to_interested(&mut self, stanza: &Stanza, effects: &mut Effects) {
         for index in 0..self.resources.len() {
             if self.resources.get(index).is_some_and(|resource| resource.is_interested) {
                 self.reply(index, stanza, effects);

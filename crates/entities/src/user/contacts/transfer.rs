@@ -1,27 +1,30 @@
 //! The import and export of contacts and subscription requests. The other side is not told: it has the same state.
 
-use super::rfc_6121_subscription::Subscription;
-use super::roster::Item;
+use super::rfc_6121_subscription::RosterSubscription;
+use super::roster::RosterItem;
 use crate::protocol;
-use crate::transfer::{Taken, invalid_address, stored_text};
+use crate::transfer::{ImportResult, invalid_address, stanza_text};
 use crate::user::User;
-use stentor_engine::{Effects, Now, Record};
-use stentor_transfer::{Contact, Piece};
-use stentor_xmpp::{BareJid, Kind, PresenceType, Stanza};
+use stentor_engine::{Effects, Now, StoredRecord};
+use stentor_transfer::{TransferContact, TransferRecord};
+use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaKind};
 
 /// The contact and the request in a record of the roster. Groups are exported by themselves.
-pub(crate) fn exported_contact(record: &Record) -> Option<Vec<(u64, Piece)>> {
-    let item = Item::parse(&record.key, &record.value)?.own();
-    let contact = Contact {
+pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
+    let item = RosterItem::parse(&record.key, &record.value)?.without_shares();
+    let contact = TransferContact {
         name: item.name.as_deref().map(Into::into),
-        groups: item.more.groups.iter().map(ToString::to_string).collect(),
+        groups: item.extras.groups.iter().map(ToString::to_string).collect(),
         asks: item.subscription.asks(),
         is_approved: item.subscription.approved,
-        ..Contact::new(&record.key, item.subscription.attribute())
+        ..TransferContact::new(&record.key, item.subscription.attribute())
     };
-    let request =
-        item.more.request.as_deref().map(|xml| Piece::Request { jid: contact.jid.clone(), xml: xml.into() });
-    let pieces = item.is_visible().then_some(Piece::Contact(contact)).into_iter().chain(request);
+    let request = item
+        .extras
+        .request
+        .as_deref()
+        .map(|xml| TransferRecord::Request { jid: contact.jid.clone(), xml: xml.into() });
+    let pieces = item.is_visible().then_some(TransferRecord::Contact(contact)).into_iter().chain(request);
     Some(pieces.map(|piece| (0, piece)).collect())
 }
 
@@ -30,20 +33,25 @@ impl User {
     pub(crate) fn clear_contacts(&mut self, now: Now, effects: &mut Effects) {
         for jid in Vec::from_iter(self.roster.iter().map(|item| item.jid.clone())) {
             match self.roster.shares(&jid) {
-                [] => self.forget_item(now, &jid, effects),
-                _ => self.change_item(now, Item::new(jid), false, effects),
+                [] => self.delete_item(now, &jid, effects),
+                _ => self.change_item(now, RosterItem::new(jid), false, effects),
             }
         }
     }
 
     /// Stores an imported contact.
-    pub(crate) fn import_contact(&mut self, now: Now, contact: &Contact, effects: &mut Effects) -> Taken {
-        let mut item = Item::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);
+    pub(crate) fn import_contact(
+        &mut self,
+        now: Now,
+        contact: &TransferContact,
+        effects: &mut Effects,
+    ) -> ImportResult {
+        let mut item = RosterItem::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);
         if item.jid == self.jid {
             return Err("an account is not its own contact here".to_owned());
         }
         let subscription =
-            Subscription::from_stored(contact.subscription(), contact.asks, contact.is_approved, false);
+            RosterSubscription::from_stored(contact.subscription(), contact.asks, contact.is_approved, false);
         (item.subscription, item.is_listed) = (subscription.unwrap_or_default(), true);
         item.name = contact.name.as_deref().filter(|name| !name.is_empty()).map(Into::into);
         item.set_groups(contact.groups.iter().filter(|it| !it.is_empty()).map(|it| (**it).into()).collect());
@@ -52,25 +60,31 @@ impl User {
     }
 
     /// Stores an imported request. Contacts are imported before requests.
-    pub(crate) fn import_request(&mut self, now: Now, jid: &str, xml: &str, effects: &mut Effects) -> Taken {
+    pub(crate) fn import_request(
+        &mut self,
+        now: Now,
+        jid: &str,
+        xml: &str,
+        effects: &mut Effects,
+    ) -> ImportResult {
         let jid = BareJid::parse(jid).map_err(invalid_address)?;
         let is_request =
-            |it: &Stanza| it.kind() == Kind::Presence && it.presence_type() == PresenceType::Subscribe;
+            |it: &Stanza| it.kind() == StanzaKind::Presence && it.presence_type() == PresenceType::Subscribe;
         let request = Stanza::parse(xml).ok().filter(is_request);
         let mut request = request.unwrap_or_else(|| Stanza::presence(PresenceType::Subscribe));
         // This only fails for an iq.
         let _ = protocol::strip(&mut request);
         request.set_from(Some(jid.to_jid()));
         request.set_to(Some(self.jid.to_jid()));
-        let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| Item::new(jid));
+        let mut item = self.roster.get(&jid).cloned().unwrap_or_else(|| RosterItem::new(jid));
         let before = item.subscription;
         if before.state.is_from() {
             return Err("its sender has the subscription already".to_owned());
         }
         item.subscription =
-            Subscription::from_stored(before.attribute(), before.asks(), before.approved, true)
+            RosterSubscription::from_stored(before.attribute(), before.asks(), before.approved, true)
                 .unwrap_or(before);
-        item.set_request(Some(stored_text(&request).into()));
+        item.set_request(Some(stanza_text(&request).into()));
         self.change_item(now, item, false, effects);
         Ok(())
     }

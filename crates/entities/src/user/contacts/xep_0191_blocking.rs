@@ -7,30 +7,30 @@
 
 use super::authors::named_author;
 use super::rfc_6121_presence::bare_presence;
-use crate::protocol::{Internal, accounts::Hidden};
+use crate::protocol::{InternalElement, accounts::HiddenResource};
 use crate::user::collection::STATE;
-use crate::user::feature::{Asked, Feature, Passing};
-use crate::user::iq::{Answer, Reply, Request};
-use crate::user::sessions::{Pending, Source};
-use crate::user::{Fact, User};
+use crate::user::feature::{IqTarget, ProtocolFeature, StanzaDirection};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::sessions::{StanzaSource, UnackedStanza};
+use crate::user::{AccountFact, User};
 use crate::{limit, stored};
 use core::ops::Bound;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Key};
-use stentor_transfer::Piece;
+use stentor_engine::{Effects, EntityKey};
+use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{BareJid, Condition, IqType, Jid, Kind, MessageType};
-use stentor_xmpp::{PresenceType, Stanza, StanzaError, Unacknowledged, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, StanzaCondition, StanzaKind};
+use stentor_xmpp::{PresenceType, Stanza, StanzaError, UnackedQueue, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::BLOCKING],
-    requests: &[(Asked::OwnAccount, ns::BLOCKING, answer)],
-    guard: Some(refused),
-    records: &[(BLOCKED, |user, record| user.blocked = Blocked::recover(record))],
-    on_removed: |user, _, _| user.blocked = Blocked::default(),
-    ..Feature::named("XEP-0191", "Blocking Command", "1.3")
+    requests: &[(IqTarget::OwnAccount, ns::BLOCKING, handle_request)],
+    guard: Some(guard),
+    records: &[(BLOCKED, |user, record| user.blocklist = Blocklist::recover(record))],
+    on_removed: |user, _, _| user.blocklist = Blocklist::default(),
+    ..ProtocolFeature::named("XEP-0191", "Blocking Command", "1.3")
 };
 
 /// The name of the record with the list, in the collection `state`.
@@ -38,33 +38,33 @@ const BLOCKED: &str = "blocked";
 /// Blocked addresses of one account.
 const BLOCKED_MAX: usize = 1_000;
 /// The switch of a client that has asked for the list, and so gets its changes.
-const WATCHES: &str = "blocklist";
+const INTEREST_PROPERTY: &str = "blocklist";
 
 /// The blocked addresses: full and bare ones, and domains.
 #[derive(Debug, Default)]
-pub(crate) struct Blocked(BTreeSet<Box<str>>);
+pub(crate) struct Blocklist(BTreeSet<Box<str>>);
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredBlocklist {
     v: u8,
     jids: BTreeSet<Box<str>>,
 }
 
-impl Blocked {
+impl Blocklist {
     /// Restores the list from its record.
     fn recover(value: &[u8]) -> Self {
-        let stored = stored::read::<Stored>(value);
+        let stored = stored::decode::<StoredBlocklist>(value);
         Self(stored.map(|stored| stored.jids).unwrap_or_default())
     }
 
     /// The list in a record, if it is this feature's.
-    pub(crate) fn exported(record: &stentor_engine::Record) -> Option<Piece> {
+    pub(crate) fn exported(record: &stentor_engine::StoredRecord) -> Option<TransferRecord> {
         let jids = (&*record.key == BLOCKED).then(|| Self::recover(&record.value).0)?;
-        (!jids.is_empty()).then(|| Piece::Blocked(jids.into_iter().map(Into::into).collect()))
+        (!jids.is_empty()).then(|| TransferRecord::Blocked(jids.into_iter().map(Into::into).collect()))
     }
 
     /// 5: whether the resource, the account, the domain's resource, or the domain is blocked.
-    pub(crate) fn has(&self, jid: &Jid) -> bool {
+    pub(crate) fn contains(&self, jid: &Jid) -> bool {
         !self.0.is_empty()
             && (self.0.contains(jid.as_str())
                 || self.0.contains(jid.to_bare().as_str())
@@ -73,7 +73,7 @@ impl Blocked {
 
     /// The blocked clients of a contact, if the contact itself is not blocked.
     fn clients_of(&self, contact: &Jid) -> Vec<Jid> {
-        if self.0.is_empty() || !contact.is_bare() || self.has(contact) {
+        if self.0.is_empty() || !contact.is_bare() || self.contains(contact) {
             return Vec::new();
         }
         let prefix = format!("{contact}/");
@@ -84,62 +84,63 @@ impl Blocked {
 }
 
 /// 3.3: refuses stanzas from and to blocked addresses.
-fn refused(user: &User, passing: Passing, stanza: &Stanza) -> Option<StanzaError> {
-    let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
-    other.is_some_and(|other| user.is_blocked(other)).then(|| match passing {
-        Passing::Received => Condition::ServiceUnavailable.into(),
-        Passing::Sent => StanzaError::new(Condition::NotAcceptable)
-            .with_type(stentor_xmpp::ErrorType::Cancel)
+fn guard(user: &User, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
+    let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
+    other.is_some_and(|other| user.is_blocked(other)).then(|| match direction {
+        StanzaDirection::Received => StanzaCondition::ServiceUnavailable.into(),
+        StanzaDirection::Sent => StanzaError::new(StanzaCondition::NotAcceptable)
+            .with_type(stentor_xmpp::StanzaErrorType::Cancel)
             .with_application(format!("<blocked xmlns='{}'/>", ns::BLOCKING_ERRORS)),
     })
 }
 
-fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     match (request.payload.name(), request.kind) {
         ("blocklist", IqType::Get) => {
             if let Some(resource) = user.client_of(request) {
-                resource.switches.set(WATCHES, Some("1"));
-                resource.show(effects);
+                resource.properties.set(INTEREST_PROPERTY, Some("1"));
+                resource.send_snapshot(effects);
             }
-            Ok(Reply::With(list("blocklist", &user.blocked.0)))
+            Ok(HandlerResponse::Payload(list("blocklist", &user.blocklist.0)))
         }
         ("block", IqType::Set) => {
             let items = items(&request.payload)?;
             if items.is_empty() {
-                return Err(Condition::BadRequest.into());
+                return Err(StanzaCondition::BadRequest.into());
             }
-            let answer = user.block(items, effects)?;
-            user.tell(request.now, Fact::Blocked(request), effects);
-            Ok(answer)
+            let handle_request = user.block(items, effects)?;
+            user.emit(request.now, AccountFact::Blocked(request), effects);
+            Ok(handle_request)
         }
         ("unblock", IqType::Set) => user.unblock(&items(&request.payload)?, effects),
-        _ => Err(Condition::BadRequest.into()),
+        _ => Err(StanzaCondition::BadRequest.into()),
     }
 }
 
 /// Presence from a contact, and the names of this account's clients that the contact has blocked alone.
 pub(crate) fn hidden_from(presence: &Stanza) -> (Cow<'_, Stanza>, Vec<String>) {
-    if !Hidden::is_in(presence) {
+    if !HiddenResource::is_in(presence) {
         return (Cow::Borrowed(presence), Vec::new());
     }
-    let hidden = presence.children().filter_map(|child| Hidden::of_element(presence.element(child).root()));
+    let hidden =
+        presence.children().filter_map(|child| HiddenResource::from_element(presence.element(child).root()));
     let names = hidden.map(|hidden| hidden.resource).collect();
     let mut shown = presence.clone();
-    Hidden::remove_from(&mut shown);
+    HiddenResource::remove_from(&mut shown);
     (Cow::Owned(shown), names)
 }
 
 /// The sender of the message of which this is a copy (XEP-0280).
-pub(crate) fn copied_sender(stanza: &Stanza) -> Option<Jid> {
+pub(crate) fn carbon_sender(stanza: &Stanza) -> Option<Jid> {
     let copy = stanza.child("received", ns::CARBONS)?;
     let message = copy.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?;
     Jid::parse(message.attribute("from")?).ok()
 }
 
-fn items(payload: &Element) -> Result<BTreeSet<Box<str>>, Condition> {
+fn items(payload: &Element) -> Result<BTreeSet<Box<str>>, StanzaCondition> {
     let items = payload.children().filter(|child| child.is("item", ns::BLOCKING));
     let jid = |text: Option<&str>| Jid::parse(text?).ok().map(|jid| jid.as_str().into());
-    items.map(|item| jid(item.attribute("jid")).ok_or(Condition::JidMalformed)).collect()
+    items.map(|item| jid(item.attribute("jid")).ok_or(StanzaCondition::JidMalformed)).collect()
 }
 
 fn list(name: &str, jids: &BTreeSet<Box<str>>) -> Element {
@@ -149,68 +150,68 @@ fn list(name: &str, jids: &BTreeSet<Box<str>>) -> Element {
 
 impl User {
     /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
-    fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
-        if self.blocked.0.union(&items).count() > BLOCKED_MAX {
+    fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
+        if self.blocklist.0.union(&items).count() > BLOCKED_MAX {
             return Err(limit::full("blocked addresses", BLOCKED_MAX));
         }
-        let news = Blocked(items.difference(&self.blocked.0).cloned().collect());
+        let news = Blocklist(items.difference(&self.blocklist.0).cloned().collect());
         for to in self.subscribers_of(&news) {
-            self.show_to_address(&to, false, effects);
+            self.send_presence_to_address(&to, false, effects);
         }
-        self.blocked.0.extend(news.0);
+        self.blocklist.0.extend(news.0);
         // 3.3: a stream that is resumed would still bring their stanzas.
-        self.withdraw_unacknowledged(Self::is_shown_blocked, effects);
-        self.blocking_changed(&list("block", &items), effects);
-        Ok(Reply::Done)
+        self.withdraw_unacknowledged(Self::is_blocked_or_carbon, effects);
+        self.on_blocklist_changed(&list("block", &items), effects);
+        Ok(HandlerResponse::Empty)
     }
 
     /// Stores an imported list, even if it is above the limit.
     pub(crate) fn import_blocked(&mut self, jids: &[String], notes: &mut Vec<String>, effects: &mut Effects) {
         for jid in jids {
             match Jid::parse(jid) {
-                Ok(jid) => drop(self.blocked.0.insert(jid.as_str().into())),
+                Ok(jid) => drop(self.blocklist.0.insert(jid.as_str().into())),
                 Err(_) => notes.push(format!("the address {jid} is invalid, so nothing can come from it")),
             }
         }
-        if self.blocked.0.len() > BLOCKED_MAX {
+        if self.blocklist.0.len() > BLOCKED_MAX {
             notes.push(format!("it has more than {BLOCKED_MAX} addresses, so none can be added"));
         }
-        self.blocking_changed(&list("block", &BTreeSet::new()), effects);
+        self.on_blocklist_changed(&list("block", &BTreeSet::new()), effects);
     }
 
     /// 3.4, 3.5: unblocks these addresses, or all if none is named.
-    fn unblock(&mut self, items: &BTreeSet<Box<str>>, effects: &mut Effects) -> Answer {
+    fn unblock(&mut self, items: &BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
         let gone = if items.is_empty() {
-            std::mem::take(&mut self.blocked.0)
+            std::mem::take(&mut self.blocklist.0)
         } else {
-            self.blocked.0.extract_if(.., |jid| items.contains(jid)).collect()
+            self.blocklist.0.extract_if(.., |jid| items.contains(jid)).collect()
         };
-        let gone = Blocked(gone);
+        let gone = Blocklist(gone);
         for to in self.subscribers_of(&gone) {
-            self.show_to_address(&to, true, effects);
+            self.send_presence_to_address(&to, true, effects);
         }
         // Clients that became available during the block have not seen the requests of these people.
-        let is_of_gone = |request: &Stanza| request.from().is_some_and(|from| gone.has(from));
-        for request in self.requests().into_iter().filter(is_of_gone) {
-            self.reply_to_available(&request, effects);
+        let is_of_gone = |request: &Stanza| request.from().is_some_and(|from| gone.contains(from));
+        for request in self.pending_requests().into_iter().filter(is_of_gone) {
+            self.send_to_available(&request, effects);
         }
         // The user's clients missed the presence of these contacts while they were blocked. So it is requested again.
-        let is_seen_again = |contact: &Jid| gone.has(contact) || !gone.clients_of(contact).is_empty();
+        let is_seen_again = |contact: &Jid| gone.contains(contact) || !gone.clients_of(contact).is_empty();
         let seen = self.roster.subscriptions().filter(|contact| is_seen_again(&contact.to_jid()));
         let seen: Vec<BareJid> = seen.cloned().collect();
         for resource in self.resources.iter().filter(|resource| resource.presence.is_some()) {
             let probe = bare_presence(PresenceType::Probe, resource.jid.clone().into());
             self.send_to(seen.iter(), &probe, effects);
         }
-        self.blocking_changed(&list("unblock", items), effects);
-        Ok(Reply::Done)
+        self.on_blocklist_changed(&list("unblock", items), effects);
+        Ok(HandlerResponse::Empty)
     }
 
     /// The addresses in the list that get the user's presence: contacts, and clients of contacts.
-    fn subscribers_of(&self, blocked: &Blocked) -> Vec<Jid> {
-        let of = |contact: Jid| match blocked.has(&contact) {
+    fn subscribers_of(&self, blocklist: &Blocklist) -> Vec<Jid> {
+        let of = |contact: Jid| match blocklist.contains(&contact) {
             true => vec![contact],
-            false => blocked.clients_of(&contact),
+            false => blocklist.clients_of(&contact),
         };
         self.roster.subscribers().flat_map(|contact| of(contact.to_jid())).collect()
     }
@@ -222,14 +223,14 @@ impl User {
             Some(_) => other.bare() == self.jid.as_str(),
             None => other.domain() == self.jid.domain(),
         };
-        self.blocked.has(other) && !is_own()
+        self.blocklist.contains(other) && !is_own()
     }
 
     /// True if a stanza for this user is from a blocked sender. Errors do not count: they answer the user's own
     /// stanzas, and the server writes most of them.
-    pub(crate) fn is_of_blocked(&self, stanza: &Stanza) -> bool {
+    pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
         let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.is_blocked(sender));
-        !self.blocked.0.is_empty()
+        !self.blocklist.0.is_empty()
             && !stanza.is_error()
             && (is_blocked(stanza.from()) || is_blocked(named_author(stanza).as_ref()))
     }
@@ -238,7 +239,7 @@ impl User {
     /// take their place.
     pub(crate) fn withdraw_unacknowledged(
         &mut self,
-        is_meant: impl Fn(&Self, &Stanza) -> bool,
+        predicate: impl Fn(&Self, &Stanza) -> bool,
         effects: &mut Effects,
     ) {
         for index in 0..self.resources.len() {
@@ -246,18 +247,22 @@ impl User {
             let (jid, is_connected) = (resource.jid.clone(), resource.session.is_some());
             let Some(management) = &mut resource.management else { continue };
             let queue = std::mem::take(&mut management.queue);
-            let mut left = Unacknowledged::starting_at(queue.acknowledged());
-            for mut pending in queue {
-                let stanza = Stanza::from_bytes(&pending.bytes).filter(|stanza| is_meant(self, stanza));
+            let mut left = UnackedQueue::starting_at(queue.acknowledged());
+            for mut unacked_stanza in queue {
+                let stanza =
+                    Stanza::from_bytes(&unacked_stanza.bytes).filter(|stanza| predicate(self, stanza));
                 // A connected client is about to answer the request.
-                if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != Kind::Iq) {
-                    self.refuse_request(&pending.bytes, effects);
+                if stanza.is_some_and(|stanza| !is_connected || stanza.kind() != StanzaKind::Iq) {
+                    self.bounce_request(&unacked_stanza.bytes, effects);
                     let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
-                    let source = pending.source.waiting().map_or(Source::Passing, Source::Log);
-                    pending = Pending { bytes: empty.to_bytes(), source };
+                    let source = unacked_stanza
+                        .source
+                        .pending_entry()
+                        .map_or(StanzaSource::Transient, StanzaSource::Log);
+                    unacked_stanza = UnackedStanza { bytes: empty.to_bytes(), source };
                 }
-                let size = pending.bytes.len();
-                left.push(pending, size);
+                let size = unacked_stanza.bytes.len();
+                left.push(unacked_stanza, size);
             }
             if let Some(management) = self.resources.get_mut(index).and_then(|r| r.management.as_mut()) {
                 management.queue = left;
@@ -266,19 +271,24 @@ impl User {
     }
 
     /// True if a stanza is from a blocked sender, or is a copy of such a message (XEP-0280).
-    fn is_shown_blocked(&self, stanza: &Stanza) -> bool {
-        self.is_of_blocked(stanza) || copied_sender(stanza).is_some_and(|from| self.is_blocked(&from))
+    fn is_blocked_or_carbon(&self, stanza: &Stanza) -> bool {
+        self.is_from_blocked(stanza) || carbon_sender(stanza).is_some_and(|from| self.is_blocked(&from))
     }
 
     /// 5: presence to a contact must not reach those of its clients that are blocked. An account of this server gets
     /// their names. Other servers deliver the presence to all clients, so unavailable presence to these follows.
-    pub(crate) fn hide_from_clients(&self, stanza: &mut Stanza, target: &Key) -> Vec<(Key, Stanza)> {
-        let is_shown = stanza.kind() == Kind::Presence && stanza.presence_type() == PresenceType::Available;
+    pub(crate) fn hide_from_clients(
+        &self,
+        stanza: &mut Stanza,
+        target: &EntityKey,
+    ) -> Vec<(EntityKey, Stanza)> {
+        let is_shown =
+            stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Available;
         let contact = stanza.to().filter(|_| is_shown);
-        let clients = contact.map(|contact| self.blocked.clients_of(contact)).unwrap_or_default();
-        if matches!(target, Key::User(_)) {
+        let clients = contact.map(|contact| self.blocklist.clients_of(contact)).unwrap_or_default();
+        if matches!(target, EntityKey::User(_)) {
             for name in clients.iter().filter_map(|client| client.resource()) {
-                stanza.push(&Hidden { resource: name.into() }.to_element());
+                stanza.push(&HiddenResource { resource: name.into() }.to_element());
             }
             return Vec::new();
         }
@@ -290,11 +300,12 @@ impl User {
     }
 
     /// Stores the list, and notifies the clients that have asked for it.
-    fn blocking_changed(&mut self, push: &Element, effects: &mut Effects) {
-        let stored = Stored { v: 1, jids: self.blocked.0.clone() };
-        effects.put(STATE, BLOCKED, stored::write(&stored));
+    fn on_blocklist_changed(&mut self, push: &Element, effects: &mut Effects) {
+        let stored = StoredBlocklist { v: 1, jids: self.blocklist.0.clone() };
+        effects.put(STATE, BLOCKED, stored::encode(&stored));
         for index in 0..self.resources.len() {
-            let watches = |resource: &&mut crate::user::Resource| resource.switches.get(WATCHES).is_some();
+            let watches =
+                |resource: &&mut crate::user::Resource| resource.properties.get(INTEREST_PROPERTY).is_some();
             let Some(resource) = self.resources.get_mut(index).filter(watches) else { continue };
             let stanza = Stanza::iq(IqType::Set, &resource.next_iq_id()).with_to(&resource.jid).with(push);
             self.reply(index, &stanza, effects);
@@ -303,25 +314,26 @@ impl User {
 
     /// True if a message comes from a blocked occupant, through a room that is not blocked and that one of the user's
     /// clients is in. The message is dropped without an error: an error from the client would remove it from the room
-    /// (XEP-0045 16.1.2). A room of this server sends its messages by its mail (`is_kept`). These may be refused: the
+    /// (XEP-0045 16.1.2). A room of this server sends its messages by its mail (`is_reliable`). These may be refused: the
     /// error goes to the occupant, and nobody is removed.
-    pub(crate) fn is_of_blocked_occupant(&self, message: &Stanza, is_kept: bool) -> bool {
+    pub(crate) fn is_from_blocked_occupant(&self, message: &Stanza, is_reliable: bool) -> bool {
         let Some(from) = message.from().filter(|from| !from.is_bare()) else { return false };
         let room = from.to_bare();
         let is_in = |resource: &crate::user::Resource| {
             let mut directed = resource.directed.iter().flat_map(|directed| directed.iter());
             directed.any(|to| !to.is_bare() && to.to_bare() == room)
         };
-        !(is_kept && self.hosts.has_rooms(room.domain()))
-            && self.blocked.has(from)
-            && !self.blocked.has(&room.to_jid())
+        !(is_reliable && self.hosts.is_room_service(room.domain()))
+            && self.blocklist.contains(from)
+            && !self.blocklist.contains(&room.to_jid())
             && self.resources.iter().any(is_in)
     }
 
     /// True if a stanza must not be sent, since its recipient is blocked. This holds for presence and for
     /// notifications of the user's nodes, but not for errors.
     pub(crate) fn hides_from(&self, stanza: &Stanza) -> bool {
-        let is_news = stanza.kind() == Kind::Presence || stanza.kind() == Kind::Message && !stanza.is_error();
+        let is_news = stanza.kind() == StanzaKind::Presence
+            || stanza.kind() == StanzaKind::Message && !stanza.is_error();
         is_news && stanza.to().is_some_and(|to| self.is_blocked(to))
     }
 }

@@ -5,55 +5,63 @@
 //! to a resource that does not exist. So the account keeps the notification until that resource is back. A device may
 //! never come back. So its notifications leave room for messages to the person, and old ones make room for new ones.
 
-use crate::mail::entry::{Entry, For, Way};
-use crate::mail::time_of;
+use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
+use crate::delivery::id_timestamp;
 use crate::user::User;
-use crate::user::messages::Delivery;
-use crate::user::received::{Received, Step, refused};
+use crate::user::messages::DeliveryDecision;
+use crate::user::received::{FilterStep, ReceivedStanza, rejected};
 use stentor_engine::{Effects, LogId, Now};
-use stentor_xmpp::{Condition, Jid, MessageType, ns};
+use stentor_xmpp::{Jid, MessageType, StanzaCondition, ns};
 
 /// Milliseconds for which a notification waits for its device, if others need the room: 30 days.
-const KEPT: u64 = 30 * 24 * 3_600 * 1_000;
+const NOTIFICATION_TTL: u64 = 30 * 24 * 3_600 * 1_000;
 
 impl User {
     /// Keeps a notification for the device in its address. One to the bare JID goes on like any other message, if there is
     /// room for it.
-    pub(crate) fn keep_notification(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { now, stanza, is_kept } = received;
-        let is_service = |from: &Jid| from.local().is_none() && self.hosts.has_nodes(from.domain());
-        let is_one = is_kept
+    pub(crate) fn store_notification(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza, is_reliable } = received;
+        let is_service = |from: &Jid| from.local().is_none() && self.hosts.is_pubsub_service(from.domain());
+        let is_one = is_reliable
             && stanza.message_type() == MessageType::Normal
             && stanza.from().is_some_and(is_service)
             && stanza.has_child("event", ns::PUBSUB_EVENT);
-        let Some(to) = stanza.to().filter(|_| is_one) else { return Step::Continue };
+        let Some(to) = stanza.to().filter(|_| is_one) else { return FilterStep::Continue };
         let is_here = match to.resource() {
             Some(name) => self.resources.iter().any(|resource| resource.name() == name),
-            None => self.resources.iter().any(|resource| resource.takes_messages()),
+            None => self.resources.iter().any(|resource| resource.accepts_messages()),
         };
-        let delivery = if is_here { Delivery::Named } else { Delivery::Offline };
-        let has_place = is_here || to.is_bare() || self.make_room_for_devices(now);
-        if !has_place || !self.has_room_for(delivery, stanza.size()) {
+        let delivery = if is_here { DeliveryDecision::Named } else { DeliveryDecision::Offline };
+        let has_place = is_here || to.is_bare() || self.evict_device_notifications(now);
+        if !has_place || !self.has_capacity_for(delivery, stanza.size()) {
             // The type of this error is `wait`, so the subscription does not end.
-            return Step::Done(refused(Condition::ResourceConstraint));
+            return FilterStep::Done(rejected(StanzaCondition::ResourceConstraint));
         }
         if to.is_bare() {
-            return Step::Continue;
+            return FilterStep::Continue;
         }
-        self.take_in(now, Entry::new(now, Way::In(For::Device), stanza.clone()), effects);
-        Step::TAKEN
+        self.store_and_deliver(
+            now,
+            LogEntry::new(now, EntryDirection::In(TargetResources::Device), stanza.clone()),
+            effects,
+        );
+        FilterStep::CONSUMED
     }
 
     /// True if one more notification may wait for a device.
-    fn make_room_for_devices(&mut self, now: Now) -> bool {
-        let most = self.hosts.limits.offline_messages_max / 2;
-        if self.inbox.of_devices().count() < most {
+    fn evict_device_notifications(&mut self, now: Now) -> bool {
+        let max = self.hosts.limits.offline_messages_max / 2;
+        if self.inbox.device_only().count() < max {
             return true;
         }
-        let is_old = |id: &LogId| time_of(*id) + KEPT < now.unix;
-        let old: Vec<LogId> = self.inbox.of_devices().filter(is_old).collect();
-        old.into_iter().for_each(|id| self.note_taken(id));
-        self.settle_taken();
-        self.inbox.of_devices().count() < most
+        let is_old = |id: &LogId| id_timestamp(*id) + NOTIFICATION_TTL < now.unix;
+        let old: Vec<LogId> = self.inbox.device_only().filter(is_old).collect();
+        old.into_iter().for_each(|id| self.mark_delivered(id));
+        self.settle_acknowledged();
+        self.inbox.device_only().count() < max
     }
 }

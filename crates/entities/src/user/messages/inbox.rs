@@ -1,34 +1,34 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
-use super::absence::Absence;
+use super::absence::AbsenceWatch;
 use super::overflow::is_marker;
-use super::rfc_6121_delivery::Delivery;
-use super::xep_0359_stanza_ids::Whispered;
-use crate::mail::entry::{Entry, For, Way};
-use crate::mail::{Mark, Settled};
+use super::rfc_6121_delivery::DeliveryDecision;
+use super::xep_0359_stanza_ids::MucPrivateMessage;
+use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
+use crate::delivery::{DedupKey, SettledEntry};
 use crate::stored;
 use crate::user::User;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Confirm, Effects, Forward, Key, LogId, Now, StreamId};
-use stentor_engine::{Event, Outcome};
-use stentor_xmpp::{Kind, Stanza};
+use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardedStanza, LogId, Now, StreamId};
+use stentor_engine::{EntityEvent, ForwardOutcome};
+use stentor_xmpp::{Stanza, StanzaKind};
 
 /// Entries that one client has, and that stay in the log for the account's other clients. When there are more, the
 /// oldest are removed, and the streams of clients that would miss them end. Entries that are under way to a client
 /// still arrive, unless the user is lost.
-pub(super) const TAKEN_MAX: usize = 1_000;
+pub(super) const DELIVERED_MAX: usize = 1_000;
 /// The key of the record of such entries, in the collection `state`.
-pub(crate) const TAKEN: &str = "taken";
+pub(crate) const DELIVERED_RECORD: &str = "taken";
 
 /// Received entries that are not settled, by position in the log.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    pub(crate) waiting: BTreeMap<LogId, Waiting>,
+    pub(crate) waiting: BTreeMap<LogId, InboxEntry>,
     /// The number of entries that a client has.
-    taken: usize,
+    delivered: usize,
     /// The number of these that the record lacks.
     unrecorded: usize,
     /// True if the record exists.
@@ -36,22 +36,22 @@ pub(crate) struct Inbox {
     /// Bytes of the entries that no client has.
     pub(super) bytes: usize,
     /// The last private message from a room.
-    pub(super) whispered: Option<Box<Whispered>>,
+    pub(super) last_muc_private: Option<Box<MucPrivateMessage>>,
     /// The watch for messages that no client acknowledges.
-    pub(crate) absence: Absence,
+    pub(crate) absence: AbsenceWatch,
 }
 
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct InboxEntry {
     pub(super) bytes: usize,
     /// The number of resources that were sent it, and may still acknowledge it.
     pub(crate) holders: u32,
     /// True if a client has the message. Then it only stays for others that still have to read or acknowledge it.
-    pub(super) is_taken: bool,
+    pub(super) is_delivered: bool,
     /// The resource in its address. While that resource exists, no other gets the entry.
-    pub(crate) named: Option<Box<str>>,
+    pub(crate) addressed_resource: Option<Box<str>>,
     /// True if no other resource may get the entry, even if that one does not exist.
-    pub(super) is_of_device: bool,
+    pub(super) is_device_only: bool,
     /// True if the entry waited only for streams without a connection, and so is offered to other clients.
     pub(super) is_shared: bool,
     /// True if the entry is the error for a message that this user sent.
@@ -60,23 +60,23 @@ pub(crate) struct Waiting {
     pub(super) is_archived: bool,
     /// True if the entry is only a read marker or a receipt.
     pub(super) is_marker: bool,
-    /// See [`Entry::is_watched`].
+    /// See [`LogEntry::is_watched`].
     has_watch: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
-    counted: Option<(StreamId, u64)>,
+    stream_position: Option<(StreamId, u64)>,
     /// For an error: the mark of the message that it answers.
-    answers: Option<Mark>,
+    original_key: Option<DedupKey>,
 }
 
-impl Waiting {
+impl InboxEntry {
     /// True if no client has the message, and none may still acknowledge it.
     pub(super) fn is_free(&self) -> bool {
-        self.holders == 0 && !self.is_taken
+        self.holders == 0 && !self.is_delivered
     }
 
     /// True if no client has the message, and a webhook may still get an event for that.
     pub(crate) fn is_watched(&self) -> bool {
-        self.has_watch && !self.is_taken
+        self.has_watch && !self.is_delivered
     }
 
     /// Counts a resource that was sent the entry, and may still acknowledge it.
@@ -88,43 +88,46 @@ impl Waiting {
 
 /// True if only the device in its address may get the entry. No other client gets a copy either, since its
 /// acknowledgement would settle the entry.
-pub(super) fn is_of_device(entry: &Entry) -> bool {
-    matches!(entry.way, Way::In(For::Device))
+pub(super) fn is_device_only(entry: &LogEntry) -> bool {
+    matches!(entry.direction, EntryDirection::In(TargetResources::Device))
 }
 
 /// The record of entries that a client has. They are stored as runs of adjacent entries, each by its first and last
 /// id.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Taken {
+struct StoredDeliveredRanges {
     v: u8,
     runs: Vec<(u64, u64)>,
 }
 
 impl Inbox {
     /// Restores a log entry. `bytes` is its size.
-    pub(crate) fn recover(&mut self, id: LogId, entry: &Entry, bytes: usize) {
-        let whom = match entry.way {
-            Way::In(whom) | Way::Own(whom, _) => whom,
-            Way::Out(_) | Way::Said(_) => return,
+    pub(crate) fn recover(&mut self, id: LogId, entry: &LogEntry, bytes: usize) {
+        let whom = match entry.direction {
+            EntryDirection::In(whom) | EntryDirection::ToSelf(whom, _) => whom,
+            EntryDirection::Out(_) | EntryDirection::Groupchat(_) => return,
         };
-        let named = entry.stanza.to().and_then(|to| to.resource()).filter(|_| whom != For::Any);
-        let (named, counted) = (named.map(Into::into), entry.way.counted());
-        let (is_error, is_archived, answers) = (entry.stanza.is_error(), entry.is_archived, entry.answers);
-        let waiting = Waiting {
+        let addressed_resource =
+            entry.stanza.to().and_then(|to| to.resource()).filter(|_| whom != TargetResources::Any);
+        let (addressed_resource, stream_position) =
+            (addressed_resource.map(Into::into), entry.direction.stream_position());
+        let (is_error, is_archived, original_key) =
+            (entry.stanza.is_error(), entry.is_archived, entry.original_key);
+        let inbox_entry = InboxEntry {
             bytes,
             holders: 0,
-            is_taken: false,
-            named,
-            is_of_device: whom == For::Device,
+            is_delivered: false,
+            addressed_resource,
+            is_device_only: whom == TargetResources::Device,
             is_shared: false,
             is_error,
             is_archived,
             is_marker: is_marker(&entry.stanza),
             has_watch: entry.is_watched,
-            counted,
-            answers,
+            stream_position,
+            original_key,
         };
-        self.waiting.insert(id, waiting);
+        self.waiting.insert(id, inbox_entry);
         self.bytes += bytes;
         self.absence.is_watching |= entry.is_watched;
     }
@@ -138,14 +141,14 @@ impl Inbox {
 
     /// Restores from the record which entries a client has. Returns the marks of messages whose errors are among
     /// them.
-    pub(crate) fn recover_taken(&mut self, value: &[u8]) -> Vec<Mark> {
+    pub(crate) fn recover_delivered(&mut self, value: &[u8]) -> Vec<DedupKey> {
         let mut answered = Vec::new();
-        let record = stored::read::<Taken>(value);
+        let record = stored::decode::<StoredDeliveredRanges>(value);
         for (first, last) in record.into_iter().flat_map(|record| record.runs) {
             // The start alone, since a range panics if it ends before it begins.
             let ids: Vec<LogId> =
                 self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
-            answered.extend(ids.into_iter().filter_map(|id| self.take(id)));
+            answered.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
         }
         (self.unrecorded, self.is_recorded) = (0, true);
         answered
@@ -153,80 +156,86 @@ impl Inbox {
 
     /// The number of entries that a client has and the record lacks. It is 1 if the record exists and should not.
     pub(crate) fn unrecorded(&self) -> usize {
-        if self.taken == 0 { usize::from(self.is_recorded) } else { self.unrecorded }
+        if self.delivered == 0 { usize::from(self.is_recorded) } else { self.unrecorded }
     }
 
     /// The content of the record. `None` if there should be no record.
-    pub(crate) fn record_taken(&mut self) -> Option<String> {
+    pub(crate) fn encode_delivered(&mut self) -> Option<String> {
         let mut runs: Vec<(u64, u64)> = Vec::new();
         let mut goes_on = false;
         for (id, waiting) in &self.waiting {
             match runs.last_mut().filter(|_| goes_on) {
-                Some((_, last)) if waiting.is_taken => *last = id.0,
-                None if waiting.is_taken => runs.push((id.0, id.0)),
+                Some((_, last)) if waiting.is_delivered => *last = id.0,
+                None if waiting.is_delivered => runs.push((id.0, id.0)),
                 _ => {}
             }
-            goes_on = waiting.is_taken;
+            goes_on = waiting.is_delivered;
         }
         (self.unrecorded, self.is_recorded) = (0, !runs.is_empty());
-        (!runs.is_empty()).then(|| serde_json::json!(Taken { v: 1, runs }).to_string())
+        (!runs.is_empty()).then(|| serde_json::json!(StoredDeliveredRanges { v: 1, runs }).to_string())
     }
 
     /// The number of messages that no client has.
     pub(crate) fn len(&self) -> usize {
-        self.waiting.len() - self.taken
+        self.waiting.len() - self.delivered
     }
 
     /// The entries that no client has, in order.
     pub(crate) fn undelivered(&self) -> impl Iterator<Item = LogId> {
-        self.waiting.iter().filter(|(_, waiting)| !waiting.is_taken).map(|(id, _)| *id)
+        self.waiting.iter().filter(|(_, waiting)| !waiting.is_delivered).map(|(id, _)| *id)
     }
 
     /// The messages that no client has, and that only one device may get.
-    pub(crate) fn of_devices(&self) -> impl Iterator<Item = LogId> {
-        let is_one = |waiting: &Waiting| waiting.is_of_device && waiting.is_free();
-        self.waiting.iter().filter(move |(_, waiting)| is_one(waiting)).map(|(id, _)| *id)
+    pub(crate) fn device_only(&self) -> impl Iterator<Item = LogId> {
+        let is_one = |inbox_entry: &InboxEntry| inbox_entry.is_device_only && inbox_entry.is_free();
+        self.waiting.iter().filter(move |(_, inbox_entry)| is_one(inbox_entry)).map(|(id, _)| *id)
     }
 
     /// `None` if an entry waits for no client. Otherwise true if a client was sent it, and may still acknowledge it.
     pub(crate) fn is_held(&self, id: LogId) -> Option<bool> {
-        self.waiting.get(&id).filter(|waiting| !waiting.is_taken).map(|waiting| waiting.holders > 0)
+        self.waiting.get(&id).filter(|waiting| !waiting.is_delivered).map(|waiting| waiting.holders > 0)
     }
 
     /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the log.
     pub(crate) fn forget(&mut self, id: LogId) {
-        self.take(id);
+        self.mark_delivered(id);
         if self.waiting.remove(&id).is_some() {
-            self.taken -= 1;
+            self.delivered -= 1;
         }
     }
 
     /// Entries that a client has, and that stay for others.
-    pub(crate) fn taken(&self) -> impl Iterator<Item = LogId> {
-        self.waiting.iter().filter(|(_, waiting)| waiting.is_taken).map(|(id, _)| *id)
+    pub(crate) fn delivered(&self) -> impl Iterator<Item = LogId> {
+        self.waiting.iter().filter(|(_, waiting)| waiting.is_delivered).map(|(id, _)| *id)
     }
 
     /// A client has this entry. It only stays for other clients that need it. If it is an error, returns the mark of
     /// the message that it answers.
-    pub(crate) fn take(&mut self, id: LogId) -> Option<Mark> {
-        if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_taken) {
-            waiting.is_taken = true;
+    pub(crate) fn mark_delivered(&mut self, id: LogId) -> Option<DedupKey> {
+        if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
+            waiting.is_delivered = true;
             self.bytes -= waiting.bytes;
-            self.taken += 1;
+            self.delivered += 1;
             self.unrecorded += 1;
-            return waiting.answers;
+            return waiting.original_key;
         }
         None
     }
 
     /// Removes entries of a range that a client has and no other needs. Some resources still have to read what
     /// follows `lagging`, so later entries stay. Returns the removed entries.
-    pub(super) fn sweep(&mut self, range: impl RangeBounds<LogId>, lagging: Option<LogId>) -> Vec<Settled> {
-        if self.taken == 0 {
+    pub(super) fn sweep(
+        &mut self,
+        range: impl RangeBounds<LogId>,
+        lagging: Option<LogId>,
+    ) -> Vec<SettledEntry> {
+        if self.delivered == 0 {
             return Vec::new();
         }
-        let is_settled = |id: &LogId, waiting: &mut Waiting| {
-            waiting.is_taken && waiting.holders == 0 && lagging.is_none_or(|lagging| *id <= lagging)
+        let is_settled = |id: &LogId, inbox_entry: &mut InboxEntry| {
+            inbox_entry.is_delivered
+                && inbox_entry.holders == 0
+                && lagging.is_none_or(|lagging| *id <= lagging)
         };
         let swept = self.waiting.extract_if(range, is_settled).collect();
         self.settled(swept)
@@ -234,109 +243,115 @@ impl Inbox {
 
     /// The oldest entries that a client has, as far as there are too many.
     pub(super) fn excess(&self) -> Vec<LogId> {
-        self.taken().take(self.taken.saturating_sub(TAKEN_MAX)).collect()
+        self.delivered().take(self.delivered.saturating_sub(DELIVERED_MAX)).collect()
     }
 
     /// Removes entries that a client has, even if others need them. Returns them.
-    pub(super) fn remove_taken(&mut self, ids: &[LogId]) -> Vec<Settled> {
+    pub(super) fn remove_delivered(&mut self, ids: &[LogId]) -> Vec<SettledEntry> {
         let removed = ids.iter().filter_map(|id| self.waiting.remove_entry(id)).collect();
         self.settled(removed)
     }
 
-    fn settled(&mut self, swept: Vec<(LogId, Waiting)>) -> Vec<Settled> {
-        self.taken -= swept.len();
-        if self.taken == 0 {
+    fn settled(&mut self, swept: Vec<(LogId, InboxEntry)>) -> Vec<SettledEntry> {
+        self.delivered -= swept.len();
+        if self.delivered == 0 {
             self.unrecorded = 0;
         }
-        let settled =
-            |(id, Waiting { is_archived, counted, .. })| Settled { id, is_archived, mark: None, counted };
+        let settled = |(id, InboxEntry { is_archived, stream_position, .. })| SettledEntry {
+            id,
+            is_archived,
+            dedup_key: None,
+            stream_position,
+        };
         swept.into_iter().map(settled).collect()
     }
 }
 
 impl User {
     /// Handles a stanza that must not be lost. It is decided once, and each repeat gets the same answer.
-    pub(crate) fn forwarded(&mut self, now: Now, forward: Forward, effects: &mut Effects) {
-        let Forward { name, previous, stanza } = forward;
+    pub(crate) fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
+        let ForwardedStanza { name, previous, stanza } = forward;
         // The answer for an account that does not exist is always the same, so it need not be remembered.
         let exists = self.account.is_some();
-        match exists.then(|| self.mail.known(&name, previous)).flatten() {
-            Some(outcome) => self.mail.confirm(name, outcome, effects),
-            None => match self.received(now, stanza, true, effects) {
-                Outcome::Waiting => {
-                    self.parked.wrap_last(|stanza| Event::Forward(Forward { name, previous, stanza }))
-                }
-                outcome if exists => self.mail.decided(name, previous, outcome, effects),
-                outcome => self.mail.confirm(name, outcome, effects),
+        match exists.then(|| self.delivery.known_outcome(&name, previous)).flatten() {
+            Some(outcome) => self.delivery.confirm(name, outcome, effects),
+            None => match self.receive(now, stanza, true, effects) {
+                ForwardOutcome::Deferred => self
+                    .parked
+                    .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
+                outcome if exists => self.delivery.record_and_confirm(name, previous, outcome, effects),
+                outcome => self.delivery.confirm(name, outcome, effects),
             },
         }
     }
 
     /// Handles the recipient's answer to one of our forwards.
-    pub(crate) fn confirmed(&mut self, now: Now, confirm: Confirm, effects: &mut Effects) {
-        if let Some(stanza) = self.mail.confirmed(now, confirm, effects) {
-            self.subscription_arrived(now, &stanza, effects);
+    pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
+            self.on_subscription_delivered(now, &stanza, effects);
             let is_of_client =
-                stanza.kind() == Kind::Message && stanza.from().is_some_and(|from| !from.is_bare());
+                stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|from| !from.is_bare());
             let target = stanza.to().and_then(|to| self.hosts.entity_of(to));
-            if is_of_client && matches!(target, Some(Key::Domain(_))) {
-                self.mail.may_be_refused(now, &stanza);
+            if is_of_client && matches!(target, Some(EntityKey::Domain(_))) {
+                self.delivery.track_bounceable(now, &stanza);
             }
         }
-        self.bounce_refused(now, effects);
+        self.bounce_rejected(now, effects);
     }
 
     /// Passes the errors of refused messages to clients, one for each, as long as there is room. An error is as safe
     /// as its message was. One write settles the message and appends the error, and the error stays until a client
     /// has it.
-    pub(crate) fn bounce_refused(&mut self, now: Now, effects: &mut Effects) {
-        while let Some((id, stanza, error)) = self.mail.first_refused() {
+    pub(crate) fn bounce_rejected(&mut self, now: Now, effects: &mut Effects) {
+        while let Some((id, stanza, error)) = self.delivery.first_rejected() {
             // Clients did not send messages that have the server's address, such as reports to the operator.
             let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
             let reply = stanza.error_reply(error.clone()).filter(|_| is_own && !self.is_removed());
-            if reply.as_ref().is_some_and(|reply| !self.has_room_for_error(reply.size())) {
+            if reply.as_ref().is_some_and(|reply| !self.has_capacity_for_error(reply.size())) {
                 return;
             }
             // The same write appends the error.
-            let Some(settled) = self.mail.withdraw(id) else { return };
-            let mark = settled.mark;
+            let Some(settled) = self.delivery.remove_rejected(id) else { return };
+            let dedup_key = settled.dedup_key;
             self.settled.push(settled);
             match reply {
-                Some(reply) => self.take_in(now, Entry::answering(now, reply, mark), effects),
-                None => mark.into_iter().for_each(|mark| self.mail.forget_mark(mark)),
+                Some(reply) => {
+                    self.store_and_deliver(now, LogEntry::error_reply(now, reply, dedup_key), effects)
+                }
+                None => dedup_key.into_iter().for_each(|dedup_key| self.delivery.forget_dedup_key(dedup_key)),
             }
         }
     }
 
     /// True if there is room for one more message of this size that waits for an offline user.
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+    pub(crate) fn has_offline_capacity(&self, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
         self.inbox.len() < limits.offline_messages_max && self.inbox.bytes + bytes <= limits.offline_bytes_max
     }
 
     /// The same for a message that is delivered in this way. Connected clients get theirs even if nothing may wait for
     /// an offline user.
-    pub(crate) fn has_room_for(&self, delivery: Delivery, bytes: usize) -> bool {
+    pub(crate) fn has_capacity_for(&self, delivery: DeliveryDecision, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
-        let is_taken = delivery != Delivery::Offline
+        let is_delivered = delivery != DeliveryDecision::Offline
             && self.inbox.len() < limits.online_messages_max
             && self.inbox.bytes + bytes <= limits.online_bytes_max;
-        is_taken || self.has_room(bytes)
+        is_delivered || self.has_offline_capacity(bytes)
     }
 
     /// The same for an error to this user's own message. It has more room, so that messages from others do not
     /// displace it.
-    pub(crate) fn has_room_for_error(&self, bytes: usize) -> bool {
+    pub(crate) fn has_capacity_for_error(&self, bytes: usize) -> bool {
         let limits = &self.hosts.limits;
         self.inbox.len() < limits.offline_messages_max + limits.outbox_max + limits.errors_max
             && self.inbox.bytes + bytes <= 2 * limits.offline_bytes_max.max(limits.online_bytes_max)
     }
 
     /// Appends a message to the log.
-    pub(crate) fn append_in(&mut self, entry: &Entry, effects: &mut Effects) -> LogId {
-        self.make_ids(entry.at, effects);
-        let id = self.mail.next_id(entry.at);
-        let append = entry.append(id);
+    pub(crate) fn append_incoming(&mut self, entry: &LogEntry, effects: &mut Effects) -> LogId {
+        self.ensure_id_key(entry.at, effects);
+        let id = self.delivery.next_id(entry.at);
+        let append = entry.to_append(id);
         self.inbox.recover(id, entry, append.value.len());
         effects.append(append);
         id
@@ -347,10 +362,13 @@ impl User {
     /// saves a second copy.
     pub(crate) fn store_returned(&mut self, now: Now, bytes: &Bytes, effects: &mut Effects) {
         let Some(stanza) = Stanza::from_bytes(bytes) else { return };
-        if self.has_room(stanza.size()) {
-            self.append_in(&Entry::new(now, Way::In(For::Any), stanza), effects);
+        if self.has_offline_capacity(stanza.size()) {
+            self.append_incoming(
+                &LogEntry::new(now, EntryDirection::In(TargetResources::Any), stanza),
+                effects,
+            );
         } else {
-            self.bounce(&stanza, self.inbox_full(), effects);
+            self.bounce(&stanza, self.inbox_full_error(), effects);
         }
     }
 }

@@ -2,11 +2,11 @@
 //! read markers and receipts first. For a contact's message, also those that the archive has. These stay there, and
 //! are no longer sent at the next login. If nothing can give way, the new message is refused (XEP-0160 3).
 
-use super::inbox::Waiting;
+use super::inbox::InboxEntry;
 use crate::user::User;
 use crate::user::sessions::Resource;
 use stentor_engine::LogId;
-use stentor_xmpp::{Condition, Stanza, StanzaError, ns};
+use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 /// Texts give way only if at least this many messages wait. Under a lower limit, a client that does not read the
 /// archive would miss most of them, so senders get errors instead.
@@ -28,24 +28,26 @@ pub(crate) fn is_marker(stanza: &Stanza) -> bool {
 
 impl User {
     /// The error for a message that finds no room.
-    pub(crate) fn inbox_full(&self) -> StanzaError {
+    pub(crate) fn inbox_full_error(&self) -> StanzaError {
         let (messages, bytes) = (self.hosts.limits.offline_messages_max, self.hosts.limits.offline_bytes_max);
         let text = format!("at most {messages} messages with {bytes} bytes can wait for the recipient");
-        StanzaError::new(Condition::ServiceUnavailable).with_text(text)
+        StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text)
     }
 
     /// Makes room for a message in a full inbox, and returns whether there is room. Nothing gives way while a client
     /// reads: then the sender is too fast.
-    pub(crate) fn make_room_in_inbox(&mut self, stanza: &Stanza, is_archived: bool) -> bool {
+    pub(crate) fn evict_from_inbox(&mut self, stanza: &Stanza, is_archived: bool) -> bool {
         let named = stanza.to().and_then(|to| to.resource());
-        let reads = |it: &Resource| it.session.is_some() && (it.takes_messages() || named == Some(it.name()));
+        let reads =
+            |it: &Resource| it.session.is_some() && (it.accepts_messages() || named == Some(it.name()));
         if self.resources.iter().any(reads) {
             return false;
         }
         let is_text = !is_marker(stanza);
         let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
         let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
-        let is_open = |(_, it): &(&LogId, &Waiting)| !it.is_taken && !it.is_error && !it.is_of_device;
+        let is_open =
+            |(_, it): &(&LogId, &InboxEntry)| !it.is_delivered && !it.is_error && !it.is_device_only;
         let open = || self.inbox.waiting.iter().filter(is_open);
         let markers = open().filter(|(_, it)| it.is_marker && (is_text || it.is_archived));
         let texts = open().filter(|(_, it)| displaces_texts && !it.is_marker && it.is_archived);
@@ -53,18 +55,18 @@ impl User {
         let mut messages = (self.inbox.len() + 1).saturating_sub(limits.offline_messages_max);
         let mut bytes = (self.inbox.bytes + stanza.size()).saturating_sub(limits.offline_bytes_max);
         let mut displaced = Vec::new();
-        for (id, waiting) in markers.chain(texts) {
+        for (id, inbox_entry) in markers.chain(texts) {
             if (messages, bytes) == (0, 0) {
                 break;
             }
-            (messages, bytes) = (messages.saturating_sub(1), bytes.saturating_sub(waiting.bytes));
+            (messages, bytes) = (messages.saturating_sub(1), bytes.saturating_sub(inbox_entry.bytes));
             displaced.push(*id);
         }
         if (messages, bytes) != (0, 0) {
             return false;
         }
-        displaced.into_iter().for_each(|id| self.note_taken(id));
-        self.settle_taken();
+        displaced.into_iter().for_each(|id| self.mark_delivered(id));
+        self.settle_acknowledged();
         true
     }
 }

@@ -5,7 +5,7 @@ use stentor_xmpp::MessageType;
 
 /// How the stanza is addressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Addressed {
+pub(crate) enum AddressMatch {
     /// To the bare JID.
     Bare,
     /// To the full JID of a resource that is here.
@@ -16,7 +16,7 @@ pub(crate) enum Addressed {
 
 /// The available resources of the account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Available {
+pub(crate) enum AccountAvailability {
     /// None.
     None,
     /// Only with negative priority.
@@ -27,7 +27,7 @@ pub(crate) enum Available {
 
 /// The delivery decision for a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
+pub(crate) enum DeliveryDecision {
     /// To every resource whose priority is not negative. 8.5.2.1.1 leaves the choice. All of them get it, since a
     /// person has one conversation on several devices.
     All,
@@ -36,29 +36,35 @@ pub(crate) enum Delivery {
     /// Kept until a resource accepts messages (XEP-0160).
     Offline,
     /// `<service-unavailable/>` to the sender.
-    Refuse,
+    Reject,
     /// Dropped without an answer.
     Ignore,
 }
 
 /// RFC 6121 8.5.4, table 1, for an account that exists.
-pub(crate) fn of_message(kind: MessageType, addressed: Addressed, available: Available) -> Delivery {
+pub(crate) fn decide_delivery(
+    kind: MessageType,
+    address_match: AddressMatch,
+    availability: AccountAvailability,
+) -> DeliveryDecision {
     use MessageType::{Chat, Error, Groupchat, Headline, Normal};
-    match (addressed, kind) {
+    match (address_match, kind) {
         // 8.5.3.1: the type does not matter.
-        (Addressed::Match, _) => Delivery::Named,
-        (_, Error) => Delivery::Ignore,
+        (AddressMatch::Match, _) => DeliveryDecision::Named,
+        (_, Error) => DeliveryDecision::Ignore,
         // 8.5.2.1.1, 8.5.2.2.1.
-        (Addressed::Bare, Groupchat) => Delivery::Refuse,
-        (Addressed::Bare, Headline) if available == Available::NonNegative => Delivery::All,
-        (Addressed::Bare, Headline) => Delivery::Ignore,
-        (Addressed::Bare, Normal | Chat) | (Addressed::NoMatch, Chat) => match available {
-            Available::NonNegative => Delivery::All,
-            Available::Negative | Available::None => Delivery::Offline,
+        (AddressMatch::Bare, Groupchat) => DeliveryDecision::Reject,
+        (AddressMatch::Bare, Headline) if availability == AccountAvailability::NonNegative => {
+            DeliveryDecision::All
+        }
+        (AddressMatch::Bare, Headline) => DeliveryDecision::Ignore,
+        (AddressMatch::Bare, Normal | Chat) | (AddressMatch::NoMatch, Chat) => match availability {
+            AccountAvailability::NonNegative => DeliveryDecision::All,
+            AccountAvailability::Negative | AccountAvailability::None => DeliveryDecision::Offline,
         },
         // 8.5.3.2.1 allows both to ignore and to refuse it. It is refused, so that nothing is lost without an error.
-        (Addressed::NoMatch, Normal | Groupchat) => Delivery::Refuse,
-        (Addressed::NoMatch, Headline) => Delivery::Ignore,
+        (AddressMatch::NoMatch, Normal | Groupchat) => DeliveryDecision::Reject,
+        (AddressMatch::NoMatch, Headline) => DeliveryDecision::Ignore,
     }
 }
 
@@ -72,32 +78,33 @@ mod tests {
     /// deliver to all resources that accept messages. All of those count as the most available, whether one or more.
     /// So chat is not the table's `A`, for which clients would have to opt in. An account that does not exist is
     /// handled before this.
-    const TABLE: &[(&str, Addressed, Available, &str)] = &[
-        ("no active resources, bare", Addressed::Bare, Available::None, "OOESS"),
-        ("no active resources, full no match", Addressed::NoMatch, Available::None, "EOESS"),
-        ("only connected, full match (8.5.3.1)", Addressed::Match, Available::None, "DDDDD"),
-        ("only negative, bare", Addressed::Bare, Available::Negative, "OOESS"),
-        ("only negative, full match", Addressed::Match, Available::Negative, "DDDDD"),
-        ("only negative, full no match", Addressed::NoMatch, Available::Negative, "EOESS"),
-        ("non-negative, bare", Addressed::Bare, Available::NonNegative, "MMEMS"),
-        ("non-negative, full match", Addressed::Match, Available::NonNegative, "DDDDD"),
-        ("non-negative, full no match", Addressed::NoMatch, Available::NonNegative, "EMESS"),
+    const TABLE: &[(&str, AddressMatch, AccountAvailability, &str)] = &[
+        ("no active resources, bare", AddressMatch::Bare, AccountAvailability::None, "OOESS"),
+        ("no active resources, full no match", AddressMatch::NoMatch, AccountAvailability::None, "EOESS"),
+        ("only connected, full match (8.5.3.1)", AddressMatch::Match, AccountAvailability::None, "DDDDD"),
+        ("only negative, bare", AddressMatch::Bare, AccountAvailability::Negative, "OOESS"),
+        ("only negative, full match", AddressMatch::Match, AccountAvailability::Negative, "DDDDD"),
+        ("only negative, full no match", AddressMatch::NoMatch, AccountAvailability::Negative, "EOESS"),
+        ("non-negative, bare", AddressMatch::Bare, AccountAvailability::NonNegative, "MMEMS"),
+        ("non-negative, full match", AddressMatch::Match, AccountAvailability::NonNegative, "DDDDD"),
+        ("non-negative, full no match", AddressMatch::NoMatch, AccountAvailability::NonNegative, "EMESS"),
     ];
 
     #[test]
     fn table_1() {
         let mut rows = 0;
         for (row, addressed, available, expected) in TABLE {
-            for (kind, letter) in [Normal, Chat, Groupchat, Headline, Error].into_iter().zip(expected.chars())
+            for (kind, message) in
+                [Normal, Chat, Groupchat, Headline, Error].into_iter().zip(expected.chars())
             {
-                let given = match of_message(kind, *addressed, *available) {
-                    Delivery::All => 'M',
-                    Delivery::Named => 'D',
-                    Delivery::Offline => 'O',
-                    Delivery::Refuse => 'E',
-                    Delivery::Ignore => 'S',
+                let given = match decide_delivery(kind, *addressed, *available) {
+                    DeliveryDecision::All => 'M',
+                    DeliveryDecision::Named => 'D',
+                    DeliveryDecision::Offline => 'O',
+                    DeliveryDecision::Reject => 'E',
+                    DeliveryDecision::Ignore => 'S',
                 };
-                assert_eq!(given, letter, "RFC 6121 8.5.4: {row}, {kind:?}");
+                assert_eq!(given, message, "RFC 6121 8.5.4: {row}, {kind:?}");
                 rows += 1;
             }
         }

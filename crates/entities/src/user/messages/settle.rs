@@ -1,22 +1,22 @@
 //! Removes settled entries from the log. They go together with another write, if there is one soon.
 
-use super::inbox::TAKEN;
-use crate::mail::Settled;
+use super::inbox::DELIVERED_RECORD;
+use crate::delivery::SettledEntry;
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::load::put_stream;
-use crate::user::timer::Timer;
+use crate::user::timer::UserTimer;
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, LogId, Now, StreamId};
 
 /// Milliseconds after which settled entries are removed, even if nothing else is written.
-const SETTLE_AFTER: u64 = 2_000;
+const SETTLE_DELAY: u64 = 2_000;
 /// Settled entries that are removed at once, and do not wait for another write.
 const SETTLED_MAX: usize = 64;
 /// The same for sent messages. It may be longer: after a crash such a message is forwarded once more, which no client
 /// notices. And several marks are stored in one write.
-const SETTLE_SENT_AFTER: u64 = 10_000;
+const SETTLE_SENT_DELAY: u64 = 10_000;
 /// Settled entries of sent messages that are removed together.
 const SETTLED_SENT_MAX: usize = 16;
 
@@ -24,93 +24,93 @@ impl User {
     /// The timer for received messages has run out.
     pub(crate) fn settle_received(&mut self, now: Now, effects: &mut Effects) {
         self.is_settle_due = false;
-        self.write_taken(now, effects);
-        self.record_taken(effects);
+        self.write_settled_received(now, effects);
+        self.record_delivered(effects);
     }
 
     /// The timer for sent messages has run out.
     pub(crate) fn settle_sent(&mut self, now: Now, effects: &mut Effects) {
         self.is_sent_settle_due = false;
-        self.write_sent(now, effects);
+        self.write_settled_sent(now, effects);
     }
 
     /// Removes settled entries together with another write, or soon. If no client is connected and nothing is to be
     /// sent, the store is informed. Then this user need not be loaded at start.
-    pub(crate) fn settle_along(&mut self, now: Now, effects: &mut Effects) {
-        let is_quiet = self.mail.is_quiet() && !self.inbox.absence.is_watching;
+    pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
+        let is_quiet = self.delivery.is_idle() && !self.inbox.absence.is_watching;
         if self.resources.is_empty() && self.account.is_some() && is_quiet {
-            self.mail.note_quiet(true, effects);
+            self.delivery.record_idle(true, effects);
         }
-        if self.mail.settled() >= SETTLED_SENT_MAX || self.mail.has_left() {
-            self.write_sent(now, effects);
-        } else if self.mail.settled() > 0 && !self.is_sent_settle_due {
+        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.has_remote_settled() {
+            self.write_settled_sent(now, effects);
+        } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
             self.is_sent_settle_due = true;
-            Timer::SettleSent.set(SETTLE_SENT_AFTER, effects);
+            UserTimer::SettleSent.set(SETTLE_SENT_DELAY, effects);
         }
         if self.inbox.unrecorded() >= SETTLED_MAX {
-            self.record_taken(effects);
+            self.record_delivered(effects);
         }
         if !self.settled.is_empty() && (!effects.writes().is_empty() || self.settled.len() >= SETTLED_MAX) {
-            self.write_taken(now, effects);
+            self.write_settled_received(now, effects);
         }
         let is_due = !self.settled.is_empty() || self.inbox.unrecorded() > 0;
         if is_due && !self.is_settle_due {
             self.is_settle_due = true;
-            Timer::SettleReceived.set(SETTLE_AFTER, effects);
+            UserTimer::SettleReceived.set(SETTLE_DELAY, effects);
         }
     }
 
     /// Removes all settled entries.
     pub(crate) fn write_settled(&mut self, now: Now, effects: &mut Effects) {
-        self.write_taken(now, effects);
-        self.record_taken(effects);
-        self.write_sent(now, effects);
+        self.write_settled_received(now, effects);
+        self.record_delivered(effects);
+        self.write_settled_sent(now, effects);
     }
 
     /// Stores which entries one client has and others still need. So that client does not get them again if this user
     /// is lost.
-    fn record_taken(&mut self, effects: &mut Effects) {
+    fn record_delivered(&mut self, effects: &mut Effects) {
         if self.inbox.unrecorded() == 0 {
             return;
         }
-        match self.inbox.record_taken() {
-            Some(record) => effects.put(STATE, TAKEN, record),
-            None => effects.delete(STATE, TAKEN),
+        match self.inbox.encode_delivered() {
+            Some(record) => effects.put(STATE, DELIVERED_RECORD, record),
+            None => effects.delete(STATE, DELIVERED_RECORD),
         }
     }
 
     /// Removes settled entries of received messages.
-    fn write_taken(&mut self, now: Now, effects: &mut Effects) {
+    fn write_settled_received(&mut self, now: Now, effects: &mut Effects) {
         let settled = std::mem::take(&mut self.settled);
         self.remove_entries(now, settled, effects);
     }
 
     /// Removes settled entries of sent messages.
-    fn write_sent(&mut self, now: Now, effects: &mut Effects) {
-        let settled = self.mail.take_settled(now, effects);
+    fn write_settled_sent(&mut self, now: Now, effects: &mut Effects) {
+        let settled = self.delivery.take_settled(now, effects);
         self.remove_entries(now, settled, effects);
     }
 
     /// Removes entries from the log, or marks archived ones as settled. If they show how many stanzas of a stream
     /// were handled, the number is stored in a record.
-    fn remove_entries(&mut self, now: Now, entries: Vec<Settled>, effects: &mut Effects) {
+    fn remove_entries(&mut self, now: Now, entries: Vec<SettledEntry>, effects: &mut Effects) {
         let mut counts: BTreeMap<StreamId, u64> = BTreeMap::new();
         let (inbox, settled) = (&self.inbox, &self.settled);
         let has_open = |range: &RangeInclusive<LogId>| {
             inbox.waiting.range(range.clone()).next().is_some()
                 || settled.iter().any(|settled| range.contains(&settled.id))
         };
-        for Settled { id, is_archived, counted, .. } in entries {
+        for SettledEntry { id, is_archived, stream_position, .. } in entries {
             match is_archived {
-                true => self.mail.close(id, has_open),
+                true => self.delivery.mark_settled(id, has_open),
                 false => effects.remove(id),
             }
-            if let Some((stream, count)) = counted {
+            if let Some((stream, count)) = stream_position {
                 let highest = counts.entry(stream).or_default();
                 *highest = count.max(*highest);
             }
         }
-        self.mail.record_open(effects);
+        self.delivery.record_unsettled(effects);
         for (stream, count) in counts {
             self.record_handled(now, stream, count, effects);
         }

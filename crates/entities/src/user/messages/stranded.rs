@@ -11,7 +11,7 @@ use stentor_engine::{Effects, LogId};
 
 /// The stranded messages that other clients get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stranded {
+pub(crate) enum StrandedScope {
     /// Those to the account. After a short loss of a connection, a message to one resource is for no other.
     ToAccount,
     /// Also those to the resource of such a stream, as if the stream had ended.
@@ -21,12 +21,12 @@ pub(crate) enum Stranded {
 /// The log entries that a resource was sent and has not acknowledged.
 fn held_by(resource: &Resource) -> impl Iterator<Item = LogId> {
     let queue = resource.management.iter().flat_map(|management| management.queue.iter());
-    queue.filter_map(|pending| pending.source.waiting())
+    queue.filter_map(|pending| pending.source.pending_entry())
 }
 
 impl User {
     /// Offers stranded messages to the connected clients.
-    pub(crate) fn share_stranded(&mut self, which: Stranded, effects: &mut Effects) {
+    pub(crate) fn share_stranded(&mut self, which: StrandedScope, effects: &mut Effects) {
         let away = || self.resources.iter().filter(|resource| resource.session.is_none());
         if !(1..self.resources.len()).contains(&away().count()) {
             return;
@@ -35,37 +35,42 @@ impl User {
         away().flat_map(held_by).for_each(|id| *held.entry(id).or_default() += 1);
         let mut is_any = false;
         for (id, waiting) in &mut self.inbox.waiting {
-            let is_meant = waiting.named.as_deref().is_none_or(|name| {
+            let predicate = waiting.addressed_resource.as_deref().is_none_or(|name| {
                 // An error answers what this client has sent, so it stays with the stream.
-                let is_private = waiting.is_of_device || waiting.is_error;
-                which == Stranded::All && !is_private && away().any(|resource| resource.name() == name)
+                let is_private = waiting.is_device_only || waiting.is_error;
+                which == StrandedScope::All && !is_private && away().any(|resource| resource.name() == name)
             });
-            if is_meant && !waiting.is_taken && waiting.holders == held.get(id).copied().unwrap_or(0) {
+            if predicate && !waiting.is_delivered && waiting.holders == held.get(id).copied().unwrap_or(0) {
                 waiting.is_shared = true;
                 is_any = true;
             }
         }
         if is_any {
-            self.offer_waiting(effects);
+            self.deliver_waiting(effects);
         }
     }
 
     /// The resource at `index` begins to take messages to the account.
-    pub(crate) fn begin_taking(&mut self, index: usize) {
+    pub(crate) fn begin_accepting(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let waiting = self.inbox.waiting.iter().filter(|(_, it)| !it.is_taken && it.named.is_none());
+        let waiting =
+            self.inbox.waiting.iter().filter(|(_, it)| !it.is_delivered && it.addressed_resource.is_none());
         let mut offered: BTreeSet<LogId> = waiting.map(|(id, _)| *id).collect();
         for id in held_by(resource).chain(resource.unread.iter().copied()) {
             offered.remove(&id);
         }
-        (resource.reached, resource.offered) = (self.mail.tail(), offered.into());
+        (resource.log_position, resource.offered) = (self.delivery.tail(), offered.into());
     }
 
     /// The stream at `index` was resumed, and its client gets its messages again.
     pub(crate) fn unshare(&mut self, index: usize) {
         let Some(resource) = self.resources.get(index) else { return };
-        let named = self.inbox.waiting.values_mut().filter(|it| it.named.as_deref() == Some(resource.name()));
-        named.for_each(|waiting| waiting.is_shared = false);
+        let addressed_resource = self
+            .inbox
+            .waiting
+            .values_mut()
+            .filter(|it| it.addressed_resource.as_deref() == Some(resource.name()));
+        addressed_resource.for_each(|waiting| waiting.is_shared = false);
         for id in held_by(resource) {
             if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
                 waiting.is_shared = false;

@@ -1,12 +1,12 @@
 //! The import of an account's messages. An archived one is settled at once, so it is neither sent nor delivered again.
 
-use crate::Archive;
-use crate::mail::entry::{Entry, For, Way};
+use crate::ArchiveRetention;
+use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::stanza::xep_0203_delay;
-use crate::transfer::{Taken, append_entry, read_message};
+use crate::transfer::{ImportResult, append_entry, parse_message};
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};
-use stentor_transfer::Message;
+use stentor_transfer::TransferMessage;
 use stentor_xmpp::{Jid, Stanza};
 
 impl User {
@@ -14,53 +14,59 @@ impl User {
     pub(crate) fn import_message(
         &mut self,
         now: Now,
-        message: &Message,
+        message: &TransferMessage,
         notes: &mut Vec<String>,
         effects: &mut Effects,
-    ) -> Taken {
-        let archive =
-            self.host.as_ref().filter(|host| host.has_archive()).map_or(Archive::Off, |host| host.archive);
-        let is_archived = message.is_archived && archive != Archive::Off;
+    ) -> ImportResult {
+        let archive = self
+            .host
+            .as_ref()
+            .filter(|host| host.has_archive())
+            .map_or(ArchiveRetention::Off, |host| host.archive);
+        let is_archived = message.is_archived && archive != ArchiveRetention::Off;
         if !is_archived && !message.is_waiting {
             return Err("the domain has no archive: set archive = true".to_owned());
         }
-        let (at, mut stanza) = read_message(now, message, (&self.jid, archive), notes)?;
+        let (at, mut stanza) = parse_message(now, message, (&self.jid, archive), notes)?;
         xep_0203_delay::strip(&mut stanza, |from| from == self.jid.domain());
         stanza.set_from(Some(stanza.from().cloned().unwrap_or_else(|| self.jid.to_jid())));
         stanza.set_to(Some(stanza.to().cloned().unwrap_or_else(|| self.jid.to_jid())));
         let is_own = |jid: Option<&Jid>| jid.map(Jid::bare) == Some(self.jid.as_str());
-        let way = match (is_own(stanza.from()), is_own(stanza.to())) {
-            (true, true) => Way::Own(For::Any, None),
-            (true, false) if !message.is_waiting => Way::Out(None),
-            _ => Way::In(For::Any),
+        let direction = match (is_own(stanza.from()), is_own(stanza.to())) {
+            (true, true) => EntryDirection::ToSelf(TargetResources::Any, None),
+            (true, false) if !message.is_waiting => EntryDirection::Out(None),
+            _ => EntryDirection::In(TargetResources::Any),
         };
-        let mut entry = Entry { is_archived, ..Entry::new(Now { unix: at, ..now }, way, stanza) };
-        self.make_ids(now.unix, effects);
-        let id = self.mail.next_id(at);
+        let mut entry = LogEntry { is_archived, ..LogEntry::new(Now { unix: at, ..now }, direction, stanza) };
+        self.ensure_id_key(now.unix, effects);
+        let id = self.delivery.next_id(at);
         let bytes = append_entry(id, &mut entry, message, effects);
         if message.is_waiting {
             self.inbox.recover(id, &entry, bytes);
         } else {
             let waiting = &self.inbox.waiting;
-            self.mail.close(id, |range| waiting.range(range.clone()).next().is_some());
+            self.delivery.mark_settled(id, |range| waiting.range(range.clone()).next().is_some());
         }
         Ok(())
     }
 
     /// Settles the waiting messages that the old server has delivered since an earlier run.
     pub(crate) fn settle_delivered(&mut self, now: Now, entries: &[u64], effects: &mut Effects) {
-        entries.iter().for_each(|id| _ = self.inbox.take(LogId(*id)));
-        self.settle_taken();
+        entries.iter().for_each(|id| _ = self.inbox.mark_delivered(LogId(*id)));
+        self.settle_acknowledged();
         self.write_settled(now, effects);
     }
 
     /// Lets an archived message wait. The old server had sent it to a client, which never acknowledged it.
-    pub(crate) fn wait_again(&mut self, now: Now, message: &Message, id: LogId) {
+    pub(crate) fn requeue_imported(&mut self, now: Now, message: &TransferMessage, id: LogId) {
         let Ok(stanza) = Stanza::parse(&message.xml) else { return };
         if !self.inbox.waiting.contains_key(&id) {
-            let entry = Entry { is_archived: true, ..Entry::new(now, Way::In(For::Any), stanza) };
+            let entry = LogEntry {
+                is_archived: true,
+                ..LogEntry::new(now, EntryDirection::In(TargetResources::Any), stanza)
+            };
             self.inbox.recover(id, &entry, message.xml.len());
-            self.mail.reopen(id);
+            self.delivery.mark_unsettled(id);
         }
     }
 }

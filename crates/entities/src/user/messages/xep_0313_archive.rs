@@ -7,79 +7,89 @@
 
 use super::xep_0359_stanza_ids::strip_own;
 use super::xep_0441_preferences::preferences;
-use crate::archive::{self, Archived, IDS, Ids, Question, Step};
-use crate::mail::entry::{Entry, contact};
+use crate::archive::{self, ArchiveIdCipher, ArchiveQuery, ArchiveSource, ArchiveStep, ID_KEY_RECORD};
+use crate::delivery::entry::{LogEntry, contact};
 use crate::user::collection::STATE;
-use crate::user::feature::{Asked, Feature, Handling, Passing};
-use crate::user::iq::Next;
-use crate::user::iq::{Answer, Origin, Reply, Request, in_turn};
-use crate::user::sessions::Source;
-use crate::user::timer::Timer;
-use crate::user::{Due, User};
-use crate::{Archive, Profile};
-use stentor_engine::{Ask, Effects, LogId, LogRow, Now, Rows};
-use stentor_xmpp::{Condition, Jid, Stanza, ns};
+use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDirection};
+use crate::user::iq::IqContinuation;
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive};
+use crate::user::sessions::StanzaSource;
+use crate::user::timer::UserTimer;
+use crate::user::{User, UserContinuation};
+use crate::{ArchiveRetention, HostProfile};
+use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, RequestId};
+use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
 /// Some clients look for the features at the account, some at the server.
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: archive::FEATURES,
     account_features: archive::FEATURES,
-    requests: &[(Asked::OwnAccount, ns::ARCHIVE, answer)],
-    messages: Some(|user, passing, stanza| Handling {
-        is_archived: user.is_archived(passing, stanza),
-        ..Handling::default()
+    requests: &[(IqTarget::OwnAccount, ns::ARCHIVE, handle_request)],
+    messages: Some(|user, direction, stanza| MessageHandling {
+        is_archived: user.is_archived(direction, stanza),
+        ..MessageHandling::default()
     }),
-    is_on: Profile::has_archive,
-    records: &[(IDS, |user, record| user.ids = Ids::recover(record))],
+    is_enabled: HostProfile::has_archive,
+    records: &[(ID_KEY_RECORD, |user, record| user.ids = ArchiveIdCipher::recover(record))],
     on_timer: |user, _, timer, effects| {
-        if timer == Timer::Retention {
-            user.expiry.go_on((&mut user.questions, Due::Expired), effects);
+        if timer == UserTimer::Retention {
+            user.expiry.on_timer((&mut user.queries, UserContinuation::Expired), effects);
         }
     },
     on_removed: |user, _, effects| {
-        user.ids = Ids::default();
+        user.ids = ArchiveIdCipher::default();
         user.expiry.cancel(effects);
     },
-    ..Feature::named("XEP-0313", "Message Archive Management", "1.1.3")
+    ..ProtocolFeature::named("XEP-0313", "Message Archive Management", "1.1.3")
 };
 
-fn answer(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     if request.payload.name() == "prefs" {
         return preferences(user, request, effects);
     }
-    let begin = |user: &mut User, request: &Request<'_>, effects: &mut Effects| {
-        let step = Question::ask(request.kind, &request.payload, user)?;
-        Ok(go_on(user, request, step, effects))
+    let begin = |user: &mut User, request: &IqRequest<'_>, effects: &mut Effects| {
+        let step = ArchiveQuery::start(request.kind, &request.payload, user)?;
+        Ok(run_step(user, request, step, effects))
     };
     // An account runs one search at a time.
-    if archive::has_words(&request.payload) { in_turn(begin) } else { begin(user, request, effects) }
+    if archive::is_full_text_search(&request.payload) {
+        exclusive(begin)
+    } else {
+        begin(user, request, effects)
+    }
 }
 
-fn go_on(user: &mut User, request: &Request<'_>, step: Step, effects: &mut Effects) -> Reply {
+fn run_step(
+    user: &mut User,
+    request: &IqRequest<'_>,
+    step: ArchiveStep,
+    effects: &mut Effects,
+) -> HandlerResponse {
     match step {
-        Step::Ask(question, queries) => {
-            let next: Next = Box::new(move |user, request, rows, effects| {
-                let step = question.goes_on(user, rows)?;
-                Ok(go_on(user, request, step, effects))
+        ArchiveStep::Query(query, queries) => {
+            let continuation: IqContinuation = Box::new(move |user, request, rows, effects| {
+                let step = query.resume(user, rows)?;
+                Ok(run_step(user, request, step, effects))
             });
-            Reply::Ask(queries, next)
+            HandlerResponse::Query(queries, continuation)
         }
-        Step::Answer(found, payload) => {
-            let (account, is_search) = (user.jid.to_jid(), archive::has_words(&request.payload));
+        ArchiveStep::Respond(found, payload) => {
+            let (account, is_search) = (user.jid.to_jid(), archive::is_full_text_search(&request.payload));
             for found in found {
-                let Origin::Client(index) = request.origin else { break };
-                let source = if is_search { Source::Passing } else { user.page_source(index, found.id) };
+                let RequestOrigin::Client(index) = request.origin else { break };
+                let source =
+                    if is_search { StanzaSource::Transient } else { user.page_source(index, found.id) };
                 let Some(resource) = user.resources.get_mut(index) else { break };
-                let result = found.carried(&account, &resource.jid);
+                let result = found.to_message(&account, &resource.jid);
                 resource.deliver(result, source, effects);
             }
-            Reply::With(payload)
+            HandlerResponse::Payload(payload)
         }
     }
 }
 
-impl Archived for User {
-    fn ids(&self) -> &Ids {
+impl ArchiveSource for User {
+    fn ids(&self) -> &ArchiveIdCipher {
         &self.ids
     }
 
@@ -87,12 +97,12 @@ impl Archived for User {
         self.imported.is_some()
     }
 
-    fn lead(&self) -> u64 {
-        self.mail.lead()
+    fn max_id_skew(&self) -> u64 {
+        self.delivery.max_id_skew()
     }
 
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
-        let entry = Entry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+        let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         if let Some(with) = with {
             let is_with =
                 |jid: &Jid| if with.is_bare() { jid.to_bare() == with.to_bare() } else { jid == with };
@@ -108,7 +118,7 @@ impl Archived for User {
         Some(stanza)
     }
 
-    fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, Condition> {
+    fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, StanzaCondition> {
         // 4.1.1: one of the account's clients has exchanged messages with any contact.
         let is_own_client = !with.is_bare() && with.to_bare() == self.jid;
         Ok((!is_own_client).then(|| contact(with)))
@@ -119,78 +129,89 @@ impl User {
     /// A client gets a log entry in a page of the archive. If no client has acknowledged the entry yet, it is not
     /// delivered to this one again. It waits again if the client does not acknowledge the page. Without stream
     /// management, the next stanza of the client shows that it has read the page.
-    fn page_source(&mut self, index: usize, id: LogId) -> Source {
-        let waiting = self.inbox.waiting.get(&id).filter(|waiting| !waiting.is_taken);
+    fn page_source(&mut self, index: usize, id: LogId) -> StanzaSource {
+        let waiting = self.inbox.waiting.get(&id).filter(|waiting| !waiting.is_delivered);
         let Some((waiting, resource)) = waiting.zip(self.resources.get(index)) else {
-            return Source::Passing;
+            return StanzaSource::Transient;
         };
-        let is_for_other = waiting.named.as_deref().is_some_and(|name| {
+        let is_for_other = waiting.addressed_resource.as_deref().is_some_and(|name| {
             let exists = || self.resources.iter().any(|other| other.name() == name);
-            name != resource.name() && (waiting.is_of_device || (!waiting.is_shared && exists()))
+            name != resource.name() && (waiting.is_device_only || (!waiting.is_shared && exists()))
         });
         if is_for_other {
-            return Source::Passing;
+            return StanzaSource::Transient;
         }
-        self.held(id);
-        let Some(resource) = self.resources.get_mut(index) else { return Source::Passing };
+        self.hold_entry(id);
+        let Some(resource) = self.resources.get_mut(index) else { return StanzaSource::Transient };
         resource.end_offer(id);
         if resource.management.is_some() {
-            return Source::Page(id);
+            return StanzaSource::ArchivePage(id);
         }
         resource.unread.push(id);
-        Source::Passing
+        StanzaSource::Transient
     }
 
     /// True if the account has an archive.
     pub(crate) fn has_archive(&self) -> bool {
-        self.host.as_deref().is_some_and(Profile::has_archive)
+        self.host.as_deref().is_some_and(HostProfile::has_archive)
     }
 
     /// 6.1.1: whether a message is archived. This holds for messages with content, and for errors to the account's
     /// own messages. A message that must not be stored permanently still waits for its recipient (XEP-0334 3.2).
-    fn is_archived(&self, passing: Passing, stanza: &Stanza) -> bool {
-        let is_kept = crate::stanza::xep_0334_hints::is_kept(stanza) || stanza.is_error();
-        let other = if passing == Passing::Sent { stanza.to() } else { stanza.from() };
-        is_kept
+    fn is_archived(&self, direction: StanzaDirection, stanza: &Stanza) -> bool {
+        let is_reliable = crate::stanza::xep_0334_hints::must_store(stanza) || stanza.is_error();
+        let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
+        is_reliable
             && !stanza.has_child("no-permanent-store", ns::HINTS)
             && other.is_some_and(|other| self.wants_archived(other) && !self.is_blocked(other))
     }
 
     /// Begins to remove old entries, and answers when that is done.
-    pub(crate) fn expire(&mut self, now: Now, ask: Ask, effects: &mut Effects) {
+    pub(crate) fn expire(&mut self, now: Now, request_id: RequestId, effects: &mut Effects) {
         let archive =
-            self.host.as_ref().filter(|host| host.has_archive()).map_or(Archive::Off, |h| h.archive);
-        match archive.oldest_kept(now).filter(|_| self.account.is_some()) {
+            self.host.as_ref().filter(|host| host.has_archive()).map_or(ArchiveRetention::Off, |h| h.archive);
+        match archive.oldest_retained(now).filter(|_| self.account.is_some()) {
             Some(oldest) => {
-                self.mail.begin_check(oldest);
-                self.expiry.begin(oldest, Some(ask), (&mut self.questions, Due::Expired), effects);
+                self.delivery.begin_retention_check(oldest);
+                self.expiry.begin(
+                    oldest,
+                    Some(request_id),
+                    (&mut self.queries, UserContinuation::Expired),
+                    effects,
+                );
             }
-            None => effects.reply(ask, stentor_engine::Reply::Done),
+            None => effects.reply(request_id, stentor_engine::CommandReply::Done),
         }
     }
 
     /// Removes old entries, except those that are not delivered yet.
-    pub(crate) fn remove_expired(&mut self, rows: &[Rows], effects: &mut Effects) {
+    pub(crate) fn remove_expired(&mut self, query_result: &[QueryResult], effects: &mut Effects) {
         let mut expiry = std::mem::take(&mut self.expiry);
-        expiry.remove(rows, |id| self.is_under_way(id), &self.mail, Timer::Retention.token(), effects);
+        expiry.remove(
+            query_result,
+            |id| self.is_in_flight(id),
+            &self.delivery,
+            UserTimer::Retention.token(),
+            effects,
+        );
         self.expiry = expiry;
     }
 
     /// Removes entries by order of an operator.
     pub(crate) fn remove_archived(&self, ids: &[LogId], effects: &mut Effects) {
-        ids.iter().filter(|id| !self.is_under_way(**id)).for_each(|id| effects.remove(*id));
+        ids.iter().filter(|id| !self.is_in_flight(**id)).for_each(|id| effects.remove(*id));
     }
 
-    fn is_under_way(&self, id: LogId) -> bool {
+    fn is_in_flight(&self, id: LogId) -> bool {
         self.inbox.waiting.contains_key(&id)
             || self.settled.iter().any(|settled| settled.id == id)
-            || self.mail.has_open(id)
+            || self.delivery.is_unsettled(id)
     }
 
     /// Creates the key of the names that clients use for log entries, if the account has none yet.
-    pub(crate) fn make_ids(&mut self, unix: u64, effects: &mut Effects) {
-        if let Some(record) = self.ids.make(&self.hosts.seed, &self.jid, unix) {
-            effects.put(STATE, IDS, record);
+    pub(crate) fn ensure_id_key(&mut self, unix: u64, effects: &mut Effects) {
+        if let Some(record) = self.ids.generate_key(&self.hosts.seed, &self.jid, unix) {
+            effects.put(STATE, ID_KEY_RECORD, record);
         }
     }
 }

@@ -2,18 +2,18 @@
 //! in every delivery, in copies and in the archive.
 
 use crate::Hosts;
-use crate::mail::Mark;
-use crate::mail::entry::{Entry, For, Way};
+use crate::delivery::DedupKey;
+use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::user::User;
-use crate::user::feature::Feature;
+use crate::user::feature::ProtocolFeature;
 use stentor_engine::LogId;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::STANZA_IDS],
     account_features: &[ns::STANZA_IDS],
-    ..Feature::named("XEP-0359", "Unique and Stable Stanza IDs", "0.7.0")
+    ..ProtocolFeature::named("XEP-0359", "Unique and Stable Stanza IDs", "0.7.0")
 };
 
 /// Adds the id that a message has in the archive of `by`.
@@ -47,43 +47,46 @@ fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
 
 /// A private message from a room (XEP-0045 7.5).
 #[derive(Debug)]
-pub(crate) struct Whispered {
+pub(crate) struct MucPrivateMessage {
     /// The client in its address.
     to: Jid,
     /// Identifies the message.
-    mark: Mark,
+    dedup_key: DedupKey,
     id: LogId,
 }
 
 impl User {
     /// A room sends a private message once to each client that has the nickname. The archive has the first one, and
     /// clients get the others with the same id. This notes in an entry which earlier one has the same message.
-    pub(super) fn note_repeated(&self, entry: &mut Entry) {
-        let Some((mark, last)) = self.whisper(entry).zip(self.inbox.whispered.as_deref()) else { return };
-        if last.mark == mark && entry.stanza.to() != Some(&last.to) {
-            (entry.same, entry.is_archived) = (Some(last.id), false);
+    pub(super) fn link_duplicate(&self, entry: &mut LogEntry) {
+        let Some((dedup_key, last)) = self.muc_private_key(entry).zip(self.inbox.last_muc_private.as_deref())
+        else {
+            return;
+        };
+        if last.dedup_key == dedup_key && entry.stanza.to() != Some(&last.to) {
+            (entry.duplicate_of, entry.is_archived) = (Some(last.id), false);
         }
     }
 
     /// Remembers an entry that may have the first of these messages.
-    pub(super) fn note_whispered(&mut self, entry: &Entry, id: LogId) {
-        let has_id = entry.same.is_none() && (entry.is_archived || !self.has_archive());
-        let mark = if has_id { self.whisper(entry) } else { None };
-        if let Some((mark, to)) = mark.zip(entry.stanza.to().cloned()) {
-            self.inbox.whispered = Some(Box::new(Whispered { to, mark, id }));
+    pub(super) fn record_muc_private(&mut self, entry: &LogEntry, id: LogId) {
+        let has_id = entry.duplicate_of.is_none() && (entry.is_archived || !self.has_archive());
+        let dedup_key = if has_id { self.muc_private_key(entry) } else { None };
+        if let Some((dedup_key, to)) = dedup_key.zip(entry.stanza.to().cloned()) {
+            self.inbox.last_muc_private = Some(Box::new(MucPrivateMessage { to, dedup_key, id }));
         }
     }
 
     /// Identifies a private message from a room. `None` for other messages, and if the account has only one client.
-    fn whisper(&self, entry: &Entry) -> Option<Mark> {
+    fn muc_private_key(&self, entry: &LogEntry) -> Option<DedupKey> {
         let stanza = &entry.stanza;
-        let is_whispered = self.resources.len() > 1
-            && entry.way == Way::In(For::Named)
+        let is_muc_private = self.resources.len() > 1
+            && entry.direction == EntryDirection::In(TargetResources::Addressed)
             && !stanza.is_error()
             && stanza.has_child("x", ns::ROOM_USER);
         let header = [stanza.from().map_or("", Jid::as_str), stanza.id().unwrap_or_default()];
         // The room adds a hint to all but the first.
         let payload = stanza.children().filter(|child| child.namespace != ns::HINTS).map(|child| child.bytes);
-        is_whispered.then(|| Mark::of_texts(header.into_iter().chain(payload)))
+        is_muc_private.then(|| DedupKey::from_parts(header.into_iter().chain(payload)))
     }
 }

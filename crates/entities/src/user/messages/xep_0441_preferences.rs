@@ -2,22 +2,22 @@
 //! They do not change delivery. A message that is not archived still waits for its recipient.
 
 use crate::stored;
-use crate::transfer::Taken;
+use crate::transfer::ImportResult;
 use crate::user::User;
 use crate::user::collection::STATE;
-use crate::user::feature::Feature;
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::feature::ProtocolFeature;
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Effects, Record};
-use stentor_transfer::Piece;
+use stentor_engine::{Effects, StoredRecord};
+use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, IqType, Jid, StanzaError, ns};
+use stentor_xmpp::{IqType, Jid, StanzaCondition, StanzaError, ns};
 
 /// Its requests have the namespace of the archive, which passes them on.
-pub(crate) const FEATURE: Feature = Feature {
-    records: &[(PREFERENCES, |user, record| user.preferences = Preferences::recover(record))],
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
+    records: &[(PREFERENCES, |user, record| user.preferences = ArchivePreferences::recover(record))],
     on_removed: |user, _, _| user.preferences = None,
-    ..Feature::named("XEP-0441", "Message Archive Management Preferences", "0.2.0")
+    ..ProtocolFeature::named("XEP-0441", "Message Archive Management Preferences", "0.2.0")
 };
 
 /// The name of their record, in the collection `state`.
@@ -27,9 +27,9 @@ const ADDRESSES_MAX: usize = 1_000;
 
 /// The archiving preferences of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Preferences {
+pub(crate) struct ArchivePreferences {
     v: u8,
-    default: Default,
+    default: DefaultArchiveMode,
     always: Vec<Box<str>>,
     never: Vec<Box<str>>,
 }
@@ -37,38 +37,39 @@ pub(crate) struct Preferences {
 /// 2.1.1: the rule for addresses that are in neither list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Default {
+enum DefaultArchiveMode {
     Always,
     Never,
     Roster,
 }
 
-impl Default {
+impl DefaultArchiveMode {
     const ALL: [(&'static str, Self); 3] =
         [("always", Self::Always), ("never", Self::Never), ("roster", Self::Roster)];
 }
 
-impl Preferences {
+impl ArchivePreferences {
     /// The preferences of an account that has set none.
-    const UNSAID: Self = Self { v: 1, default: Default::Always, always: Vec::new(), never: Vec::new() };
+    const INITIAL: Self =
+        Self { v: 1, default: DefaultArchiveMode::Always, always: Vec::new(), never: Vec::new() };
 
     /// Restores the record.
     fn recover(value: &[u8]) -> Option<Box<Self>> {
-        stored::read::<Self>(value).map(Box::new)
+        stored::decode::<Self>(value).map(Box::new)
     }
 
     /// The preferences in a record, if it is this feature's.
-    pub(crate) fn exported(record: &Record) -> Option<Piece> {
+    pub(crate) fn exported(record: &StoredRecord) -> Option<TransferRecord> {
         let Self { default, always, never, .. } =
             *Self::recover(&record.value).filter(|_| &*record.key == PREFERENCES)?;
-        let (name, _) = Default::ALL.into_iter().find(|(_, known)| *known == default)?;
+        let (name, _) = DefaultArchiveMode::ALL.into_iter().find(|(_, known)| *known == default)?;
         let [always, never] = [always, never].map(|list| list.into_iter().map(Into::into).collect());
-        Some(Piece::Preferences { default: name.to_owned(), always, never })
+        Some(TransferRecord::Preferences { default: name.to_owned(), always, never })
     }
 
     fn parse(payload: &Element) -> Option<Self> {
         let default = payload.attribute("default")?;
-        let (_, default) = Default::ALL.into_iter().find(|(name, _)| *name == default)?;
+        let (_, default) = DefaultArchiveMode::ALL.into_iter().find(|(name, _)| *name == default)?;
         let list = |name| -> Option<Vec<Box<str>>> {
             let items = payload.child(name, ns::ARCHIVE).into_iter().flat_map(|list| list.children());
             let address = |text: String| Jid::parse(text.trim()).ok().map(|jid| jid.as_str().into());
@@ -78,7 +79,7 @@ impl Preferences {
     }
 
     fn to_element(&self) -> Element {
-        let named = Default::ALL.into_iter().find(|(_, default)| *default == self.default);
+        let named = DefaultArchiveMode::ALL.into_iter().find(|(_, default)| *default == self.default);
         let mut prefs =
             ElementBuilder::new("prefs", ns::ARCHIVE).attr("default", named.map_or("", |(name, _)| name));
         for (name, addresses) in [("always", &self.always), ("never", &self.never)] {
@@ -91,17 +92,19 @@ impl Preferences {
 }
 
 /// 2.1: the answer has the preferences that apply.
-pub(crate) fn preferences(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+pub(crate) fn preferences(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     if request.kind == IqType::Set {
-        let given = Preferences::parse(&request.payload).ok_or(Condition::BadRequest)?;
+        let given = ArchivePreferences::parse(&request.payload).ok_or(StanzaCondition::BadRequest)?;
         if given.always.len() + given.never.len() > ADDRESSES_MAX {
             let text = format!("both lists together can have {ADDRESSES_MAX} addresses");
-            return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
+            return Err(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text));
         }
-        effects.put(STATE, PREFERENCES, stored::write(&given));
+        effects.put(STATE, PREFERENCES, stored::encode(&given));
         user.preferences = Some(Box::new(given));
     }
-    Ok(Reply::With(user.preferences.as_deref().unwrap_or(&Preferences::UNSAID).to_element()))
+    Ok(HandlerResponse::Payload(
+        user.preferences.as_deref().unwrap_or(&ArchivePreferences::INITIAL).to_element(),
+    ))
 }
 
 impl User {
@@ -112,17 +115,19 @@ impl User {
         lists: [&Vec<String>; 2],
         notes: &mut Vec<String>,
         effects: &mut Effects,
-    ) -> Taken {
-        let (_, default) =
-            Default::ALL.into_iter().find(|(name, _)| *name == default).ok_or("its rule is unknown")?;
+    ) -> ImportResult {
+        let (_, default) = DefaultArchiveMode::ALL
+            .into_iter()
+            .find(|(name, _)| *name == default)
+            .ok_or("its rule is unknown")?;
         let mut prepared = |jid: &String| {
             let prepared =
                 Jid::parse(jid).inspect_err(|_| notes.push(format!("the address {jid} is invalid")));
             prepared.ok().map(|jid| Box::from(jid.as_str()))
         };
         let [always, never] = lists.map(|list| list.iter().filter_map(&mut prepared).collect());
-        let preferences = Preferences { v: 1, default, always, never };
-        effects.put(STATE, PREFERENCES, stored::write(&preferences));
+        let preferences = ArchivePreferences { v: 1, default, always, never };
+        effects.put(STATE, PREFERENCES, stored::encode(&preferences));
         self.preferences = Some(Box::new(preferences));
         Ok(())
     }
@@ -137,9 +142,9 @@ impl User {
         match preferences.default {
             _ if is_listed(&preferences.never) => false,
             _ if is_listed(&preferences.always) => true,
-            Default::Always => true,
-            Default::Never => false,
-            Default::Roster => self.roster.get(&bare).is_some_and(|item| item.is_visible()),
+            DefaultArchiveMode::Always => true,
+            DefaultArchiveMode::Never => false,
+            DefaultArchiveMode::Roster => self.roster.get(&bare).is_some_and(|item| item.is_visible()),
         }
     }
 }

@@ -10,7 +10,7 @@
 //!
 //! A stream that is not managed (XEP-0198) has no journal, since its client has no promise.
 
-use crate::seldom::Empty;
+use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use crate::stored;
 use crate::user::User;
@@ -19,7 +19,7 @@ use crate::user::sessions::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_engine::{Effects, Now, StreamId};
-use stentor_xmpp::{Kind, MessageType, Stanza};
+use stentor_xmpp::{MessageType, Stanza, StanzaKind};
 
 /// The prefix of the records in the collection `state`, and the switch with the number of a client's last message.
 pub(crate) const JOURNAL: &str = "groupchat";
@@ -33,18 +33,18 @@ const ACCOUNT_MESSAGES_MAX: usize = 10_000;
 /// Acknowledged messages that are removed without waiting for another write.
 const ACKNOWLEDGED_MAX: usize = 32;
 /// Milliseconds after its last message for which a journal waits for a session that has not attached.
-const UNCLAIMED_FOR: u64 = 3_600_000;
+const UNCLAIMED_TTL: u64 = 3_600_000;
 
 /// The journals of an account's streams.
 #[derive(Debug, Default)]
-pub(super) struct Journals(BTreeMap<StreamId, Journal>);
+pub(super) struct GroupchatJournals(BTreeMap<StreamId, GroupchatJournal>);
 
-impl Empty for Journals {
+impl ConstEmpty for GroupchatJournals {
     const EMPTY: &'static Self = &Self(BTreeMap::new());
 }
 
 #[derive(Debug, Default)]
-struct Journal {
+struct GroupchatJournal {
     /// The messages with their numbers, which follow each other.
     messages: VecDeque<(u64, Stanza)>,
     bytes: usize,
@@ -55,7 +55,7 @@ struct Journal {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredJournalEntry {
     v: u8,
     stream: String,
     number: u64,
@@ -74,15 +74,15 @@ fn stream_of(resource: &Resource) -> Option<StreamId> {
 
 /// The number of the last message that the resource has.
 fn position(resource: &Resource) -> u64 {
-    resource.switches.get(JOURNAL).and_then(|number| number.parse().ok()).unwrap_or(0)
+    resource.properties.get(JOURNAL).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 fn advance(resource: &mut Resource, number: u64, effects: &mut Effects) {
-    resource.switches.set(JOURNAL, Some(&number.to_string()));
-    resource.show(effects);
+    resource.properties.set(JOURNAL, Some(&number.to_string()));
+    resource.send_snapshot(effects);
 }
 
-impl Journal {
+impl GroupchatJournal {
     fn push(&mut self, number: u64, at: u64, stanza: Stanza) {
         self.bytes += stanza.size();
         self.at = at;
@@ -101,7 +101,9 @@ impl Journal {
 impl User {
     /// Restores a record.
     pub(crate) fn recover_journal(&mut self, value: &[u8]) {
-        let Some(Stored { stream, number, at, stanza, .. }) = stored::read(value) else { return };
+        let Some(StoredJournalEntry { stream, number, at, stanza, .. }) = stored::decode(value) else {
+            return;
+        };
         if let Some((stream, stanza)) = StreamId::parse(&stream).zip(Stanza::parse(&stanza).ok()) {
             self.rooms.journals.0.entry(stream).or_default().push(number, at, stanza);
         }
@@ -110,22 +112,22 @@ impl User {
     /// Stores a stanza from another server that was just delivered, if it is a message of a room.
     pub(crate) fn add_to_journal(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         let is_of_room = || match stanza.kind() {
-            Kind::Message => {
-                stanza.message_type() == MessageType::Groupchat && xep_0334_hints::is_lasting(stanza)
+            StanzaKind::Message => {
+                stanza.message_type() == MessageType::Groupchat && xep_0334_hints::is_storable(stanza)
             }
-            Kind::Presence => self.changes_occupants(stanza),
-            Kind::Iq => false,
+            StanzaKind::Presence => self.changes_occupants(stanza),
+            StanzaKind::Iq => false,
         };
-        if !(self.hosts.is_clustered && self.keeps() && is_of_room()) {
+        if !(self.hosts.is_clustered && self.stores_messages() && is_of_room()) {
             return;
         }
-        let resource = self.named_resource(stanza).and_then(|index| self.resources.get_mut(index));
+        let resource = self.addressed_resource(stanza).and_then(|index| self.resources.get_mut(index));
         let Some((stream, resource)) = resource.and_then(|it| Some((stream_of(it)?, it))) else { return };
         let (number, at) = (position(resource) + 1, now.unix);
         advance(resource, number, effects);
         let text = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        let stored = Stored { v: 1, stream: stream.to_string(), number, at, stanza: text };
-        effects.put(STATE, name(stream, number), stored::write(&stored));
+        let stored = StoredJournalEntry { v: 1, stream: stream.to_string(), number, at, stanza: text };
+        effects.put(STATE, name(stream, number), stored::encode(&stored));
         let journals = &mut self.rooms.journals.0;
         let all: usize = journals.values().map(|journal| journal.messages.len()).sum();
         let journal = journals.entry(stream).or_default();
@@ -155,10 +157,10 @@ impl User {
             let Some(((next, _), (last, _))) = missed.first().zip(missed.last()) else { continue };
             let (has_gap, last) = (*next > position + 1, *last);
             for (_, stanza) in missed {
-                self.received(now, stanza, false, effects);
+                self.receive(now, stanza, false, effects);
             }
             if has_gap {
-                self.unseat(now, index, effects);
+                self.leave_remote_rooms(now, index, effects);
             }
             if let Some(resource) = self.resources.get_mut(index) {
                 advance(resource, last, effects);
@@ -167,8 +169,8 @@ impl User {
     }
 
     /// Replays what has to be, and removes messages that nobody needs any more. Called at the end of each event.
-    pub(crate) fn tend_journal(&mut self, now: Now, effects: &mut Effects) {
-        if self.rooms.journals.0.is_empty() || self.gathering.is_some() {
+    pub(crate) fn maintain_journal(&mut self, now: Now, effects: &mut Effects) {
+        if self.rooms.journals.0.is_empty() || self.reattach.is_some() {
             return;
         }
         self.replay_journal(now, effects);
@@ -187,7 +189,7 @@ impl User {
                         journal.keep_last(kept, *stream, effects);
                     }
                 }
-                None if journal.is_claimed || journal.at + UNCLAIMED_FOR < now.unix => {
+                None if journal.is_claimed || journal.at + UNCLAIMED_TTL < now.unix => {
                     journal.keep_last(0, *stream, effects);
                 }
                 None => {}

@@ -3,53 +3,58 @@
 //! itself need not answer, and never has more unacknowledged stanzas than its limit allows.
 
 use crate::user::User;
-use crate::user::received::{Received, Step};
+use crate::user::received::{FilterStep, ReceivedStanza};
 use stentor_engine::Effects;
 use stentor_xmpp::{IqType, Jid, Stanza, ns};
 
 /// The number of pings that may wait. Further ones are answered at once.
-const ASKED_MAX: usize = 256;
+const PENDING_PINGS_MAX: usize = 256;
 
 /// The pings of rooms that wait until a client has room.
 #[derive(Debug, Default)]
-pub(super) struct Pings(Vec<Stanza>);
+pub(super) struct PendingRoomPings(Vec<Stanza>);
 
 impl User {
     /// Takes a request if it is such a ping to a client that exists.
-    pub(crate) fn take_list_ping(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { stanza, .. } = received;
-        let is_of_room =
-            |from: &Jid| from.is_bare() && from.local().is_some() && self.hosts.has_rooms(from.domain());
-        let is_question = stanza.iq_type() == IqType::Get
+    pub(crate) fn handle_list_ping(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { stanza, .. } = received;
+        let is_of_room = |from: &Jid| {
+            from.is_bare() && from.local().is_some() && self.hosts.is_room_service(from.domain())
+        };
+        let is_list_ping = stanza.iq_type() == IqType::Get
             && stanza.has_child("ping", ns::PING)
             && stanza.from().is_some_and(is_of_room)
-            && self.named_resource(stanza).is_some();
-        if is_question {
+            && self.addressed_resource(stanza).is_some();
+        if is_list_ping {
             // If the same room sends several pings to the same client, only the last one counts.
             self.rooms.pings.0.retain(|other| (other.from(), other.to()) != (stanza.from(), stanza.to()));
             self.rooms.pings.0.push(stanza.clone());
-            if self.rooms.pings.0.len() > ASKED_MAX {
+            if self.rooms.pings.0.len() > PENDING_PINGS_MAX {
                 let oldest = self.rooms.pings.0.remove(0);
                 self.route(oldest.result_reply(None), effects);
             }
         }
-        Step::taken_if(is_question)
+        FilterStep::consumed_if(is_list_ping)
     }
 
     /// Called after each event. Answers the pings for clients that have room again, and removes those for clients
     /// that have left. Also sends the account's own questions.
-    pub(crate) fn answer_rooms(&mut self, effects: &mut Effects) {
-        self.ask_due(effects);
+    pub(crate) fn respond_to_room_pings(&mut self, effects: &mut Effects) {
+        self.send_due_sync_requests(effects);
         if self.rooms.pings.0.is_empty() {
             return;
         }
-        for question in std::mem::take(&mut self.rooms.pings.0) {
-            let is_meant = |name: &str| question.to().and_then(Jid::resource) == Some(name);
-            match self.resources.iter().find(|resource| is_meant(resource.name())) {
-                Some(resource) if resource.has_room(&self.hosts.limits) => {
-                    self.route(question.result_reply(None), effects);
+        for query in std::mem::take(&mut self.rooms.pings.0) {
+            let predicate = |name: &str| query.to().and_then(Jid::resource) == Some(name);
+            match self.resources.iter().find(|resource| predicate(resource.name())) {
+                Some(resource) if resource.has_capacity(&self.hosts.limits) => {
+                    self.route(query.result_reply(None), effects);
                 }
-                Some(_) => self.rooms.pings.0.push(question),
+                Some(_) => self.rooms.pings.0.push(query),
                 None => {}
             }
         }

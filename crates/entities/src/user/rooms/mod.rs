@@ -1,42 +1,42 @@
 //! The user's side of rooms (MUC): stays, missed messages, and rooms of other servers.
 
-mod asks;
 mod catch_up;
 mod journal;
 mod list_pacing;
-mod stays;
+mod occupant_sessions;
+mod sync_requests;
 mod xep_0410_remote_rooms;
 
-use super::feature::Feature;
-use super::timer::Timer;
-use crate::seldom::Seldom;
-use asks::Asks;
-use list_pacing::Pings;
-use xep_0410_remote_rooms::Seats;
+use super::feature::ProtocolFeature;
+use super::timer::UserTimer;
+use crate::lazy_box::LazyBox;
+use list_pacing::PendingRoomPings;
+use sync_requests::RoomSyncRequests;
+use xep_0410_remote_rooms::RemoteOccupants;
 
 pub(crate) use journal::JOURNAL;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in [`crate::room`].
-pub(crate) const MUC: Feature = Feature {
+pub(crate) const MUC: ProtocolFeature = ProtocolFeature {
     on_timer: |user, _, timer, _| {
-        if timer == Timer::RoomCatchUp {
-            user.rooms.asks.tick();
+        if timer == UserTimer::RoomCatchUp {
+            user.rooms.sync_requests.tick();
         }
     },
-    is_idle: |user| user.rooms.asks.is_empty(),
-    ..Feature::named("XEP-0045", "Multi-User Chat", "1.35.5")
+    is_idle: |user| user.rooms.sync_requests.is_empty(),
+    ..ProtocolFeature::named("XEP-0045", "Multi-User Chat", "1.35.5")
 };
 
 /// The rooms of a user.
 #[derive(Debug, Default)]
-pub(crate) struct Rooms {
+pub(crate) struct UserRoomState {
     /// Messages of rooms of other servers that clients have not acknowledged.
-    journals: Seldom<journal::Journals>,
+    journals: LazyBox<journal::GroupchatJournals>,
     /// Clients in rooms of other servers.
-    seats: Seldom<Seats>,
+    remote_occupants: LazyBox<RemoteOccupants>,
     /// Questions to rooms about the stays of clients.
-    asks: Asks,
+    sync_requests: RoomSyncRequests,
     /// Questions of rooms to the account's clients.
-    pings: Pings,
+    pings: PendingRoomPings,
 }

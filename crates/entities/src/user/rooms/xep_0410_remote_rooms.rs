@@ -5,349 +5,427 @@
 //! their occupants themselves.
 
 mod leaving;
+mod occupants;
 mod reflections;
-mod seats;
 
-pub(super) use seats::Seats;
+pub(super) use occupants::RemoteOccupants;
 
-use crate::protocol::{Internal, remote::Broken};
+use crate::protocol::{InternalElement, remote::ConnectionLossNotice};
 use crate::stanza::xep_0045_status::{absent, with_codes};
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
-use crate::user::feature::Feature;
-use crate::user::received::{Received, Step};
-use crate::user::timer::Timer;
-use leaving::Left;
-use seats::Seat;
-use stentor_engine::{Effects, Key, Now};
+use crate::user::feature::ProtocolFeature;
+use crate::user::received::{FilterStep, ReceivedStanza};
+use crate::user::timer::UserTimer;
+use leaving::PendingLeave;
+use occupants::RemoteOccupant;
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, FullJid, IqType, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_xmpp::{FullJid, IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
-    records: &[(leaving::RECORD, |user, record| user.rooms.seats.recover_leaving(record))],
-    is_idle: |user| user.rooms.seats.left.iter().all(|left| left.due().is_none()),
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
+    records: &[(leaving::RECORD, |user, record| user.rooms.remote_occupants.recover_leaving(record))],
+    is_idle: |user| {
+        user.rooms.remote_occupants.pending_leaves.iter().all(|pending_leaves| pending_leaves.due().is_none())
+    },
     on_timer: |user, now, timer, effects| {
-        if timer == Timer::SelfPing {
-            user.ask_rooms(now, effects);
+        if timer == UserTimer::SelfPing {
+            user.send_self_pings(now, effects);
         }
     },
-    ..Feature::named("XEP-0410", "MUC Self-Ping (Schrödinger's Chat)", "1.1.0")
+    ..ProtocolFeature::named("XEP-0410", "MUC Self-Ping (Schrödinger's Chat)", "1.1.0")
 };
 
 /// The prefix of the switches that remember a client's rooms. The address in the room follows. The value is the
 /// password with which the client entered.
-const SWITCH: &str = "room ";
+const ROOM_PROPERTY_PREFIX: &str = "room ";
 /// The same for rooms that have not answered the client's request to enter.
-const ENTERING: &str = "entering ";
+const JOINING_PROPERTY_PREFIX: &str = "entering ";
 /// The prefix of the ids of stanzas that the server itself sends to rooms.
-const ID: &str = "still-in-";
+const ID_PREFIX: &str = "still-in-";
 /// Milliseconds of silence after which the room is asked (3.1).
-const SILENT: u64 = 15 * 60_000;
+const SELF_PING_INTERVAL: u64 = 15 * 60_000;
 /// Milliseconds after which an unanswered question is repeated.
-const AGAIN: u64 = 60_000;
+const PING_RETRY_INTERVAL: u64 = 60_000;
 /// Milliseconds between the loss of a connection and the question. The other server may be restarting.
-const BROKEN: u64 = 10_000;
+const RECONNECT_PING_DELAY: u64 = 10_000;
 /// Rooms of one account that are checked.
-const SEATS_MAX: usize = 1_000;
+const REMOTE_OCCUPANTS_MAX: usize = 1_000;
 
 impl User {
     /// A client sends directed presence. With it, it may enter a room of another server, or change its nickname
     /// there.
-    pub(crate) fn takes_seat(&mut self, now: Now, index: usize, presence: &Stanza, effects: &mut Effects) {
+    pub(crate) fn on_remote_join(
+        &mut self,
+        now: Now,
+        index: usize,
+        presence: &Stanza,
+        effects: &mut Effects,
+    ) {
         let Some(address) = presence.to().and_then(Jid::to_full) else { return };
-        let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(Key::Domain(_)));
+        let is_remote = matches!(self.hosts.entity_of(&address.to_jid()), Some(EntityKey::Domain(_)));
         let Some(resource) = self.resources.get_mut(index).filter(|_| is_remote) else { return };
         let password = match presence.child("x", ns::MUC) {
             Some(x) => {
-                resource.switches.set(&format!("{ENTERING}{address}"), Some(""));
+                resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{address}"), Some(""));
                 x.child("password", ns::MUC).map(|password| password.text()).unwrap_or_default()
             }
             None => {
                 let room = address.to_bare();
                 let of_room = |(name, _): &(&str, &str)| {
-                    let address = name.strip_prefix(SWITCH).and_then(|address| address.split_once('/'));
+                    let address =
+                        name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|address| address.split_once('/'));
                     address.is_some_and(|(of, _)| of == room.as_str())
                 };
-                let Some((_, password)) = resource.switches.iter().find(of_room) else { return };
+                let Some((_, password)) = resource.properties.iter().find(of_room) else { return };
                 password.to_owned()
             }
         };
-        resource.switches.set(&format!("{SWITCH}{address}"), Some(&password));
-        if self.rooms.seats.add(now, &resource.jid, &address, false) {
-            self.schedule_rooms(now, effects);
+        resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{address}"), Some(&password));
+        if self.rooms.remote_occupants.add(now, &resource.jid, &address, false) {
+            self.schedule_self_pings(now, effects);
         } else {
             let text = format!(
-                "The limit of rooms on other servers that the server watches for your clients is {SEATS_MAX}. \
+                "The limit of rooms on other servers that the server watches for your clients is {REMOTE_OCCUPANTS_MAX}. \
                  After an outage, you have to enter {} again yourself.",
                 address.bare()
             );
-            self.tell_of_limit(&text, effects);
+            self.notify_limit(&text, effects);
         }
     }
 
     /// Starts to check every client that is in such a room, according to its switches.
-    pub(crate) fn find_seats(&mut self, now: Now, is_in: bool, effects: &mut Effects) {
+    pub(crate) fn restore_remote_occupants(&mut self, now: Now, is_joined: bool, effects: &mut Effects) {
         for resource in &self.resources {
-            for (name, _) in resource.switches.iter() {
-                let Some(address) = name.strip_prefix(SWITCH).and_then(|of| FullJid::parse(of).ok()) else {
+            for (name, _) in resource.properties.iter() {
+                let Some(address) =
+                    name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|of| FullJid::parse(of).ok())
+                else {
                     continue;
                 };
-                self.rooms.seats.add(now, &resource.jid, &address, is_in);
+                self.rooms.remote_occupants.add(now, &resource.jid, &address, is_joined);
             }
         }
-        self.schedule_rooms(now, effects);
+        self.schedule_self_pings(now, effects);
     }
 
     /// A client leaves a room, or all of them.
-    pub(crate) fn leaves_seat(&mut self, now: Now, index: usize, at: Option<&Jid>, effects: &mut Effects) {
-        let Some(resource) = self.resources.get_mut(index).filter(|_| !self.rooms.seats.is_empty()) else {
+    pub(crate) fn on_remote_leave(
+        &mut self,
+        now: Now,
+        index: usize,
+        at: Option<&Jid>,
+        effects: &mut Effects,
+    ) {
+        let Some(resource) =
+            self.resources.get_mut(index).filter(|_| !self.rooms.remote_occupants.is_empty())
+        else {
             return;
         };
-        let is_left = |seat: &Seat| {
-            seat.client == resource.jid && at.is_none_or(|left| left.as_str() == seat.address.as_str())
+        let is_left = |occupant: &RemoteOccupant| {
+            occupant.client == resource.jid
+                && at.is_none_or(|left| left.as_str() == occupant.address.as_str())
         };
-        let left: Vec<Seat> = self.rooms.seats.seats.extract_if(.., |seat| is_left(seat)).collect();
+        let left: Vec<RemoteOccupant> =
+            self.rooms.remote_occupants.occupants.extract_if(.., |occupant| is_left(occupant)).collect();
         if left.is_empty() {
             return;
         }
-        for seat in left {
-            resource.switches.set(&format!("{SWITCH}{}", seat.address), None);
-            resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
-            self.rooms.seats.watch_leaving(Some(now), seat.client, seat.address);
+        for occupant in left {
+            resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{}", occupant.address), None);
+            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", occupant.address), None);
+            self.rooms.remote_occupants.watch_leaving(Some(now), occupant.client, occupant.address);
         }
         self.record_leaving(effects);
-        self.schedule_rooms(now, effects);
+        self.schedule_self_pings(now, effects);
     }
 
-    fn leaves_at(&mut self, now: Now, place: usize, effects: &mut Effects) {
-        let Some(Seat { client, address, .. }) = self.rooms.seats.seats.get(place) else { return };
+    fn leave_remote_at(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
+        let Some(RemoteOccupant { client, address, .. }) =
+            self.rooms.remote_occupants.occupants.get(occupant_index)
+        else {
+            return;
+        };
         let (client, address) = (client.clone(), address.to_jid());
         if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
-            self.leaves_seat(now, index, Some(&address), effects);
-            self.rooms.seats.end_checks(client.as_str(), address.as_str());
+            self.on_remote_leave(now, index, Some(&address), effects);
+            self.rooms.remote_occupants.end_checks(client.as_str(), address.as_str());
             self.record_leaving(effects);
             if let Some(resource) = self.resources.get_mut(index) {
-                resource.forget_directed(&address);
-                resource.show(effects);
+                resource.remove_directed(&address);
+                resource.send_snapshot(effects);
             }
         }
     }
 
     /// Notes a stanza that may come from such a room, and takes those that are only for the server.
-    pub(crate) fn watch_remote_rooms(&mut self, received: Received<'_>, effects: &mut Effects) -> Step {
-        let Received { now, stanza, .. } = received;
-        self.note_reflection(now, stanza, effects);
-        self.note_leaving(stanza);
-        let Some(from) = stanza.from().filter(|_| !self.rooms.seats.is_empty()) else {
-            return Step::Continue;
+    pub(crate) fn watch_remote_rooms(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza, .. } = received;
+        self.on_reflection(now, stanza, effects);
+        self.on_leave_presence(stanza);
+        let Some(from) = stanza.from().filter(|_| !self.rooms.remote_occupants.is_empty()) else {
+            return FilterStep::Continue;
         };
-        if stanza.kind() == Kind::Message && Broken::is_in(stanza) {
-            self.doubt_seats(now, Some(from.domain()), effects);
-            return Step::TAKEN;
+        if stanza.kind() == StanzaKind::Message && ConnectionLossNotice::is_in(stanza) {
+            self.recheck_remote_rooms(now, Some(from.domain()), effects);
+            return FilterStep::CONSUMED;
         }
-        let Some(client) = stanza.to().and_then(Jid::to_full) else { return Step::Continue };
+        let Some(client) = stanza.to().and_then(Jid::to_full) else { return FilterStep::Continue };
         let room = from.to_bare();
-        if stanza.kind() == Kind::Presence
-            && let Some(text) = self.rooms.seats.note(&client, from, stanza.presence_type())
+        if stanza.kind() == StanzaKind::Presence
+            && let Some(text) = self.rooms.remote_occupants.on_presence(&client, from, stanza.presence_type())
         {
-            self.tell_of_limit(&text, effects);
+            self.notify_limit(&text, effects);
         }
-        for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.client == client) {
-            if seat.address.to_bare() == room && !stanza.is_error() {
-                seat.heard = now.unix;
-                if !self.resources.iter().any(|resource| seat.is_entered_by(resource)) {
-                    seat.ask = now.monotonic + SILENT;
+        for occupant in
+            self.rooms.remote_occupants.occupants.iter_mut().filter(|occupant| occupant.client == client)
+        {
+            if occupant.address.to_bare() == room && !stanza.is_error() {
+                occupant.last_received = now.unix;
+                if !self.resources.iter().any(|resource| occupant.is_joining(resource)) {
+                    occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
                 }
             }
         }
-        let is_own = |seat: &Seat| seat.client == client && seat.address.as_str() == from.as_str();
-        let Some(place) = self.rooms.seats.seats.iter().position(is_own) else { return Step::Continue };
+        let is_own = |occupant: &RemoteOccupant| {
+            occupant.client == client && occupant.address.as_str() == from.as_str()
+        };
+        let Some(occupant_index) = self.rooms.remote_occupants.occupants.iter().position(is_own) else {
+            return FilterStep::Continue;
+        };
         match stanza.kind() {
-            Kind::Iq if is_ours(stanza) => {
-                self.room_answers(now, place, stanza, effects);
-                Step::TAKEN
+            StanzaKind::Iq if is_ours(stanza) => {
+                self.on_self_ping_response(now, occupant_index, stanza, effects);
+                FilterStep::CONSUMED
             }
-            Kind::Presence => Step::taken_if(self.room_shows(now, place, stanza, effects)),
-            Kind::Message | Kind::Iq => Step::Continue,
+            StanzaKind::Presence => {
+                FilterStep::consumed_if(self.on_remote_self_presence(now, occupant_index, stanza, effects))
+            }
+            StanzaKind::Message | StanzaKind::Iq => FilterStep::Continue,
         }
     }
 
     /// True for the presence of another occupant, in a room that has let the recipient in.
     pub(super) fn changes_occupants(&self, presence: &Stanza) -> bool {
         let Some((from, to)) = presence.from().zip(presence.to()) else { return false };
-        let is_of = |seat: &&Seat| seat.client.as_str() == to.as_str() && seat.address.bare() == from.bare();
-        let mut seats = self.rooms.seats.seats.iter().filter(is_of).peekable();
-        let is_anothers = |seat: &Seat| {
-            seat.address.as_str() != from.as_str() && !self.resources.iter().any(|it| seat.is_entered_by(it))
+        let is_of = |occupant: &&RemoteOccupant| {
+            occupant.client.as_str() == to.as_str() && occupant.address.bare() == from.bare()
+        };
+        let mut remote_occupants = self.rooms.remote_occupants.occupants.iter().filter(is_of).peekable();
+        let is_anothers = |occupant: &RemoteOccupant| {
+            occupant.address.as_str() != from.as_str()
+                && !self.resources.iter().any(|it| occupant.is_joining(it))
         };
         matches!(presence.presence_type(), PresenceType::Available | PresenceType::Unavailable)
-            && seats.peek().is_some()
-            && seats.all(is_anothers)
+            && remote_occupants.peek().is_some()
+            && remote_occupants.all(is_anothers)
     }
 
     /// Handles the client's own presence in the room. Returns true if no later step may see it.
-    fn room_shows(&mut self, now: Now, place: usize, stanza: &Stanza, effects: &mut Effects) -> bool {
-        self.note_echo(now, place, stanza, effects);
-        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return false };
+    fn on_remote_self_presence(
+        &mut self,
+        now: Now,
+        occupant_index: usize,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) -> bool {
+        self.on_leave_echo(now, occupant_index, stanza, effects);
+        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return false };
         match stanza.presence_type() {
             // The room answers in order. So this ends an earlier stay, and the answer to the request follows.
-            PresenceType::Unavailable if self.resources.iter().any(|it| seat.is_entered_by(it)) => {
-                self.deliver_to_named(stanza.clone(), effects);
+            PresenceType::Unavailable if self.resources.iter().any(|it| seat.is_joining(it)) => {
+                self.deliver_to_addressed(stanza.clone(), effects);
                 return true;
             }
-            PresenceType::Unavailable => self.leaves_at(now, place, effects),
-            PresenceType::Error if seat.is_in && is_unreachable(stanza) => {
+            PresenceType::Unavailable => self.leave_remote_at(now, occupant_index, effects),
+            PresenceType::Error if seat.is_joined && is_unreachable(stanza) => {
                 // The client is not notified of an outage, since the server brings it back into the room.
-                seat.ask = now.monotonic + AGAIN;
-                self.schedule_rooms(now, effects);
+                seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+                self.schedule_self_pings(now, effects);
                 return true;
             }
             PresenceType::Error => {
                 let (client, address) = (seat.client.clone(), seat.address.clone());
-                self.leaves_at(now, place, effects);
+                self.leave_remote_at(now, occupant_index, effects);
                 if is_ours(stanza) {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
-                    self.show_gone(&client, &address, &[110, 333], effects);
+                    self.notify_occupant_left(&client, &address, &[110, 333], effects);
                     return true;
                 }
             }
             _ => {
                 // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
-                (seat.is_in, seat.ask) = (true, now.monotonic + SILENT);
+                (seat.is_joined, seat.next_ping) = (true, now.monotonic + SELF_PING_INTERVAL);
                 let (client, unseen) = (seat.client.clone(), std::mem::take(&mut seat.unseen));
                 let room = seat.address.to_bare();
                 // These occupants left while the room could not be reached.
                 let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
-                gone.for_each(|address| self.show_gone(&client, &address, &[], effects));
-                self.end_entering(place, effects);
+                gone.for_each(|address| self.notify_occupant_left(&client, &address, &[], effects));
+                self.end_joining(occupant_index, effects);
             }
         }
         false
     }
 
     /// The client at this place waits no longer for the answer to its request to enter. Returns whether it did.
-    fn end_entering(&mut self, place: usize, effects: &mut Effects) -> bool {
-        let Some(seat) = self.rooms.seats.seats.get(place) else { return false };
-        let Some(resource) = self.resources.iter_mut().find(|it| seat.is_entered_by(it)) else {
+    fn end_joining(&mut self, occupant_index: usize, effects: &mut Effects) -> bool {
+        let Some(seat) = self.rooms.remote_occupants.occupants.get(occupant_index) else { return false };
+        let Some(resource) = self.resources.iter_mut().find(|it| seat.is_joining(it)) else {
             return false;
         };
-        resource.switches.set(&format!("{ENTERING}{}", seat.address), None);
-        resource.show(effects);
+        resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", seat.address), None);
+        resource.send_snapshot(effects);
         true
     }
 
     /// A connection to this domain has broken, or any connection may have. Its rooms are asked soon.
-    pub(crate) fn doubt_seats(&mut self, now: Now, domain: Option<&str>, effects: &mut Effects) {
-        if !self.rooms.seats.is_empty() {
-            let is_of = |seat: &&mut Seat| domain.is_none_or(|domain| seat.address.domain() == domain);
-            let seats = self.rooms.seats.seats.iter_mut().filter(is_of);
-            seats.for_each(|seat| seat.ask = now.monotonic + BROKEN);
-            self.schedule_rooms(now, effects);
+    pub(crate) fn recheck_remote_rooms(&mut self, now: Now, domain: Option<&str>, effects: &mut Effects) {
+        if !self.rooms.remote_occupants.is_empty() {
+            let is_of = |occupant: &&mut RemoteOccupant| {
+                domain.is_none_or(|domain| occupant.address.domain() == domain)
+            };
+            let remote_occupants = self.rooms.remote_occupants.occupants.iter_mut().filter(is_of);
+            remote_occupants.for_each(|occupant| occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY);
+            self.schedule_self_pings(now, effects);
         }
     }
 
     /// Takes a client out of all these rooms, because it has missed messages. It can enter again, and fetch them.
-    pub(super) fn unseat(&mut self, now: Now, index: usize, effects: &mut Effects) {
+    pub(super) fn leave_remote_rooms(&mut self, now: Now, index: usize, effects: &mut Effects) {
         let Some(client) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return };
-        let seats = self.rooms.seats.seats.iter().enumerate().filter(|(_, seat)| seat.client == client);
-        let seats: Vec<(usize, FullJid)> = seats.map(|(place, seat)| (place, seat.address.clone())).collect();
-        for (place, address) in seats.into_iter().rev() {
+        let remote_occupants = self
+            .rooms
+            .remote_occupants
+            .occupants
+            .iter()
+            .enumerate()
+            .filter(|(_, seat)| seat.client == client);
+        let remote_occupants: Vec<(usize, FullJid)> =
+            remote_occupants.map(|(occupant_index, seat)| (occupant_index, seat.address.clone())).collect();
+        for (occupant_index, address) in remote_occupants.into_iter().rev() {
             let presence = bare_presence(PresenceType::Unavailable, client.to_jid());
             self.route(presence.with_to(address.to_jid()), effects);
-            self.leaves_at(now, place, effects);
-            self.show_gone(&client, &address, &[110, 333], effects);
+            self.leave_remote_at(now, occupant_index, effects);
+            self.notify_occupant_left(&client, &address, &[110, 333], effects);
         }
     }
 
     /// Notifies a client that the occupant with this address is not in the room any more.
-    fn show_gone(&mut self, client: &FullJid, address: &FullJid, codes: &[u16], effects: &mut Effects) {
+    fn notify_occupant_left(
+        &mut self,
+        client: &FullJid,
+        address: &FullJid,
+        codes: &[u16],
+        effects: &mut Effects,
+    ) {
         let x = with_codes(absent(), codes);
         let told = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
-        self.deliver_to_named(told.with(&x.build()), effects);
+        self.deliver_to_addressed(told.with(&x.build()), effects);
     }
 
     /// 3.2: handles the answer to a ping.
-    fn room_answers(&mut self, now: Now, place: usize, answer: &Stanza, effects: &mut Effects) {
-        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return };
-        let condition = condition_of(answer).filter(|_| answer.iq_type() == IqType::Error);
+    fn on_self_ping_response(
+        &mut self,
+        now: Now,
+        occupant_index: usize,
+        response: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
+        let condition = condition_of(response).filter(|_| response.iq_type() == IqType::Error);
         match condition {
-            None | Some(Condition::ServiceUnavailable | Condition::FeatureNotImplemented) => {
-                seat.ask = now.monotonic + SILENT;
-                if self.end_entering(place, effects) {
+            None | Some(StanzaCondition::ServiceUnavailable | StanzaCondition::FeatureNotImplemented) => {
+                seat.next_ping = now.monotonic + SELF_PING_INTERVAL;
+                if self.end_joining(occupant_index, effects) {
                     // The room has let the client in, but its answer was lost.
-                    self.enters_again(now, place, effects);
+                    self.rejoin_remote(now, occupant_index, effects);
                 }
             }
-            Some(condition) if condition == Condition::ResourceConstraint || is_unreachable(answer) => {
-                seat.ask = now.monotonic + AGAIN;
+            Some(condition)
+                if condition == StanzaCondition::ResourceConstraint || is_unreachable(response) =>
+            {
+                seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
             }
             // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any
             // more, for example after a restart.
-            Some(_) => self.enters_again(now, place, effects),
+            Some(_) => self.rejoin_remote(now, occupant_index, effects),
         }
-        self.schedule_rooms(now, effects);
+        self.schedule_self_pings(now, effects);
     }
 
     /// Repeats a client's request to enter. The room sends the messages since it was last heard.
-    fn enters_again(&mut self, now: Now, place: usize, effects: &mut Effects) {
-        let Some(seat) = self.rooms.seats.seats.get_mut(place) else { return };
+    fn rejoin_remote(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
+        let Some(seat) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
         let Some(resource) = self.resources.iter().find(|resource| resource.jid == seat.client) else {
             return;
         };
-        seat.ask = now.monotonic + AGAIN;
+        seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
         seat.unseen.append(&mut seat.others);
         let shown = resource.presence.as_ref().map(|presence| presence.stanza.clone());
         let mut presence =
             shown.unwrap_or_else(|| bare_presence(PresenceType::Available, seat.client.to_jid()));
         let mut x = ElementBuilder::new("x", ns::MUC);
-        let password = resource.switches.get(&format!("{SWITCH}{}", seat.address)).unwrap_or_default();
+        let password =
+            resource.properties.get(&format!("{ROOM_PROPERTY_PREFIX}{}", seat.address)).unwrap_or_default();
         if !password.is_empty() {
             x = x.open("password", ns::MUC).text(password).close();
         }
-        x = x.open("history", ns::MUC).attr("since", timestamp(seat.heard)).close();
+        x = x.open("history", ns::MUC).attr("since", timestamp(seat.last_received)).close();
         presence.remove(|child| child.is("x", ns::MUC));
         presence.push(&x.build());
         presence.set_to(Some(seat.address.to_jid()));
-        presence.set_id(Some(&format!("{ID}{}", now.monotonic)));
+        presence.set_id(Some(&format!("{ID_PREFIX}{}", now.monotonic)));
         self.route(presence, effects);
     }
 
     /// Asks the rooms that have been silent for too long.
-    pub(super) fn ask_rooms(&mut self, now: Now, effects: &mut Effects) {
-        self.rooms.seats.due = None;
+    pub(super) fn send_self_pings(&mut self, now: Now, effects: &mut Effects) {
+        self.rooms.remote_occupants.due = None;
         let mut pings = Vec::new();
-        for seat in self.rooms.seats.seats.iter_mut().filter(|seat| seat.ask <= now.monotonic) {
-            seat.ask = now.monotonic + AGAIN;
-            let mut ping = Stanza::iq(IqType::Get, &format!("{ID}{}", now.monotonic)).with_from(&seat.client);
+        for seat in
+            self.rooms.remote_occupants.occupants.iter_mut().filter(|seat| seat.next_ping <= now.monotonic)
+        {
+            seat.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+            let mut ping =
+                Stanza::iq(IqType::Get, &format!("{ID_PREFIX}{}", now.monotonic)).with_from(&seat.client);
             ping.set_to(Some(seat.address.to_jid()));
             ping.push(&ElementBuilder::new("ping", ns::PING).build());
             pings.push(ping);
         }
         pings.into_iter().for_each(|ping| self.route(ping, effects));
-        self.repeat_leaving(now, effects);
-        self.schedule_rooms(now, effects);
+        self.retry_leaves(now, effects);
+        self.schedule_self_pings(now, effects);
     }
 
-    fn schedule_rooms(&mut self, now: Now, effects: &mut Effects) {
-        let next = self.rooms.seats.seats.iter().map(|seat| seat.ask);
-        let next = next.chain(self.rooms.seats.left.iter().filter_map(Left::due)).min();
-        if let Some(next) = next.filter(|next| self.rooms.seats.due.is_none_or(|due| *next < due)) {
-            self.rooms.seats.due = Some(next);
-            Timer::SelfPing.set(next.saturating_sub(now.monotonic), effects);
+    fn schedule_self_pings(&mut self, now: Now, effects: &mut Effects) {
+        let next = self.rooms.remote_occupants.occupants.iter().map(|seat| seat.next_ping);
+        let next =
+            next.chain(self.rooms.remote_occupants.pending_leaves.iter().filter_map(PendingLeave::due)).min();
+        if let Some(next) = next.filter(|next| self.rooms.remote_occupants.due.is_none_or(|due| *next < due))
+        {
+            self.rooms.remote_occupants.due = Some(next);
+            UserTimer::SelfPing.set(next.saturating_sub(now.monotonic), effects);
         }
     }
 }
 
-fn condition_of(stanza: &Stanza) -> Option<Condition> {
+fn condition_of(stanza: &Stanza) -> Option<StanzaCondition> {
     stanza.error().map(|error| error.condition)
 }
 
 fn is_unreachable(stanza: &Stanza) -> bool {
-    matches!(condition_of(stanza), Some(Condition::RemoteServerNotFound | Condition::RemoteServerTimeout))
+    matches!(
+        condition_of(stanza),
+        Some(StanzaCondition::RemoteServerNotFound | StanzaCondition::RemoteServerTimeout)
+    )
 }
 
 /// True for the answer to a stanza that the account has sent for its client.
 fn is_ours(stanza: &Stanza) -> bool {
-    stanza.id().is_some_and(|id| id.starts_with(ID))
+    stanza.id().is_some_and(|id| id.starts_with(ID_PREFIX))
 }

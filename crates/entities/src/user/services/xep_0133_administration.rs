@@ -3,20 +3,20 @@
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
 //! its administrators' commands to the server, which checks the role, and answers the client.
 
-use crate::protocol::{Internal, accounts::SetRole};
+use crate::protocol::{InternalElement, accounts::SetRole};
 use crate::user::User;
 use crate::user::collection::STATE;
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request};
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use stentor_engine::Effects;
 use stentor_xml::Element;
-use stentor_xmpp::Condition;
+use stentor_xmpp::StanzaCondition;
 
-pub(crate) const FEATURE: Feature = Feature {
-    requests: &[(Asked::Operator, SetRole::NAMESPACE, set_role)],
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
+    requests: &[(IqTarget::Operator, SetRole::NAMESPACE, set_role)],
     records: &[(ROLE, |user, _| user.has_role = true)],
     on_removed: |user, _, _| user.has_role = false,
-    ..Feature::named("XEP-0133", "Service Administration", "1.3.1")
+    ..ProtocolFeature::named("XEP-0133", "Service Administration", "1.3.1")
 };
 
 /// The name of the record, in the collection `state`.
@@ -26,34 +26,34 @@ pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
 /// The beginning of the nodes that are named by an operation.
 pub const OPERATION_NODES: &str = "urn:stentor:operation#";
 
-fn set_role(user: &mut User, request: &Request<'_>, effects: &mut Effects) -> Answer {
+fn set_role(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let SetRole { record } = request.decode()?;
     user.has_role = !record.is_empty();
     match user.has_role {
         true => effects.put(STATE, ROLE, record),
         false => effects.delete(STATE, ROLE),
     }
-    Ok(Reply::Done)
+    Ok(HandlerResponse::Empty)
 }
 
 /// True if a node is that of an administrators' command.
-pub(super) fn is_node(node: &str) -> bool {
+pub(super) fn is_admin_node(node: &str) -> bool {
     node.starts_with(STANDARD_NODES) || node.starts_with(OPERATION_NODES)
 }
 
 /// Passes a request of one of the account's clients to the server. That for the menu carries the account's own one.
-pub(super) fn pass_on(
+pub(super) fn forward_to_server(
     user: &User,
-    request: &Request<'_>,
+    request: &IqRequest<'_>,
     menu: Option<&Element>,
     effects: &mut Effects,
-) -> Answer {
+) -> HandlerResult {
     // 6
     if !user.has_role {
-        return Err(Condition::Forbidden.into());
+        return Err(StanzaCondition::Forbidden.into());
     }
     let mut stanza = request.stanza.clone();
     menu.into_iter().for_each(|menu| stanza.push(menu));
     effects.call(stanza);
-    Ok(Reply::Itself)
+    Ok(HandlerResponse::Deferred)
 }

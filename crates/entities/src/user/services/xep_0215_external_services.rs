@@ -3,30 +3,30 @@
 
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use std::fmt;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, is_guest, ns};
+use stentor_xmpp::{StanzaCondition, is_guest, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::EXTERNAL_SERVICES],
-    requests: &[(Asked::Server, ns::EXTERNAL_SERVICES, |user, request, _| answer(user, request))],
-    ..Feature::named("XEP-0215", "External Service Discovery", "1.0.0")
+    requests: &[(IqTarget::Server, ns::EXTERNAL_SERVICES, |user, request, _| handle_request(user, request))],
+    ..ProtocolFeature::named("XEP-0215", "External Service Discovery", "1.0.0")
 };
 
 /// How long a password is valid. A call that begins with it may be long.
-const VALID_FOR_SECONDS: u64 = 7 * 24 * 3_600;
+const CREDENTIAL_TTL_SECONDS: u64 = 7 * 24 * 3_600;
 /// The same for a guest. Anybody can be one, so the password must not be worth taking away.
-const VALID_FOR_GUESTS_SECONDS: u64 = 3_600;
+const GUEST_CREDENTIAL_TTL_SECONDS: u64 = 3_600;
 
 /// A server for calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CallServer {
+pub struct IceServer {
     /// `stun`, `stuns`, `turn` or `turns`.
     pub kind: Box<str>,
     /// Its name or IP address.
@@ -39,31 +39,31 @@ pub struct CallServer {
 
 /// The servers for calls.
 #[derive(Clone, Default)]
-pub struct CallServers {
+pub struct IceServers {
     /// The servers that clients get.
-    pub servers: Vec<CallServer>,
+    pub servers: Vec<IceServer>,
     /// The secret that TURN servers share with this one (coturn's `static-auth-secret`). Without it, they need no
     /// password.
     pub secret: Option<Box<[u8]>>,
 }
 
-impl fmt::Debug for CallServers {
+impl fmt::Debug for IceServers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("CallServers").field(&self.servers).finish()
     }
 }
 
-impl CallServer {
+impl IceServer {
     fn has_passwords(&self) -> bool {
         self.kind.starts_with("turn")
     }
 }
 
-fn answer(user: &User, request: &Request<'_>) -> Answer {
-    only_get(request)?;
+fn handle_request(user: &User, request: &IqRequest<'_>) -> HandlerResult {
+    require_get(request)?;
     // 3: only clients of this server may use the servers for calls.
     if request.origin.client().is_none() {
-        return Err(Condition::Forbidden.into());
+        return Err(StanzaCondition::Forbidden.into());
     }
     let all = &user.hosts.calls;
     let payload = &request.payload;
@@ -73,36 +73,39 @@ fn answer(user: &User, request: &Request<'_>) -> Answer {
             // 3.3: the request must have both.
             let service = payload.child("service", ns::EXTERNAL_SERVICES);
             let service = service.filter(|it| it.attribute("host").and(it.attribute("type")).is_some());
-            ("credentials", service.ok_or(Condition::BadRequest)?)
+            ("credentials", service.ok_or(StanzaCondition::BadRequest)?)
         }
-        _ => return Err(Condition::BadRequest.into()),
+        _ => return Err(StanzaCondition::BadRequest.into()),
     };
-    let is_asked = |server: &&CallServer| {
+    let is_asked = |server: &&IceServer| {
         let is = |attribute, value: &str| asked.attribute(attribute).is_none_or(|asked| asked == value);
         is("type", &server.kind) && is("host", &server.host) && is("port", &server.port.to_string())
     };
     let mut found = all.servers.iter().filter(is_asked).peekable();
     if name == "credentials" && found.peek().is_none() {
-        return Err(Condition::ItemNotFound.into());
+        return Err(StanzaCondition::ItemNotFound.into());
     }
-    let mut answer = ElementBuilder::new(name, ns::EXTERNAL_SERVICES);
+    let mut handle_request = ElementBuilder::new(name, ns::EXTERNAL_SERVICES);
     if let Some(kind) = payload.attribute("type") {
-        answer = answer.attr("type", kind);
+        handle_request = handle_request.attr("type", kind);
     }
     for server in found {
-        let CallServer { kind, host, port, transport } = server;
-        answer = answer.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
-        answer = answer.attr("port", port.to_string()).attr("transport", transport);
+        let IceServer { kind, host, port, transport } = server;
+        handle_request =
+            handle_request.open("service", ns::EXTERNAL_SERVICES).attr("type", kind).attr("host", host);
+        handle_request = handle_request.attr("port", port.to_string()).attr("transport", transport);
         if let Some(secret) = all.secret.as_ref().filter(|_| server.has_passwords()) {
-            let valid_for = if is_guest(&user.jid) { VALID_FOR_GUESTS_SECONDS } else { VALID_FOR_SECONDS };
+            let valid_for =
+                if is_guest(&user.jid) { GUEST_CREDENTIAL_TTL_SECONDS } else { CREDENTIAL_TTL_SECONDS };
             let expires = request.now.unix / 1_000 + valid_for;
             let (name, password) = credentials(secret, expires, user.jid.as_str());
-            answer = answer.attr("username", &name).attr("password", &password);
-            answer = answer.attr("expires", timestamp(expires * 1_000)).attr("restricted", "true");
+            handle_request = handle_request.attr("username", &name).attr("password", &password);
+            handle_request =
+                handle_request.attr("expires", timestamp(expires * 1_000)).attr("restricted", "true");
         }
-        answer = answer.close();
+        handle_request = handle_request.close();
     }
-    Ok(Reply::With(answer.build()))
+    Ok(HandlerResponse::Payload(handle_request.build()))
 }
 
 /// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN REST

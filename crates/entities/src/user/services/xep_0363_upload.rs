@@ -6,23 +6,23 @@ use super::xep_0030_disco::no_items;
 use crate::user::User;
 use crate::user::account::{CREDENTIALS, REMOVED};
 use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::feature::{Asked, Feature};
-use crate::user::iq::{Answer, Reply, Request, only_get};
+use crate::user::feature::{IqTarget, ProtocolFeature};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
 use crate::xep_0115_caps::with_features;
-use crate::{Hosts, Served, Web, stored};
+use crate::{Hosts, PublicHttpConfig, ServedDomain, stored};
 use std::sync::Arc;
-use stentor_engine::{Key, Query, Rows, Write, WriteSet};
-use stentor_upload::{Slot, escaped};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery, StoreWrite, WriteSet};
+use stentor_upload::{UploadSlot, percent_encode};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Condition, StanzaError, ns};
+use stentor_xmpp::{BareJid, StanzaCondition, StanzaError, ns};
 
-pub(crate) const FEATURE: Feature = Feature {
+pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[
-        (Asked::Uploads, ns::DISCO_INFO, |user, request, _| about(user, request)),
-        (Asked::Uploads, ns::DISCO_ITEMS, no_items),
-        (Asked::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
+        (IqTarget::Uploads, ns::DISCO_INFO, |user, request, _| disco_info(user, request)),
+        (IqTarget::Uploads, ns::DISCO_ITEMS, no_items),
+        (IqTarget::Uploads, ns::UPLOAD, |user, request, _| slot(user, request)),
     ],
-    ..Feature::named("XEP-0363", "HTTP File Upload", "1.2.0")
+    ..ProtocolFeature::named("XEP-0363", "HTTP File Upload", "1.2.0")
 };
 
 /// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,
@@ -31,12 +31,12 @@ const NAME_BYTES_MAX: usize = 255;
 
 impl Hosts {
     /// The host whose upload service has this domain, and the port with the files.
-    pub(crate) fn uploads(&self, domain: &str) -> Option<(Served<'_>, &Web)> {
-        self.domains.uploads(domain).zip(self.web.as_ref())
+    pub(crate) fn uploads(&self, domain: &str) -> Option<(ServedDomain<'_>, &PublicHttpConfig)> {
+        self.domains.host_by_upload_domain(domain).zip(self.web.as_ref())
     }
 
     /// True if an upload service has this domain.
-    pub(crate) fn has_uploads(&self, domain: &str) -> bool {
+    pub(crate) fn is_upload_service(&self, domain: &str) -> bool {
         self.uploads(domain).is_some()
     }
 }
@@ -44,13 +44,13 @@ impl Hosts {
 /// The files of an account go with it. The proof is the record that its host keeps of each removed name, so the files
 /// are found even if the process dies. A missing account proves nothing: the store may be empty before a restore.
 #[derive(Debug)]
-pub struct Uploads;
+pub struct UploadCleanup;
 
-impl Uploads {
+impl UploadCleanup {
     /// The accounts whose removal a write set records.
     pub fn removed_by(set: &WriteSet) -> impl Iterator<Item = BareJid> {
         set.writes.iter().filter_map(|write| match (write, &set.owner) {
-            (Write::Put { collection, key, .. }, Key::User(host)) if *collection == REMOVED => {
+            (StoreWrite::Put { collection, key, .. }, EntityKey::User(host)) if *collection == REMOVED => {
                 BareJid::parse(&format!("{key}@{host}")).ok()
             }
             _ => None,
@@ -58,35 +58,39 @@ impl Uploads {
     }
 
     /// The questions whose answers [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
-    pub fn removal_queries(account: &BareJid) -> Option<[(Key, Vec<Query>); 2]> {
-        let record = |collection, key: &str| Query::Record { collection, key: key.into() };
+    pub fn removal_queries(account: &BareJid) -> Option<[(EntityKey, Vec<StoreQuery>); 2]> {
+        let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         Some([
-            (Key::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
-            (Key::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
+            (EntityKey::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
+            (EntityKey::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
         ])
     }
 
     /// The time up to which the files of an address are those of a removed account, in milliseconds since 1970 UTC.
     /// `None` if no account was removed, or the store could not be read.
-    pub fn removed_until(answers: &[Rows]) -> Option<u64> {
-        match answers {
-            [Rows::Record(Some(_)), Rows::Record(None), Rows::Record(None)] => Some(u64::MAX),
-            // Somebody has the name again.
-            [Rows::Record(Some(_)), Rows::Record(Some(_)), Rows::Record(Some(created))] => {
-                stored::read::<serde_json::Value>(&created.value)?.get("at")?.as_u64()
+    pub fn removed_until(results: &[QueryResult]) -> Option<u64> {
+        match results {
+            [QueryResult::Record(Some(_)), QueryResult::Record(None), QueryResult::Record(None)] => {
+                Some(u64::MAX)
             }
+            // Somebody has the name again.
+            [
+                QueryResult::Record(Some(_)),
+                QueryResult::Record(Some(_)),
+                QueryResult::Record(Some(created)),
+            ] => stored::decode::<serde_json::Value>(&created.value)?.get("at")?.as_u64(),
             _ => None,
         }
     }
 }
 
 /// 3: the identity, features and limit of the service.
-fn about(user: &User, request: &Request<'_>) -> Answer {
-    only_get(request)?;
+fn disco_info(user: &User, request: &IqRequest<'_>) -> HandlerResult {
+    require_get(request)?;
     if request.payload.attribute("node").is_some() {
-        return Err(Condition::ItemNotFound.into());
+        return Err(StanzaCondition::ItemNotFound.into());
     }
-    let (served, _) = user.hosts.uploads(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let (served, _) = user.hosts.uploads(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
     let bytes_max = served.profile.uploads.file_bytes_max;
     let query = ElementBuilder::new("query", ns::DISCO_INFO).open("identity", ns::DISCO_INFO);
     let query = query.attr("category", "store").attr("type", "file").attr("name", "HTTP File Upload").close();
@@ -95,25 +99,25 @@ fn about(user: &User, request: &Request<'_>) -> Answer {
     let query = query.attr("var", "FORM_TYPE").attr("type", "hidden").open("value", ns::DATA_FORMS);
     let query =
         query.text(ns::UPLOAD).close().close().open("field", ns::DATA_FORMS).attr("var", "max-file-size");
-    Ok(Reply::With(query.open("value", ns::DATA_FORMS).text(&bytes_max.to_string()).build()))
+    Ok(HandlerResponse::Payload(query.open("value", ns::DATA_FORMS).text(&bytes_max.to_string()).build()))
 }
 
 /// 4
-fn slot(user: &mut User, request: &Request<'_>) -> Answer {
-    only_get(request)?;
+fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
+    require_get(request)?;
     let hosts = Arc::clone(&user.hosts);
-    let (served, web) = hosts.uploads(request.to_domain).ok_or(Condition::ItemNotFound)?;
+    let (served, web) = hosts.uploads(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
     let (host, bytes_max) = (&*served.host.domain, served.profile.uploads.file_bytes_max);
     let is_component = || hosts.components.get(request.from.domain()).is_some_and(|it| *it.host == *host);
     if request.from.domain() != host && !is_component() {
-        return Err(Condition::Forbidden.into());
+        return Err(StanzaCondition::Forbidden.into());
     }
     let asked = &request.payload;
     let bytes =
         asked.attribute("size").and_then(|size| size.trim().parse::<u64>().ok()).filter(|size| *size > 0);
     let (Some(bytes), Some(name)) = (bytes, asked.attribute("filename").and_then(file_name)) else {
         let text = "A file needs a name, and a size of at least one byte.";
-        return Err(StanzaError::new(Condition::BadRequest).with_text(text));
+        return Err(StanzaError::new(StanzaCondition::BadRequest).with_text(text));
     };
     if bytes > bytes_max {
         return Err(too_large(bytes_max));
@@ -121,7 +125,7 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
     if !hosts.upload_space.admit(bytes, 0) {
         // 6: a temporary error, as for a quota.
         let text = "The server has no room for this file. Try again later, or tell the administrator.";
-        return Err(StanzaError::new(Condition::ResourceConstraint).with_text(text));
+        return Err(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text));
     }
     let number = match user.client_of(request) {
         // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
@@ -129,19 +133,23 @@ fn slot(user: &mut User, request: &Request<'_>) -> Answer {
         Some(resource) => resource.attachment << 32 | (resource.handled & u64::from(u32::MAX)),
         // The request comes from a component, for itself or in a user's name (XEP-0356). Bridges upload pictures in
         // this way.
-        None => user.waiting.next_number(),
+        None => user.pending_iqs.next_number(),
     };
-    let slot =
-        Slot { account: request.from.to_bare().as_str().to_owned(), bytes, given: request.now.unix, number };
+    let slot = UploadSlot {
+        account: request.from.to_bare().as_str().to_owned(),
+        bytes,
+        issued_at: request.now.unix,
+        number,
+    };
     let url = format!("{}/upload/{}/{name}", web.url_of(host), slot.name(&web.key));
     let put = format!("{url}?slot={}", slot.ticket());
     let slot = ElementBuilder::new("slot", ns::UPLOAD).open("put", ns::UPLOAD).attr("url", &put).close();
-    Ok(Reply::With(slot.open("get", ns::UPLOAD).attr("url", &url).build()))
+    Ok(HandlerResponse::Payload(slot.open("get", ns::UPLOAD).attr("url", &url).build()))
 }
 
 /// 6
 fn too_large(bytes_max: u64) -> StanzaError {
-    StanzaError::new(Condition::NotAcceptable)
+    StanzaError::new(StanzaCondition::NotAcceptable)
         .with_text(format!("File too large. The maximum file size is {bytes_max} bytes."))
         .with_application(format!(
             "<file-too-large xmlns='{}'><max-file-size>{bytes_max}</max-file-size></file-too-large>",
@@ -153,7 +161,7 @@ fn too_large(bytes_max: u64) -> StanzaError {
 fn file_name(given: &str) -> Option<String> {
     let name = given.rsplit(['/', '\\']).next().unwrap_or_default().trim();
     let start = name.ceil_char_boundary(name.len().saturating_sub(NAME_BYTES_MAX));
-    let escaped = escaped(name.get(start..).unwrap_or_default());
+    let escaped = percent_encode(name.get(start..).unwrap_or_default());
     // One or two dots alone would mean another folder.
     (!escaped.trim_matches('.').is_empty()).then_some(escaped)
 }

@@ -1,12 +1,12 @@
 //! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
 
 use super::resource::Resource;
-use crate::standing::Stopped;
+use crate::account_status::InactiveAccountError;
 use crate::transfer::Importer;
-use crate::user::{Fact, User};
+use crate::user::{AccountFact, User};
 use core::net::IpAddr;
 use stentor_engine::{Effects, Now, SessionKey, ToSession};
-use stentor_xmpp::{Condition, StanzaError, StreamCondition};
+use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition};
 
 impl User {
     /// Binds a resource (RFC 6120 7). If it is in use, the newer session gets it (7.7.2.2, first choice). Usually
@@ -19,18 +19,18 @@ impl User {
         peer: Option<IpAddr>,
         effects: &mut Effects,
     ) {
-        let refuse = |condition: Condition, effects: &mut Effects| {
-            effects.session(session, ToSession::BindRefused(condition.into()));
+        let refuse = |condition: StanzaCondition, effects: &mut Effects| {
+            effects.send_to_session(session, ToSession::BindRejected(condition.into()));
         };
-        if self.account.is_none() && !self.receives_guest(now, effects) {
-            return refuse(Condition::NotAllowed, effects);
+        if self.account.is_none() && !self.admit_guest(now, effects) {
+            return refuse(StanzaCondition::NotAllowed, effects);
         }
         // The account was disabled, or its domain closed, after the client had authenticated.
-        if self.standing().may_act() == Err(Stopped::Disabled) {
-            return refuse(Condition::NotAllowed, effects);
+        if self.status().check_active() == Err(InactiveAccountError::Disabled) {
+            return refuse(StanzaCondition::NotAllowed, effects);
         }
         let Ok(jid) = self.jid.with_resource(name) else {
-            return refuse(Condition::BadRequest, effects);
+            return refuse(StanzaCondition::BadRequest, effects);
         };
         if let Some(index) = self.resources.iter().position(|r| r.jid == jid) {
             if self.resources.get(index).is_some_and(|r| r.session.is_some())
@@ -39,55 +39,58 @@ impl User {
                 return;
             }
             let by = self.next_attachment();
-            self.note_superseded(now, index, by, effects);
+            self.record_superseded(now, index, by, effects);
             self.end_resource(now, index, Some(StreamCondition::Conflict.into()), effects);
         }
-        if !self.makes_room(now, effects) {
-            let error = StanzaError::new(Condition::ResourceConstraint).with_text(self.resources_full());
-            return effects.session(session, ToSession::BindRefused(error));
+        if !self.reserve_resource(now, effects) {
+            let error =
+                StanzaError::new(StanzaCondition::ResourceConstraint).with_text(self.resource_limit_text());
+            return effects.send_to_session(session, ToSession::BindRejected(error));
         }
         self.ended.retain(|ended| *ended != jid);
         let attachment = self.next_attachment();
         let mut resource = Resource::new(jid.clone(), Some(session), attachment, now.unix);
         resource.peer = peer;
-        resource.reached = self.mail.tail();
+        resource.log_position = self.delivery.tail();
         resource.begin_silent(effects);
         // Most users have one or two resources. By default, the list would reserve room for four, of 200 bytes each.
         self.resources.reserve_exact(1);
         self.resources.push(resource);
-        self.note_use(effects);
-        self.tell(now, Fact::ClientAwake(jid.resource()), effects);
-        effects.session(session, ToSession::Bound { attachment, jid });
+        self.record_use(effects);
+        self.emit(now, AccountFact::ClientAwake(jid.resource()), effects);
+        effects.send_to_session(session, ToSession::Bound { attachment, jid });
     }
 
     /// True if the session that asks for a used resource still exists. A delayed request may arrive after its client
     /// has given up. It must not take the resource from the client's current connection. So the session is asked to
     /// send the request again, which only an existing session does.
     fn check_session(&mut self, session: SessionKey, effects: &mut Effects) -> bool {
-        let asked_again = self.strangers.iter().position(|stranger| *stranger == session);
+        let asked_again = self.unknown_sessions.iter().position(|unknown| *unknown == session);
         match asked_again {
             Some(at) => {
-                self.strangers.swap_remove(at);
+                self.unknown_sessions.swap_remove(at);
             }
-            None => self.tell_stranger(session, effects),
+            None => self.request_reattach(session, effects),
         }
         asked_again.is_some()
     }
 
     /// The text for a client that finds no room.
-    pub(super) fn resources_full(&self) -> String {
+    pub(super) fn resource_limit_text(&self) -> String {
         format!("an account can have {} clients connected", self.hosts.limits.resources_max)
     }
 
     /// Makes room for one more resource, and returns whether there is room. If there are too many, the one whose
     /// connection was lost first ends. If as many as allowed are connected, the request is refused (RFC 6120
     /// 7.6.2.1).
-    pub(crate) fn makes_room(&mut self, now: Now, effects: &mut Effects) -> bool {
+    pub(crate) fn reserve_resource(&mut self, now: Now, effects: &mut Effects) -> bool {
         if self.resources.len() < self.hosts.limits.resources_max {
             return true;
         }
         let away = self.resources.iter().enumerate().filter(|(_, resource)| resource.session.is_none());
-        let Some((index, _)) = away.min_by_key(|(_, resource)| resource.lost) else { return false };
+        let Some((index, _)) = away.min_by_key(|(_, resource)| resource.disconnected_at) else {
+            return false;
+        };
         self.end_resource(now, index, None, effects);
         true
     }

@@ -1,22 +1,22 @@
 //! Removes stanzas that wait for a sleeping client and tell it nothing any more: typing notices, and presence that
 //! later presence replaces. Nothing that a person has written is removed.
 
-use super::unacknowledged::{Pending, Source};
+use super::unacknowledged::{StanzaSource, UnackedStanza};
 use std::collections::BTreeSet;
-use stentor_xml::{Element, Node};
-use stentor_xmpp::{Jid, Kind, MessageType, PresenceType, Stanza, ns};
+use stentor_xml::{Element, ElementRef};
+use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
 
 /// Namespaces of elements that may come with a typing notice, and do not add to it.
-const BESIDE_TYPING: &[&str] =
+const CHAT_STATE_COMPANIONS: &[&str] =
     &[ns::CHAT_STATES, ns::HINTS, ns::STANZA_IDS, ns::DELAY, "urn:xmpp:occupant-id:0"];
 
 /// The stanzas that still matter, in their order.
-pub(super) fn without_outdated(mut stanzas: Vec<Pending>) -> Vec<Pending> {
+pub(super) fn without_outdated(mut stanzas: Vec<UnackedStanza>) -> Vec<UnackedStanza> {
     let mut replaced = BTreeSet::new();
     stanzas.reverse();
-    stanzas.retain(|pending| {
-        let is_passing = matches!(pending.source, Source::Passing);
-        let stanza = is_passing.then(|| Stanza::from_bytes(&pending.bytes)).flatten();
+    stanzas.retain(|unacked_stanza| {
+        let is_passing = matches!(unacked_stanza.source, StanzaSource::Transient);
+        let stanza = is_passing.then(|| Stanza::from_bytes(&unacked_stanza.bytes)).flatten();
         stanza.is_none_or(|stanza| !check_outdated(&stanza, &mut replaced))
     });
     stanzas.reverse();
@@ -27,7 +27,7 @@ pub(super) fn without_outdated(mut stanzas: Vec<Pending>) -> Vec<Pending> {
 fn check_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
     let Some(from) = stanza.from() else { return false };
     match stanza.kind() {
-        Kind::Presence => {
+        StanzaKind::Presence => {
             let is_state =
                 matches!(stanza.presence_type(), PresenceType::Available | PresenceType::Unavailable);
             // Status codes report an event, such as a new nickname, or the client's own place in the room.
@@ -35,26 +35,26 @@ fn check_outdated(stanza: &Stanza, replaced: &mut BTreeSet<Jid>) -> bool {
             let is_event = room.is_some_and(|x| x.child("status", ns::ROOM_USER).is_some());
             is_state && !replaced.insert(from.clone()) && !is_event
         }
-        Kind::Message if is_typing(stanza) => true,
-        Kind::Message if stanza.message_type() == MessageType::Groupchat => {
+        StanzaKind::Message if is_typing(stanza) => true,
+        StanzaKind::Message if stanza.message_type() == MessageType::Groupchat => {
             // The occupant's presence before it tells the client whose keys decrypt the message.
             replaced.remove(from);
             false
         }
-        Kind::Message | Kind::Iq => false,
+        StanzaKind::Message | StanzaKind::Iq => false,
     }
 }
 
 /// True if the message is only a typing notice (XEP-0085), or a carbon copy of one.
 fn is_typing(message: &Stanza) -> bool {
     let carbon = ["sent", "received"].into_iter().find_map(|name| message.child(name, ns::CARBONS));
-    match carbon.as_ref().and_then(copied) {
+    match carbon.as_ref().and_then(carbon_payload) {
         Some(copied) => are_typing(copied.children().map(|child| (child.namespace(), child.name()))),
         None => are_typing(message.children().map(|child| (child.namespace, child.name))),
     }
 }
 
-fn copied(carbon: &Element) -> Option<Node<'_>> {
+fn carbon_payload(carbon: &Element) -> Option<ElementRef<'_>> {
     carbon.child("forwarded", "urn:xmpp:forward:0")?.child("message", ns::CLIENT)
 }
 
@@ -63,7 +63,7 @@ fn are_typing<'a>(mut children: impl Iterator<Item = (&'a str, &'a str)>) -> boo
     let mut has_state = false;
     let has_no_more = children.all(|(namespace, name)| {
         has_state |= namespace == ns::CHAT_STATES;
-        BESIDE_TYPING.contains(&namespace) || (namespace, name) == (ns::CLIENT, "thread")
+        CHAT_STATE_COMPANIONS.contains(&namespace) || (namespace, name) == (ns::CLIENT, "thread")
     });
     has_state && has_no_more
 }
@@ -96,10 +96,13 @@ mod tests {
             (false, carbon(typing)),
             (true, carbon("<body>hi</body>")),
         ];
-        let pending =
-            |(_, text): &(bool, String)| Pending { bytes: text.clone().into(), source: Source::Passing };
-        let kept = without_outdated(stanzas.iter().map(pending).collect());
-        let kept: Vec<_> = kept.iter().map(|pending| String::from_utf8_lossy(&pending.bytes)).collect();
+        let unacked_stanza = |(_, text): &(bool, String)| UnackedStanza {
+            bytes: text.clone().into(),
+            source: StanzaSource::Transient,
+        };
+        let kept = without_outdated(stanzas.iter().map(unacked_stanza).collect());
+        let kept: Vec<_> =
+            kept.iter().map(|unacked_stanza| String::from_utf8_lossy(&unacked_stanza.bytes)).collect();
         let expected: Vec<_> =
             stanzas.iter().filter(|(stays, _)| *stays).map(|(_, text)| text.as_str()).collect();
         assert_eq!(kept, expected);

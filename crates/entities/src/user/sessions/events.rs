@@ -1,28 +1,28 @@
 //! Attachments: sessions bind a resource, resume a stream, acknowledge stanzas, and detach.
 
-use super::resource::{Management, Resource};
-use super::unacknowledged::{Pending, Source};
+use super::resource::{Resource, StreamManagementState};
+use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::user::collection::STREAMS;
-use crate::user::contacts::GIVEN_LATELY;
-use crate::user::load::{Over, put_stream};
-use crate::user::messages::Stranded;
-use crate::user::timer::Timer;
-use crate::user::{Fact, User};
+use crate::user::contacts::RECENT_HANDOVER_WINDOW;
+use crate::user::load::{EndedStream, put_stream};
+use crate::user::messages::StrandedScope;
+use crate::user::timer::UserTimer;
+use crate::user::{AccountFact, User};
 use core::net::IpAddr;
-use stentor_engine::{Effects, FromSession, MemberId, Now, Planted};
-use stentor_engine::{Resumed, SessionKey, StreamId, ToSession};
-use stentor_xmpp::{Condition, Counter, Stanza, StreamCondition, StreamError, Unacknowledged};
+use stentor_engine::{Effects, FromSession, InjectedBugs, MemberId, Now};
+use stentor_engine::{ResumedStream, SessionKey, StreamId, ToSession};
+use stentor_xmpp::{Stanza, StanzaCondition, StanzaCounter, StreamCondition, StreamError, UnackedQueue};
 
 /// For a connected client, the limits of unacknowledged stanzas are this many times higher. The occupants of a big
 /// room, a page of the archive or a few pictures arrive at once, before the client can acknowledge anything.
-const BURST: usize = 16;
+const BURST_FACTOR: usize = 16;
 /// The most stanzas and bytes that these times allow. Another member must get them in one frame, and the store in one
 /// value.
 const BURST_MAX: (usize, usize) = (32_768, 8 * 1024 * 1024);
 
 impl User {
     /// Handles an event from a session.
-    pub(crate) fn session(
+    pub(crate) fn on_session_event(
         &mut self,
         now: Now,
         session: SessionKey,
@@ -36,45 +36,50 @@ impl User {
             FromSession::Resume { stream, h, peer } => self.resume(now, (session, peer), stream, h, effects),
             FromSession::Attach(attach) => self.attach(now, session, *attach, effects),
             FromSession::Inbound { attachment, first, stanzas } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.inbound(now, index, first, stanzas, effects);
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
+                self.on_inbound(now, index, first, stanzas, effects);
             }
-            FromSession::Passed { attachment, number, answer } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.passed(index, number, answer, effects);
+            FromSession::HandledLocally { attachment, number, response } => {
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
+                self.on_handled_locally(index, number, response, effects);
             }
             FromSession::EnableManagement { attachment, stream, resume, max } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
                 self.enable_management(index, stream, resume, max, effects);
             }
-            FromSession::Request { attachment } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.answer(now, index, effects);
+            FromSession::AckRequest { attachment } => {
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
+                self.send_ack(now, index, effects);
             }
             FromSession::Acknowledged { attachment, h } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
-                self.acknowledged(now, index, h, effects);
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
+                self.on_ack(now, index, h, effects);
             }
             FromSession::Flushed { attachment, outbound } => {
-                let Some(index) = self.attached(session, attachment, effects) else { return };
+                let Some(index) = self.find_attached(session, attachment, effects) else { return };
                 if let Some(resource) = self.resources.get_mut(index) {
                     resource.flushed(outbound);
                 }
-                self.read_on(index, effects);
+                self.continue_catch_up(index, effects);
             }
-            FromSession::Gone => self.detached(now, session, true, effects),
+            FromSession::Aborted => self.on_detached(now, session, true, effects),
             // The number does not matter: the session may have a new one that it does not know yet.
-            FromSession::Detached { resumable, .. } => self.detached(now, session, resumable, effects),
+            FromSession::Detached { resumable, .. } => self.on_detached(now, session, resumable, effects),
         }
     }
 
     /// The resource with this attachment. The session must match too, since the same number may be used twice if the
     /// user is loaded twice in one millisecond.
-    fn attached(&mut self, session: SessionKey, attachment: u64, effects: &mut Effects) -> Option<usize> {
+    fn find_attached(
+        &mut self,
+        session: SessionKey,
+        attachment: u64,
+        effects: &mut Effects,
+    ) -> Option<usize> {
         let is_it = |r: &Resource| r.attachment == attachment && r.session == Some(session);
         let index = self.resources.iter().position(is_it);
         if index.is_none() {
-            self.met_stranger(session, attachment, effects);
+            self.on_unknown_session(session, attachment, effects);
         }
         index
     }
@@ -84,8 +89,8 @@ impl User {
     }
 
     pub(crate) fn next_attachment(&mut self) -> u64 {
-        self.attachments += 1;
-        self.attachments
+        self.last_attachment += 1;
+        self.last_attachment
     }
 
     /// XEP-0198 5: another session resumes the stream.
@@ -94,7 +99,7 @@ impl User {
         now: Now,
         (session, peer): (SessionKey, Option<IpAddr>),
         stream: StreamId,
-        h: Counter,
+        h: StanzaCounter,
         effects: &mut Effects,
     ) {
         let found = self.resources.iter().position(|resource| {
@@ -102,56 +107,60 @@ impl User {
         });
         let Some(index) = found else {
             let handled = self.close_stream(now, stream, effects);
-            return effects.session(session, ToSession::ResumeFailed { handled });
+            return effects.send_to_session(session, ToSession::ResumeFailed { handled });
         };
         let attachment = self.next_attachment();
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let Ok(settled) = resource.acknowledged(h) else {
-            let handled = resource.counter().map(|(_, handled)| Counter(handled as u32));
-            return effects.session(session, ToSession::ResumeFailed { handled });
+        let Ok(settled) = resource.on_ack(h) else {
+            let handled = resource.counter().map(|(_, handled)| StanzaCounter(handled as u32));
+            return effects.send_to_session(session, ToSession::ResumeFailed { handled });
         };
         if let Some(old) = resource.session {
-            effects.session(old, ToSession::End(StreamCondition::Conflict.into()));
+            effects.send_to_session(old, ToSession::End(StreamCondition::Conflict.into()));
         }
         resource.attach(session, attachment);
         resource.wake_up();
         resource.peer = peer;
         self.settle_sources(settled);
-        self.note_read(index);
+        self.confirm_read(index);
         self.unshare(index);
-        let taken = self.taken_in_log();
+        let delivered = self.delivered_in_log();
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(management) = &resource.management else { return };
-        let resends = !self.hosts.planted.is_on(Planted::RESUME_WITHOUT_RESENDING);
-        let resumed = Resumed {
+        let resends = !self.hosts.injected_bugs.is_enabled(InjectedBugs::RESUME_WITHOUT_RESENDING);
+        let resumed = ResumedStream {
             attachment,
             jid: resource.jid.clone(),
             snapshot: Box::new(resource.snapshot()),
             handled: resource.handled,
             acknowledged: management.queue.acknowledged(),
-            again: management.queue.iter().map(Pending::copy).filter(|_| resends).collect(),
-            taken,
+            resend: management.queue.iter().map(UnackedStanza::copy).filter(|_| resends).collect(),
+            delivered,
         };
-        self.note_superseded(now, index, attachment, effects);
-        self.tell(now, Fact::ClientAwake(resumed.jid.resource()), effects);
-        effects.session(session, ToSession::Resumed(resumed));
-        self.read_on(index, effects);
+        self.record_superseded(now, index, attachment, effects);
+        self.emit(now, AccountFact::ClientAwake(resumed.jid.resource()), effects);
+        effects.send_to_session(session, ToSession::Resumed(resumed));
+        self.continue_catch_up(index, effects);
     }
 
     /// The stream cannot be resumed. Returns how many of its stanzas were handled, if that is known. The client sends
     /// the others again, so no more of them may be handled. In a cluster, an old session of the stream may still try
     /// to attach, from a member that could not be reached. So the store must know that it is refused, before the
     /// client gets the answer.
-    fn close_stream(&mut self, now: Now, stream: StreamId, effects: &mut Effects) -> Option<Counter> {
-        let over = self.streams.get(&stream).copied().unwrap_or_default();
+    fn close_stream(&mut self, now: Now, stream: StreamId, effects: &mut Effects) -> Option<StanzaCounter> {
+        let ended_stream = self.streams.get(&stream).copied().unwrap_or_default();
         if self.hosts.is_clustered && self.account.is_some() {
-            let (by, recorded) = (self.next_attachment(), over.handled.unwrap_or(0));
-            if self.keeps() {
-                put_stream(now, stream, over.handled, by, effects);
+            let (by, recorded) = (self.next_attachment(), ended_stream.handled.unwrap_or(0));
+            if self.stores_messages() {
+                put_stream(now, stream, ended_stream.handled, by, effects);
             }
-            self.stream_over(stream, Over { at: now.unix, recorded, superseded_by: by, ..over }, effects);
+            self.record_ended_stream(
+                stream,
+                EndedStream { at: now.unix, recorded, superseded_by: by, ..ended_stream },
+                effects,
+            );
         }
-        over.handled.map(|handled| Counter(handled as u32))
+        ended_stream.handled.map(|handled| StanzaCounter(handled as u32))
     }
 
     fn enable_management(
@@ -170,28 +179,29 @@ impl User {
         }
         let max = max.map_or(most, |max| max.min(most));
         let is_resumable = resume && max > 0;
-        resource.management = Some(Box::new(Management::new(stream, is_resumable, max, resource.handled)));
+        resource.management =
+            Some(Box::new(StreamManagementState::new(stream, is_resumable, max, resource.handled)));
         let resumable = is_resumable.then_some(stream);
-        resource.show(effects);
+        resource.send_snapshot(effects);
         let client = resource.jid.clone();
-        let max = self.waiting_seconds(client.resource(), max);
-        effects.session(session, ToSession::ManagementEnabled { resumable, max });
-        self.speaks(index, effects);
+        let max = self.resumption_seconds(client.resource(), max);
+        effects.send_to_session(session, ToSession::ManagementEnabled { resumable, max });
+        self.on_client_activity(index, effects);
     }
 
     /// `<r/>`: the number in `<a/>` must be stored first, even if the last stanzas left no entry in the log.
-    fn answer(&mut self, now: Now, index: usize, effects: &mut Effects) {
-        self.note_handled(now, index, effects);
+    fn send_ack(&mut self, now: Now, index: usize, effects: &mut Effects) {
+        self.persist_handled(now, index, effects);
         let Some(resource) = self.resources.get(index) else { return };
         let (attachment, inbound) = (resource.attachment, resource.handled);
         if let Some(session) = resource.session {
-            effects.session(session, ToSession::Answer { attachment, inbound });
+            effects.send_to_session(session, ToSession::AckResponse { attachment, inbound });
         }
     }
 
     /// Stores how many stanzas of a managed stream were handled, if the log does not show it.
-    pub(crate) fn note_handled(&mut self, now: Now, index: usize, effects: &mut Effects) {
-        let keeps = self.keeps();
+    pub(crate) fn persist_handled(&mut self, now: Now, index: usize, effects: &mut Effects) {
+        let keeps = self.stores_messages();
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some((stream, count)) = resource.counter() else { return };
         let Some(management) = &mut resource.management else { return };
@@ -204,15 +214,15 @@ impl User {
     /// Another session has resumed the stream, or bound its resource. In a cluster, this is stored before the client
     /// gets the answer. Otherwise, if this member and the new session were lost, an old session that could not be
     /// reached might attach in its place. Its counts differ from the client's.
-    pub(crate) fn note_superseded(&mut self, now: Now, index: usize, by: u64, effects: &mut Effects) {
-        self.note_handled(now, index, effects);
-        let keeps = self.keeps();
+    pub(crate) fn record_superseded(&mut self, now: Now, index: usize, by: u64, effects: &mut Effects) {
+        self.persist_handled(now, index, effects);
+        let keeps = self.stores_messages();
         let Some(resource) = self.resources.get_mut(index).filter(|_| keeps && self.hosts.is_clustered)
         else {
             return;
         };
-        let counted = resource.counter();
-        if let (Some((stream, count)), Some(management)) = (counted, &mut resource.management) {
+        let stream_position = resource.counter();
+        if let (Some((stream, count)), Some(management)) = (stream_position, &mut resource.management) {
             management.superseded_by = by;
             management.recorded = management.recorded.max(count);
             put_stream(now, stream, Some(management.recorded), by, effects);
@@ -220,69 +230,81 @@ impl User {
     }
 
     /// The client has handled all stanzas up to `h` (XEP-0198 4).
-    fn acknowledged(&mut self, now: Now, index: usize, h: Counter, effects: &mut Effects) {
+    fn on_ack(&mut self, now: Now, index: usize, h: StanzaCounter, effects: &mut Effects) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        match resource.acknowledged(h) {
+        match resource.on_ack(h) {
             Ok(settled) => {
                 let name = resource.jid.clone();
                 self.settle_sources(settled);
-                self.note_read(index);
-                self.tell(now, Fact::ClientAwake(name.resource()), effects);
-                self.read_on(index, effects);
+                self.confirm_read(index);
+                self.emit(now, AccountFact::ClientAwake(name.resource()), effects);
+                self.continue_catch_up(index, effects);
             }
             Err(error) => {
                 // The session has checked the count already, but may have lacked some data.
                 if let Some(session) = resource.session.take() {
-                    effects.session(session, ToSession::End(error.into()));
-                    Timer::Resumption(resource.attachment).set(0, effects);
+                    effects.send_to_session(session, ToSession::End(error.into()));
+                    UserTimer::Resumption(resource.attachment).set(0, effects);
                 }
             }
         }
     }
 
-    fn settle_sources(&mut self, settled: Vec<Source>) {
+    fn settle_sources(&mut self, settled: Vec<StanzaSource>) {
         for source in settled {
-            source.taken();
-            if let Some(id) = source.waiting() {
-                self.taken(id);
+            source.mark_delivered();
+            if let Some(id) = source.pending_entry() {
+                self.on_entry_acknowledged(id);
             }
         }
     }
 
     /// The connection is lost, or the stream was closed.
-    pub(crate) fn detached(&mut self, now: Now, session: SessionKey, resumable: bool, effects: &mut Effects) {
-        self.strangers.retain(|stranger| *stranger != session);
+    pub(crate) fn on_detached(
+        &mut self,
+        now: Now,
+        session: SessionKey,
+        resumable: bool,
+        effects: &mut Effects,
+    ) {
+        self.unknown_sessions.retain(|unknown| *unknown != session);
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
-        self.tell(now, Fact::ClientDetached { client: index, is_closed: !resumable }, effects);
-        if !resumable && self.resources.get(index).is_some_and(|it| it.is_unheard && it.management.is_none())
-        {
+        self.emit(now, AccountFact::ClientDetached { client: index, is_closed: !resumable }, effects);
+        if !resumable && self.resources.get(index).is_some_and(|it| it.is_silent && it.management.is_none()) {
             // A client that only listens has closed its stream, so its connection worked.
-            self.note_read(index);
+            self.confirm_read(index);
         }
         let Some(resource) = self.resources.get_mut(index) else { return };
         match &resource.management {
             Some(management) if resumable && management.is_resumable => {
                 resource.session = None;
                 self.await_resumption(now, index, now.unix, effects);
-                self.share_stranded(Stranded::ToAccount, effects);
+                self.share_stranded(StrandedScope::ToAccount, effects);
             }
             _ => self.end_resource(now, index, None, effects),
         }
     }
 
-    /// All sessions of a member were lost with it. `gave`: the member had just given this slot away, so some of its
+    /// All sessions of a member were lost with it. `was_previous_owner`: the member had just given this slot away, so some of its
     /// last messages may be lost.
-    pub(crate) fn member_gone(&mut self, now: Now, member: MemberId, gave: bool, effects: &mut Effects) {
-        self.strangers.retain(|stranger| stranger.member != member);
+    pub(crate) fn on_member_lost(
+        &mut self,
+        now: Now,
+        member: MemberId,
+        was_previous_owner: bool,
+        effects: &mut Effects,
+    ) {
+        self.unknown_sessions.retain(|unknown| unknown.member != member);
         let sessions = self.resources.iter().filter_map(|resource| resource.session);
         let gone: Vec<SessionKey> = sessions.filter(|session| session.member == member).collect();
         for session in gone {
-            self.detached(now, session, true, effects);
+            self.on_detached(now, session, true, effects);
         }
-        let is_recent = |at: &mut u64| gave && now.monotonic < at.saturating_add(GIVEN_LATELY);
-        if self.given_at.take_if(is_recent).is_some() {
-            self.exchange_later(effects);
+        let is_recent =
+            |at: &mut u64| was_previous_owner && now.monotonic < at.saturating_add(RECENT_HANDOVER_WINDOW);
+        if self.handover_at.take_if(is_recent).is_some() {
+            self.schedule_full_resync(effects);
         }
     }
 
@@ -292,15 +314,16 @@ impl User {
         let limits = &self.hosts.limits;
         let Some(resource) = self.resources.get_mut(index) else { return };
         // The queue of a sleeping client is compacted first, and has its limit there.
-        let times = if resource.session.is_some() || resource.is_sleeping() { BURST } else { 1 };
+        let times = if resource.session.is_some() || resource.is_sleeping() { BURST_FACTOR } else { 1 };
         let Some(management) = &mut resource.management else { return };
-        let most = |limit: usize, burst: usize| limit.saturating_mul(times).min(burst.max(limit));
+        let max = |limit: usize, burst: usize| limit.saturating_mul(times).min(burst.max(limit));
         let is_over = |stanzas, bytes| {
-            stanzas > most(limits.unacknowledged_stanzas_max, BURST_MAX.0)
-                || bytes > most(limits.unacknowledged_bytes_max, BURST_MAX.1)
+            stanzas > max(limits.unacknowledged_stanzas_max, BURST_MAX.0)
+                || bytes > max(limits.unacknowledged_bytes_max, BURST_MAX.1)
         };
         let of_memory = || {
-            let others = management.queue.iter().filter(|pending| !matches!(pending.source, Source::Log(_)));
+            let others =
+                management.queue.iter().filter(|pending| !matches!(pending.source, StanzaSource::Log(_)));
             others.fold((0, 0), |(count, bytes), pending| (count + 1, bytes + pending.bytes.len()))
         };
         let is_full = is_over(management.queue.len(), management.queue.bytes()) && {
@@ -312,10 +335,10 @@ impl User {
             if let Some(session) = resource.session.take() {
                 let text = "too many stanzas wait for your acknowledgement";
                 let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
-                effects.session(session, ToSession::End(error));
+                effects.send_to_session(session, ToSession::End(error));
             }
             // The resource ends by a timer, since the caller may still be sending to other resources.
-            Timer::Resumption(resource.attachment).set(0, effects);
+            UserTimer::Resumption(resource.attachment).set(0, effects);
         }
     }
 
@@ -328,60 +351,67 @@ impl User {
         error: Option<StreamError>,
         effects: &mut Effects,
     ) {
-        self.note_handled(now, index, effects);
-        self.becomes_unavailable(now, index, None, effects);
+        self.persist_handled(now, index, effects);
+        self.on_unavailable(now, index, None, effects);
         let resource = self.resources.swap_remove(index);
         if resource.session.is_some() || error.is_some() {
-            self.tell(now, Fact::ClientEnded(resource.name()), effects);
+            self.emit(now, AccountFact::ClientEnded(resource.name()), effects);
         }
         if let (Some(session), Some(error)) = (resource.session, error) {
-            effects.session(session, ToSession::End(error));
+            effects.send_to_session(session, ToSession::End(error));
         }
-        let over = resource.counter();
-        resource.unread.iter().for_each(|id| self.given_back(*id));
+        let ended_stream = resource.counter();
+        resource.unread.iter().for_each(|id| self.release_entry(*id));
         if let Some(management) = resource.management {
             let (recorded, superseded_by) = (management.recorded, management.superseded_by);
-            match over {
-                Some((stream, count)) if management.is_named => {
-                    let over = Over { handled: Some(count), at: now.unix, recorded, superseded_by };
-                    self.stream_over(stream, over, effects);
+            match ended_stream {
+                Some((stream, count)) if management.is_id_sent => {
+                    let ended_stream =
+                        EndedStream { handled: Some(count), at: now.unix, recorded, superseded_by };
+                    self.record_ended_stream(stream, ended_stream, effects);
                 }
                 // The client does not know the stream's name, so it cannot ask for it.
                 Some((stream, _)) if recorded > 0 => effects.delete(STREAMS, stream.to_string()),
                 _ => {}
             }
-            self.give_back(now, management.queue, effects);
+            self.requeue_unacknowledged(now, management.queue, effects);
         }
-        self.settle_taken();
-        self.offer_waiting(effects);
+        self.settle_acknowledged();
+        self.deliver_waiting(effects);
     }
 
     /// Returns the stanzas that a client has not acknowledged, for other clients.
-    fn give_back(&mut self, now: Now, queue: Unacknowledged<Pending>, effects: &mut Effects) {
-        if self.hosts.planted.is_on(Planted::FORGET_ON_DISCONNECT) {
-            return self.settle_sources(queue.into_iter().map(|pending| pending.source).collect());
+    fn requeue_unacknowledged(
+        &mut self,
+        now: Now,
+        queue: UnackedQueue<UnackedStanza>,
+        effects: &mut Effects,
+    ) {
+        if self.hosts.injected_bugs.is_enabled(InjectedBugs::FORGET_ON_DISCONNECT) {
+            return self
+                .settle_sources(queue.into_iter().map(|unacked_stanza| unacked_stanza.source).collect());
         }
-        for pending in queue {
-            match pending.source {
-                Source::Log(id) | Source::Page(id) => self.given_back(id),
-                Source::Memory(is_taken) if Source::is_last(&is_taken) => {
-                    self.store_returned(now, &pending.bytes, effects);
+        for unacked_stanza in queue {
+            match unacked_stanza.source {
+                StanzaSource::Log(id) | StanzaSource::ArchivePage(id) => self.release_entry(id),
+                StanzaSource::Memory(is_taken) if StanzaSource::is_last(&is_taken) => {
+                    self.store_returned(now, &unacked_stanza.bytes, effects);
                 }
-                Source::Memory(_) => {}
-                Source::Passing => self.refuse_request(&pending.bytes, effects),
+                StanzaSource::Memory(_) => {}
+                StanzaSource::Transient => self.bounce_request(&unacked_stanza.bytes, effects),
             }
         }
     }
 
     /// XEP-0198 5: a client did not acknowledge a request before its stream ended. The sender gets the same error as
     /// if the client had been offline.
-    pub(crate) fn refuse_request(&self, bytes: &[u8], effects: &mut Effects) {
+    pub(crate) fn bounce_request(&self, bytes: &[u8], effects: &mut Effects) {
         let stanza = Some(bytes).filter(|bytes| bytes.starts_with(b"<iq")).and_then(Stanza::from_bytes);
         // The account's own requests, such as roster pushes, need no answer when the stream ends.
         let is_of_other =
             |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() != self.jid.as_str());
         if let Some(request) = stanza.filter(is_of_other) {
-            self.bounce(&request, Condition::ServiceUnavailable, effects);
+            self.bounce(&request, StanzaCondition::ServiceUnavailable, effects);
         }
     }
 }

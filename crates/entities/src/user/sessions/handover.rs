@@ -2,33 +2,34 @@
 
 use crate::user::User;
 use std::collections::VecDeque;
-use stentor_engine::{Effects, Event, Expected, Snapshot, TakenOver, ToSession};
+use stentor_engine::{Effects, EntityEvent, ExpectedResource, ResourceSnapshot, TakeoverState, ToSession};
 use stentor_xmpp::{PresenceType, Stanza};
 
 impl User {
     /// Asks the sessions to attach again. Returns the first events for the next user.
-    pub(crate) fn left(self, effects: &mut Effects) -> Vec<Event> {
-        let (mut expected, attachments, mut gathers) = (Vec::new(), self.attachments, false);
+    pub(crate) fn into_takeover_events(self, effects: &mut Effects) -> Vec<EntityEvent> {
+        let (mut expected, last_attachment, mut awaits_reattach) = (Vec::new(), self.last_attachment, false);
         for resource in self.resources {
             if let Some(session) = resource.session {
-                effects.session(session, ToSession::Reattach);
+                effects.send_to_session(session, ToSession::Reattach);
             }
             let (session, snapshot) = (resource.session, resource.snapshot());
-            expected.push(Expected { session, jid: resource.jid, snapshot });
+            expected.push(ExpectedResource { session, jid: resource.jid, snapshot });
         }
         for jid in self.ended {
             let presence = Stanza::presence(PresenceType::Available).with_from(&jid);
-            let snapshot = Snapshot { presence: Some(presence), ..Snapshot::default() };
-            expected.push(Expected { session: None, jid, snapshot });
+            let snapshot = ResourceSnapshot { presence: Some(presence), ..ResourceSnapshot::default() };
+            expected.push(ExpectedResource { session: None, jid, snapshot });
         }
         let mut events = VecDeque::new();
-        if let Some(gathering) = self.gathering {
-            gathers = gathering.is_open;
-            expected.extend(gathering.expected.into_iter().chain(gathering.gone));
-            events = gathering.deferred;
+        if let Some(reattach) = self.reattach {
+            awaits_reattach = reattach.is_open;
+            expected.extend(reattach.expected.into_iter().chain(reattach.lost));
+            events = reattach.deferred;
         }
-        let taken_over = TakenOver { gathers, is_given: false, attachments, resources: expected };
-        events.push_front(Event::TakenOver(taken_over));
+        let takeover_state =
+            TakeoverState { awaits_reattach, is_graceful: false, last_attachment, resources: expected };
+        events.push_front(EntityEvent::TakenOver(takeover_state));
         events.into()
     }
 }

@@ -13,8 +13,8 @@ mod snapshot;
 mod unacknowledged;
 mod xep_0386_bind2;
 
-pub(crate) use reattach::Gathering;
-pub(crate) use resource::{Available, Notes, Reading, Resource};
-pub use restart::RESTING;
-pub(crate) use unacknowledged::{Pending, Source};
+pub(crate) use reattach::ReattachState;
+pub(crate) use resource::{AvailablePresence, ClientListenerData, DeliveryMode, Resource};
+pub use restart::SUSPENDED;
+pub(crate) use unacknowledged::{StanzaSource, UnackedStanza};
 pub(crate) use xep_0386_bind2::begin_session;

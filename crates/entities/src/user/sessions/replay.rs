@@ -1,15 +1,15 @@
 //! Handles the unconfirmed stanzas of a session after its user was lost.
 
 use crate::user::User;
-use stentor_engine::{Effects, FromSession, Now, Unconfirmed};
-use stentor_xmpp::{Kind, PresenceType};
+use stentor_engine::{Effects, FromSession, Now, UnconfirmedStanza};
+use stentor_xmpp::{PresenceType, StanzaKind};
 
 /// Inbound stanzas that a session hands over.
 #[derive(Debug)]
-pub(crate) struct Replay {
+pub(crate) struct InboundReplay {
     /// The number of the first.
     pub first: u64,
-    pub copies: Vec<Unconfirmed>,
+    pub copies: Vec<UnconfirmedStanza>,
 }
 
 impl User {
@@ -17,7 +17,7 @@ impl User {
     /// refusal, so it is skipped. Other stanzas leave no log entry. The count shows that they were handled, but not
     /// that their effects left. So they are handled again, which is harmless. If there are several presence stanzas
     /// to all contacts, only the last is repeated. Otherwise contacts would see the client leave and return.
-    pub(crate) fn replay(&mut self, now: Now, attachment: u64, replay: Replay, effects: &mut Effects) {
+    pub(crate) fn replay(&mut self, now: Now, attachment: u64, replay: InboundReplay, effects: &mut Effects) {
         let last = replay.copies.iter().rposition(is_broadcast);
         let last = last.map_or(0, |last| replay.first + last as u64);
         let mut copies = (replay.first..).zip(replay.copies);
@@ -31,35 +31,37 @@ impl User {
                 continue;
             }
             match copy {
-                Unconfirmed::Passed(Some(answer)) => self.reply(index, &answer, effects),
-                Unconfirmed::Passed(None) => {}
-                Unconfirmed::Stanza(stanza) if is_new || stanza.kind() != Kind::Message => {
-                    self.sent(now, index, stanza, effects);
+                UnconfirmedStanza::HandledLocally(Some(response)) => self.reply(index, &response, effects),
+                UnconfirmedStanza::HandledLocally(None) => {}
+                UnconfirmedStanza::Stanza(stanza) if is_new || stanza.kind() != StanzaKind::Message => {
+                    self.on_client_stanza(now, index, stanza, effects);
                 }
-                Unconfirmed::Stanza(_) => {}
+                UnconfirmedStanza::Stanza(_) => {}
             }
             if self.is_held_back(attachment, number) {
                 let event = |(number, copy)| match copy {
-                    Unconfirmed::Stanza(it) => {
+                    UnconfirmedStanza::Stanza(it) => {
                         FromSession::Inbound { attachment, first: number, stanzas: vec![it] }
                     }
-                    Unconfirmed::Passed(answer) => FromSession::Passed { attachment, number, answer },
+                    UnconfirmedStanza::HandledLocally(response) => {
+                        FromSession::HandledLocally { attachment, number, response }
+                    }
                 };
-                self.parked.follow(attachment, copies.map(event));
+                self.parked.append_for_client(attachment, copies.map(event));
                 break;
             }
         }
         if let Some(index) = self.index_of(attachment) {
-            self.tell_handled(index, true, effects);
+            self.confirm_handled(index, true, effects);
         }
     }
 }
 
 /// True if the stanza is presence to all contacts.
-fn is_broadcast(copy: &Unconfirmed) -> bool {
+fn is_broadcast(copy: &UnconfirmedStanza) -> bool {
     use PresenceType::{Available, Unavailable};
-    let Unconfirmed::Stanza(stanza) = copy else { return false };
-    stanza.kind() == Kind::Presence
+    let UnconfirmedStanza::Stanza(stanza) = copy else { return false };
+    stanza.kind() == StanzaKind::Presence
         && stanza.to().is_none()
         && matches!(stanza.presence_type(), Available | Unavailable)
 }

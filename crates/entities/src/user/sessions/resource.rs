@@ -1,16 +1,16 @@
 //! A resource: one client of the user, connected or waiting to resume its stream.
 
-use super::unacknowledged::{Pending, Source};
+use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::UserLimits;
-use crate::seldom::Seldom;
-use crate::state::States;
-use crate::user::messages::Missed;
+use crate::lazy_box::LazyBox;
+use crate::state::ListenerStates;
+use crate::user::messages::MissedCarbons;
 use bytes::Bytes;
 use core::net::IpAddr;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_engine::{Effects, Heard, LogId, SessionKey, StreamId, Switches, ToSession};
-use stentor_xmpp::{Counter, FullJid, Jid, Stanza, StreamManagementError, Unacknowledged};
+use stentor_engine::{Effects, LogId, ResourceProperties, RoomCursors, SessionKey, StreamId, ToSession};
+use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCounter, StreamManagementError, UnackedQueue};
 
 /// Outbound stanzas that a session has not passed to the kernel. With more, stored messages stay in the log until the
 /// session has caught up.
@@ -28,17 +28,17 @@ pub(crate) struct Resource {
     pub attachment: u64,
     /// The number that the attachment had at the previous user, if it comes from there. Otherwise its current number.
     /// If two sessions claim a resource, the one with the greater number is newer.
-    pub origin: u64,
+    pub original_attachment: u64,
     /// The address from which the client connects.
     pub peer: Option<IpAddr>,
     /// `None` while the stream waits to be resumed.
     pub session: Option<SessionKey>,
     /// When its connection was lost, on the monotonic clock.
-    pub lost: u64,
+    pub disconnected_at: u64,
     /// Inbound stanzas handled since the bind.
     pub handled: u64,
     /// Stanzas and bytes that were handled since the last confirmation to the session.
-    pub untold: (u64, usize),
+    pub unconfirmed: (u64, usize),
     /// The number of requests that the server has sent to it.
     requests: u64,
     /// Outbound stanzas of this attachment, and how many of them the session has passed on.
@@ -47,9 +47,9 @@ pub(crate) struct Resource {
     /// The sizes of the stanzas that were not passed on, and their sum.
     unflushed: VecDeque<u32>,
     unflushed_bytes: usize,
-    pub management: Option<Box<Management>>,
-    pub presence: Option<Box<Available>>,
-    pub notes: Notes,
+    pub management: Option<Box<StreamManagementState>>,
+    pub presence: Option<Box<AvailablePresence>>,
+    pub listener_data: ClientListenerData,
     /// True if the collection `online` has a record of the client.
     pub is_recorded: bool,
     /// True if the client asked for the roster, and so gets pushes (RFC 6121 2.1.6).
@@ -58,47 +58,47 @@ pub(crate) struct Resource {
     pub directed: Option<Arc<BTreeSet<Jid>>>,
     /// True if the client gets errors that no client has, even if it does not accept messages. Its own errors have no
     /// room before it has acknowledged these.
-    pub takes_errors: bool,
-    pub reading: Reading,
+    pub accepts_errors: bool,
+    pub delivery_mode: DeliveryMode,
     /// True if messages that it still had to read were removed, since other clients are far ahead.
     pub is_overrun: bool,
     /// True if its connection has ended, and it only waits for the decisions about its last stanzas.
     pub is_leaving: bool,
     /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
     /// earlier ones only if no client has them.
-    pub reached: LogId,
+    pub log_position: LogId,
     /// Earlier entries that it gets although another client was sent them, unless that one acknowledges them first.
-    pub offered: Seldom<BTreeSet<LogId>>,
+    pub offered: LazyBox<BTreeSet<LogId>>,
     /// Entries of which it still needs copies.
-    pub missed: Option<Box<Missed>>,
+    pub missed: Option<Box<MissedCarbons>>,
     /// True if its client has sent nothing since it was bound. It may only listen, or its connection may be dead.
-    pub is_unheard: bool,
+    pub is_silent: bool,
     /// Log entries that it got without stream management, and that wait until its client shows that it reads: those in
     /// pages of the archive, and those that it got while it was unheard.
-    pub unread: Seldom<Vec<LogId>>,
+    pub unread: LazyBox<Vec<LogId>>,
     /// Data that features remember for it.
-    pub switches: Switches,
+    pub properties: ResourceProperties,
     /// Its stays in rooms of this server. `None` if it was in no room yet.
-    pub heard: Option<Heard>,
+    pub room_cursors: Option<RoomCursors>,
 }
 
 /// The listeners' notes about a client.
 #[derive(Debug, Default)]
-pub(crate) struct Notes {
+pub(crate) struct ClientListenerData {
     /// True if it has got what an available client gets once, from this user or the previous one.
     pub is_greeted: bool,
-    pub states: States,
+    pub states: ListenerStates,
 }
 
 /// How a resource gets stored messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reading {
+pub(crate) enum DeliveryMode {
     /// Not yet. The client was bound a moment ago, and has sent nothing since. If the connection ends, the client may
     /// never have read from it.
     Silent,
     /// Not yet. Older messages are stored for the account, and the client gets them after its first presence. If that
     /// does not come soon, messages to its full address are delivered without them.
-    Arriving,
+    AwaitingPresence,
     /// Live, as they arrive.
     Live,
     /// From the log, until nothing waits there. This has the first entry of the page that was asked for, if there is
@@ -108,16 +108,16 @@ pub(crate) enum Reading {
 
 /// Presence of an available resource.
 #[derive(Debug)]
-pub(crate) struct Available {
+pub(crate) struct AvailablePresence {
     /// The last presence from the client, without `to`, and with the `from` that the server has set.
     pub stanza: Stanza,
     pub priority: i8,
 }
 
-impl Available {
+impl AvailablePresence {
     /// `None` if the priority is invalid (RFC 6121 4.7.2.3: an integer between -128 and +127).
-    pub(crate) fn of(stanza: Stanza) -> Option<Self> {
-        let priority = match stanza.text_of("priority") {
+    pub(crate) fn parse(stanza: Stanza) -> Option<Self> {
+        let priority = match stanza.child_text("priority") {
             None => 0,
             Some(priority) => priority.trim().parse().ok()?,
         };
@@ -127,14 +127,14 @@ impl Available {
 
 /// The state of stream management (XEP-0198).
 #[derive(Debug)]
-pub(crate) struct Management {
+pub(crate) struct StreamManagementState {
     pub stream: StreamId,
     pub is_resumable: bool,
     /// True if the stream was ended because its client leaves too many stanzas unacknowledged.
     pub is_overfull: bool,
     /// True if the client knows the stream's name. Then it may ask for the stream, even if the stream cannot be
     /// resumed any more.
-    pub is_named: bool,
+    pub is_id_sent: bool,
     /// Seconds for which it can be resumed.
     pub max: u32,
     /// How full the queue of a sleeping client was after its last compaction, in percent of its limits.
@@ -142,7 +142,7 @@ pub(crate) struct Management {
     /// Inbound stanzas before `<enable/>`.
     pub unmanaged: u64,
     /// The stanzas that the client has not acknowledged.
-    pub queue: Unacknowledged<Pending>,
+    pub queue: UnackedQueue<UnackedStanza>,
     /// The number of its stanzas that are stored as handled, in the log or in the record.
     pub durable: u64,
     /// The number in the record. The record outlives the log entries.
@@ -151,14 +151,14 @@ pub(crate) struct Management {
     pub superseded_by: u64,
 }
 
-impl Management {
+impl StreamManagementState {
     /// Stream management that begins after `unmanaged` inbound stanzas.
     pub(crate) fn new(stream: StreamId, is_resumable: bool, max: u32, unmanaged: u64) -> Self {
-        let queue = Unacknowledged::new();
+        let queue = UnackedQueue::new();
         Self {
             stream,
             is_resumable,
-            is_named: is_resumable,
+            is_id_sent: is_resumable,
             is_overfull: false,
             max,
             compacted: 0,
@@ -178,12 +178,12 @@ impl Resource {
             jid,
             since,
             attachment,
-            origin: attachment,
+            original_attachment: attachment,
             peer: None,
             session,
-            lost: 0,
+            disconnected_at: 0,
             handled: 0,
-            untold: (0, 0),
+            unconfirmed: (0, 0),
             requests: 0,
             sent: 0,
             flushed: 0,
@@ -191,21 +191,21 @@ impl Resource {
             unflushed_bytes: 0,
             management: None,
             presence: None,
-            notes: Notes::default(),
+            listener_data: ClientListenerData::default(),
             is_recorded: false,
             is_interested: false,
             directed: None,
-            takes_errors: false,
-            reading: Reading::Live,
+            accepts_errors: false,
+            delivery_mode: DeliveryMode::Live,
             is_overrun: false,
             is_leaving: false,
-            reached: LogId(0),
-            offered: Seldom::default(),
+            log_position: LogId(0),
+            offered: LazyBox::default(),
             missed: None,
-            is_unheard: false,
-            unread: Seldom::default(),
-            switches: Switches::default(),
-            heard: None,
+            is_silent: false,
+            unread: LazyBox::default(),
+            properties: ResourceProperties::default(),
+            room_cursors: None,
         }
     }
 
@@ -227,17 +227,17 @@ impl Resource {
     }
 
     /// True if others can see the resource.
-    pub(crate) fn is_shown(&self) -> bool {
+    pub(crate) fn is_visible(&self) -> bool {
         self.presence.is_some() || self.directed.as_ref().is_some_and(|directed| !directed.is_empty())
     }
 
     /// True if messages to the bare JID reach the resource (RFC 6121 8.5.2.1: available, priority not negative).
-    pub(crate) fn takes_messages(&self) -> bool {
+    pub(crate) fn accepts_messages(&self) -> bool {
         self.priority().is_some_and(|priority| priority >= 0)
     }
 
     /// Sends a stanza to the client, or keeps it until the stream is resumed.
-    pub(crate) fn deliver(&mut self, bytes: Bytes, source: Source, effects: &mut Effects) {
+    pub(crate) fn deliver(&mut self, bytes: Bytes, source: StanzaSource, effects: &mut Effects) {
         self.deliver_entry(bytes, source, LogId::default(), effects);
     }
 
@@ -246,17 +246,17 @@ impl Resource {
     pub(crate) fn deliver_entry(
         &mut self,
         bytes: Bytes,
-        source: Source,
+        source: StanzaSource,
         waiting: LogId,
         effects: &mut Effects,
     ) -> bool {
         let entry = source.entry();
         let is_settled = self.management.is_none();
         if is_settled {
-            source.taken();
+            source.mark_delivered();
         }
         if let Some(management) = &mut self.management {
-            management.queue.push(Pending { bytes: bytes.clone(), source }, bytes.len());
+            management.queue.push(UnackedStanza { bytes: bytes.clone(), source }, bytes.len());
         }
         if let Some(session) = self.session {
             self.sent += 1;
@@ -264,7 +264,8 @@ impl Resource {
             self.unflushed.push_back(size);
             self.unflushed_bytes += size as usize;
             let attachment = self.attachment;
-            effects.session(session, ToSession::Outbound { attachment, stanza: bytes, entry, waiting });
+            effects
+                .send_to_session(session, ToSession::Outbound { attachment, stanza: bytes, entry, waiting });
         }
         is_settled
     }
@@ -295,7 +296,7 @@ impl Resource {
 
     /// True if the client is connected, and has accepted nearly everything that it was sent. The limits leave some
     /// room, because a session reports several sent stanzas together.
-    pub(crate) fn has_room(&self, limits: &UserLimits) -> bool {
+    pub(crate) fn has_capacity(&self, limits: &UserLimits) -> bool {
         let has_acknowledged = self.management.as_ref().is_none_or(|management| {
             management.queue.len() <= limits.unacknowledged_stanzas_max / 4
                 && management.queue.bytes() <= limits.unacknowledged_bytes_max / 4
@@ -309,19 +310,19 @@ impl Resource {
     pub(crate) fn attach(&mut self, session: SessionKey, attachment: u64) {
         self.session = Some(session);
         self.attachment = attachment;
-        self.origin = attachment;
+        self.original_attachment = attachment;
         self.sent = 0;
         self.flushed = 0;
         self.unflushed = VecDeque::new();
         self.unflushed_bytes = 0;
-        if self.reading != Reading::Live {
+        if self.delivery_mode != DeliveryMode::Live {
             // A page that is under way belongs to the old attachment.
-            self.reading = Reading::CatchingUp(None);
+            self.delivery_mode = DeliveryMode::CatchingUp(None);
         }
     }
 
     /// The client has handled all stanzas up to `h`. Returns the origins of the stanzas that this acknowledges.
-    pub(crate) fn acknowledged(&mut self, h: Counter) -> Result<Vec<Source>, StreamManagementError> {
+    pub(crate) fn on_ack(&mut self, h: StanzaCounter) -> Result<Vec<StanzaSource>, StreamManagementError> {
         let mut settled = Vec::new();
         if let Some(management) = &mut self.management {
             management.queue.acknowledge(h, |pending| settled.push(pending.source))?;
@@ -336,7 +337,7 @@ impl Resource {
     }
 
     /// The count of a stanza that is about to be logged. Its entry contains the count.
-    pub(crate) fn logged(&mut self) -> Option<(StreamId, u64)> {
+    pub(crate) fn mark_logged(&mut self) -> Option<(StreamId, u64)> {
         let counter = self.counter();
         if let (Some(management), Some((_, count))) = (&mut self.management, counter) {
             management.durable = count;
@@ -351,22 +352,22 @@ impl Resource {
     }
 
     /// True if the client sent directed presence to this entity, or to its account (RFC 6121 4.6).
-    pub(crate) fn has_shown_itself(&self, to: &Jid) -> bool {
+    pub(crate) fn has_directed_presence(&self, to: &Jid) -> bool {
         let to_bare = || to.to_bare().to_jid();
         self.directed.as_ref().is_some_and(|directed| directed.contains(to) || directed.contains(&to_bare()))
     }
 
     /// Remembers a recipient of directed presence. Returns false if there is no room.
-    pub(crate) fn note_directed(&mut self, to: Jid, most: usize) -> bool {
+    pub(crate) fn add_directed(&mut self, to: Jid, max: usize) -> bool {
         let directed = Arc::make_mut(self.directed.get_or_insert_default());
-        (directed.len() < most || directed.contains(&to)) && {
+        (directed.len() < max || directed.contains(&to)) && {
             directed.insert(to);
             true
         }
     }
 
     /// Forgets a recipient of directed presence. Returns whether it was one.
-    pub(crate) fn forget_directed(&mut self, to: &Jid) -> bool {
+    pub(crate) fn remove_directed(&mut self, to: &Jid) -> bool {
         let directed = self.directed.as_mut().filter(|directed| directed.contains(to));
         directed.is_some_and(|directed| Arc::make_mut(directed).remove(to))
     }

@@ -6,62 +6,63 @@
 
 use super::compaction::without_outdated;
 use super::resource::Resource;
-use super::unacknowledged::{Pending, Source};
+use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::UserLimits;
-use crate::user::messages::Stranded;
-use crate::user::timer::Timer;
-use crate::user::{Fact, User};
+use crate::user::messages::StrandedScope;
+use crate::user::timer::UserTimer;
+use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, Now};
-use stentor_xmpp::{Counter, IqType, Stanza, Unacknowledged};
+use stentor_xmpp::{IqType, Stanza, StanzaCounter, UnackedQueue};
 
 /// The switch of a sleeping client. As a switch, it moves with the stream to the next member or process.
 const ASLEEP: &str = "asleep";
 /// A client is woken when this part of its time is left, but not earlier than so many milliseconds before the end.
-const LAST_CALL: (u64, u64) = (5, 3_600_000);
+const FINAL_WAKE_MARGIN: (u64, u64) = (5, 3_600_000);
 /// The growth of a queue after which it is compacted again, in percent of its limits.
-const COMPACTED_EVERY: usize = 12;
+const COMPACTION_STEP_PERCENT: usize = 12;
 /// A client is woken if its compacted queue is this full, in percent.
-const WOKEN_AT: usize = 50;
+const WAKE_THRESHOLD_PERCENT: usize = 50;
 
 /// The moment at which the connection of a sleeping client was lost.
 #[derive(Clone, Copy, Debug)]
-struct Asleep {
+struct SleepStart {
     /// Milliseconds since 1970 UTC.
     since: u64,
     /// The last stanza that the client may have got. It has not counted later ones, so these can be removed.
-    sent: Counter,
+    sent: StanzaCounter,
 }
 
 impl Resource {
-    fn sleep_start(&self) -> Option<Asleep> {
-        let (since, sent) = self.switches.get(ASLEEP).filter(|_| self.session.is_none())?.split_once(' ')?;
-        Some(Asleep { since: since.parse().ok()?, sent: Counter(sent.parse().ok()?) })
+    fn sleep_start(&self) -> Option<SleepStart> {
+        let (since, sent) =
+            self.properties.get(ASLEEP).filter(|_| self.session.is_none())?.split_once(' ')?;
+        Some(SleepStart { since: since.parse().ok()?, sent: StanzaCounter(sent.parse().ok()?) })
     }
 
     /// True if the stream waits for a client that sleeps.
     pub(super) fn is_sleeping(&self) -> bool {
-        self.session.is_none() && self.switches.get(ASLEEP).is_some()
+        self.session.is_none() && self.properties.get(ASLEEP).is_some()
     }
 
     /// The client has resumed its stream, and is sent all of its queue.
     pub(super) fn wake_up(&mut self) {
-        self.switches.set(ASLEEP, None);
+        self.properties.set(ASLEEP, None);
         if let Some(management) = &mut self.management {
             management.compacted = 0;
         }
     }
 
     /// Changes the stanzas that a sleeping client was never sent.
-    fn change_unsent(&mut self, change: impl FnOnce(&mut Vec<Pending>)) {
+    fn change_unsent(&mut self, change: impl FnOnce(&mut Vec<UnackedStanza>)) {
         let (Some(asleep), Some(management)) = (self.sleep_start(), &mut self.management) else { return };
         let acknowledged = management.queue.acknowledged();
-        let old = std::mem::replace(&mut management.queue, Unacknowledged::starting_at(acknowledged));
-        let mut sent: Vec<Pending> = old.into_iter().collect();
+        let old = std::mem::replace(&mut management.queue, UnackedQueue::starting_at(acknowledged));
+        let mut sent: Vec<UnackedStanza> = old.into_iter().collect();
         let mut unsent = sent.split_off(sent.len().min(asleep.sent.since(acknowledged) as usize));
         change(&mut unsent);
-        for pending in sent.into_iter().chain(unsent) {
-            let size = pending.bytes.len();
-            management.queue.push(pending, size);
+        for unacked_stanza in sent.into_iter().chain(unsent) {
+            let size = unacked_stanza.bytes.len();
+            management.queue.push(unacked_stanza, size);
         }
     }
 }
@@ -74,73 +75,81 @@ fn percent(stanzas: usize, bytes: usize, limits: &UserLimits) -> usize {
 
 impl User {
     fn can_wake(&self, name: &str) -> bool {
-        self.others().wakeable().iter().any(|it| it.client == name && !it.is_off)
+        self.all_listeners().wakeable().iter().any(|it| it.client == name && !it.is_disabled)
     }
 
     /// Seconds for which the stream of this resource waits. `max` is its time without push. With push, the client's
     /// wish for less does not count: it would have to be woken that often to stay in its rooms.
-    pub(super) fn waiting_seconds(&self, name: &str, max: u32) -> u32 {
+    pub(super) fn resumption_seconds(&self, name: &str, max: u32) -> u32 {
         let limits = &self.hosts.limits;
         if self.can_wake(name) { max.max(limits.resume_seconds).max(limits.push_resume_seconds) } else { max }
     }
 
-    /// The stream at `index` has been without a connection since `lost`, in milliseconds since 1970 UTC.
-    pub(super) fn await_resumption(&mut self, now: Now, index: usize, lost: u64, effects: &mut Effects) {
+    /// The stream at `index` has been without a connection since `disconnected_at`, in milliseconds since 1970 UTC.
+    pub(super) fn await_resumption(
+        &mut self,
+        now: Now,
+        index: usize,
+        disconnected_at: u64,
+        effects: &mut Effects,
+    ) {
         let can_wake = self.resources.get(index).is_some_and(|resource| self.can_wake(resource.name()));
         let Some(resource) = self.resources.get_mut(index) else { return };
         let Some(management) = &resource.management else { return };
         let (attachment, max) = (resource.attachment, u64::from(management.max) * 1_000);
-        resource.lost = now.monotonic;
+        resource.disconnected_at = now.monotonic;
         if can_wake && !resource.is_sleeping() {
-            resource.switches.set(ASLEEP, Some(&format!("{lost} {}", management.queue.sent().0)));
+            resource
+                .properties
+                .set(ASLEEP, Some(&format!("{disconnected_at} {}", management.queue.sent().0)));
         }
-        let after = match self.sleep_left(now, index) {
-            Some((left, last_call)) => self.next_look(left, last_call),
-            None => lost.saturating_add(max).saturating_sub(now.unix),
+        let after = match self.sleep_remaining(now, index) {
+            Some((left, wake_margin)) => self.next_check_delay(left, wake_margin),
+            None => disconnected_at.saturating_add(max).saturating_sub(now.unix),
         };
-        Timer::Resumption(attachment).set(after, effects);
+        UserTimer::Resumption(attachment).set(after, effects);
     }
 
     /// Milliseconds for which the stream of a sleeping client still waits, and how many of them are left when the
     /// client is woken. `None` if the client does not sleep, or its stream cannot be resumed.
-    fn sleep_left(&self, now: Now, index: usize) -> Option<(u64, u64)> {
+    fn sleep_remaining(&self, now: Now, index: usize) -> Option<(u64, u64)> {
         let resource = self.resources.get(index)?;
         let management = resource.management.as_ref().filter(|management| management.is_resumable)?;
-        let whole = u64::from(self.waiting_seconds(resource.name(), management.max)) * 1_000;
+        let whole = u64::from(self.resumption_seconds(resource.name(), management.max)) * 1_000;
         let left = whole.saturating_sub(now.unix.saturating_sub(resource.sleep_start()?.since));
-        Some((left, (whole / LAST_CALL.0).min(LAST_CALL.1)))
+        Some((left, (whole / FINAL_WAKE_MARGIN.0).min(FINAL_WAKE_MARGIN.1)))
     }
 
     /// Milliseconds until the next look at a sleeping client: at the last call, at the end, and after each time for
     /// which a stream without push waits.
-    fn next_look(&self, left: u64, last_call: u64) -> u64 {
+    fn next_check_delay(&self, left: u64, wake_margin: u64) -> u64 {
         let ordinary = u64::from(self.hosts.limits.resume_seconds.max(1)) * 1_000;
-        if left > last_call { (left - last_call).min(ordinary) } else { left }
+        if left > wake_margin { (left - wake_margin).min(ordinary) } else { left }
     }
 
     /// The timer of a stream without a connection has run out. The stream ends, unless its client sleeps.
-    pub(crate) fn expired(&mut self, now: Now, attachment: u64, effects: &mut Effects) {
+    pub(crate) fn on_resumption_timer(&mut self, now: Now, attachment: u64, effects: &mut Effects) {
         let index = self.resources.iter().position(|r| r.attachment == attachment && r.session.is_none());
         let Some(index) = index else { return };
-        let Some((left @ 1.., last_call)) = self.sleep_left(now, index) else {
+        let Some((left @ 1.., wake_margin)) = self.sleep_remaining(now, index) else {
             return self.end_resource(now, index, None, effects);
         };
         let Some(resource) = self.resources.get(index) else { return };
         let client = resource.jid.clone();
-        Timer::Resumption(attachment).set(self.next_look(left, last_call), effects);
-        if left <= last_call {
-            return self.tell(now, Fact::ClientExpiring(client.resource()), effects);
+        UserTimer::Resumption(attachment).set(self.next_check_delay(left, wake_margin), effects);
+        if left <= wake_margin {
+            return self.emit(now, AccountFact::ClientExpiring(client.resource()), effects);
         }
         // Others wait no longer for a sleeping client than for any client without a connection.
-        self.refuse_requests(index, effects);
-        self.share_stranded(Stranded::All, effects);
+        self.bounce_requests(index, effects);
+        self.share_stranded(StrandedScope::All, effects);
     }
 
     /// Refuses the requests of others that wait for a sleeping client, and removes them.
-    fn refuse_requests(&mut self, index: usize, effects: &mut Effects) {
+    fn bounce_requests(&mut self, index: usize, effects: &mut Effects) {
         let own = self.jid.as_str();
-        let is_request = |pending: &mut Pending| {
-            let iq = Some(&pending.bytes).filter(|bytes| bytes.starts_with(b"<iq"));
+        let is_request = |unacked_stanza: &mut UnackedStanza| {
+            let iq = Some(&unacked_stanza.bytes).filter(|bytes| bytes.starts_with(b"<iq"));
             iq.and_then(|bytes| Stanza::from_bytes(bytes)).is_some_and(|iq| {
                 let is_asking = matches!(iq.iq_type(), IqType::Get | IqType::Set);
                 is_asking && iq.from().is_some_and(|from| from.as_str() != own)
@@ -150,37 +159,45 @@ impl User {
         if let Some(resource) = self.resources.get_mut(index) {
             resource.change_unsent(|unsent| requests.extend(unsent.extract_if(.., is_request)));
         }
-        requests.iter().for_each(|request| self.refuse_request(&request.bytes, effects));
+        requests.iter().for_each(|request| self.bounce_request(&request.bytes, effects));
     }
 
     /// Called after each event. Compacts the queues of sleeping clients that have grown. A client whose queue is still
     /// half full is woken. If it is full, the stream ends, and the client reads the archives after its next login.
-    pub(crate) fn watch_sleepers(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn check_sleeping_clients(&mut self, now: Now, effects: &mut Effects) {
         for index in (0..self.resources.len()).rev() {
             let limits = &self.hosts.limits;
             let Some(resource) = self.resources.get_mut(index).filter(|it| it.is_sleeping()) else {
                 continue;
             };
             let Some(management) = &resource.management else { continue };
-            let fullness = |queue: &Unacknowledged<Pending>| percent(queue.len(), queue.bytes(), limits);
-            if fullness(&management.queue) < usize::from(management.compacted) + COMPACTED_EVERY {
+            let fullness = |queue: &UnackedQueue<UnackedStanza>| percent(queue.len(), queue.bytes(), limits);
+            if fullness(&management.queue) < usize::from(management.compacted) + COMPACTION_STEP_PERCENT {
                 continue;
             }
             let mut full = 0;
             resource.change_unsent(|unsent| {
                 *unsent = without_outdated(std::mem::take(unsent));
                 // Entries of the log have limits of their own.
-                let others = || unsent.iter().filter(|pending| !matches!(pending.source, Source::Log(_)));
-                full = percent(others().count(), others().map(|pending| pending.bytes.len()).sum(), limits);
+                let others = || {
+                    unsent
+                        .iter()
+                        .filter(|unacked_stanza| !matches!(unacked_stanza.source, StanzaSource::Log(_)))
+                };
+                full = percent(
+                    others().count(),
+                    others().map(|unacked_stanza| unacked_stanza.bytes.len()).sum(),
+                    limits,
+                );
             });
             if let Some(management) = &mut resource.management {
                 management.compacted = u16::try_from(fullness(&management.queue)).unwrap_or(u16::MAX);
             }
             let client = resource.jid.clone();
-            if full >= WOKEN_AT {
-                self.tell(now, Fact::ClientExpiring(client.resource()), effects);
+            if full >= WAKE_THRESHOLD_PERCENT {
+                self.emit(now, AccountFact::ClientExpiring(client.resource()), effects);
             }
-            if full > 100 && self.gathering.is_none() {
+            if full > 100 && self.reattach.is_none() {
                 self.end_resource(now, index, None, effects);
             }
         }

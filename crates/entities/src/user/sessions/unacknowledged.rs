@@ -7,12 +7,12 @@ use stentor_engine::{LogId, OutboundCopy};
 
 /// A stanza that was sent and is not acknowledged.
 #[derive(Clone, Debug)]
-pub(crate) struct Pending {
+pub(crate) struct UnackedStanza {
     pub bytes: Bytes,
-    pub source: Source,
+    pub source: StanzaSource,
 }
 
-impl Pending {
+impl UnackedStanza {
     /// The copy that a session keeps.
     pub(crate) fn copy(&self) -> OutboundCopy {
         OutboundCopy { stanza: self.bytes.clone(), entry: self.source.entry() }
@@ -21,45 +21,45 @@ impl Pending {
 
 /// The origin of a stanza to a client. It decides what happens if the client never acknowledges the stanza.
 #[derive(Clone, Debug)]
-pub(crate) enum Source {
+pub(crate) enum StanzaSource {
     /// A log entry. It stays in the log.
     Log(LogId),
     /// A page of the archive (XEP-0313) with a log entry that no client had yet. The entry waits until the client
     /// acknowledges the page. Otherwise it is delivered to the next client.
-    Page(LogId),
+    ArchivePage(LogId),
     /// A message that is only in memory, and whether a client has it. If none has, it is stored in the log.
     Memory(Arc<AtomicBool>),
     /// Presence, an answer or a push. It is dropped with the stream.
-    Passing,
+    Transient,
 }
 
-impl Source {
+impl StanzaSource {
     /// The log entry, if it is one.
     pub(crate) fn entry(&self) -> Option<LogId> {
         match self {
             Self::Log(id) => Some(*id),
             // If this user is lost, the next one delivers the entry once more. So it cannot get lost with the page.
-            Self::Page(_) | Self::Memory(_) | Self::Passing => None,
+            Self::ArchivePage(_) | Self::Memory(_) | Self::Transient => None,
         }
     }
 
     /// The log entry that waits for the acknowledgement of this stanza.
-    pub(crate) fn waiting(&self) -> Option<LogId> {
+    pub(crate) fn pending_entry(&self) -> Option<LogId> {
         match self {
-            Self::Log(id) | Self::Page(id) => Some(*id),
-            Self::Memory(_) | Self::Passing => None,
+            Self::Log(id) | Self::ArchivePage(id) => Some(*id),
+            Self::Memory(_) | Self::Transient => None,
         }
     }
 
     /// Notes that a client has the stanza.
-    pub(crate) fn taken(&self) {
-        if let Self::Memory(is_taken) = self {
-            is_taken.store(true, Ordering::Relaxed);
+    pub(crate) fn mark_delivered(&self) {
+        if let Self::Memory(is_delivered) = self {
+            is_delivered.store(true, Ordering::Relaxed);
         }
     }
 
     /// True if this was the last copy of a message that no client has.
-    pub(crate) fn is_last(is_taken: &Arc<AtomicBool>) -> bool {
-        !is_taken.load(Ordering::Relaxed) && Arc::strong_count(is_taken) == 1
+    pub(crate) fn is_last(is_delivered: &Arc<AtomicBool>) -> bool {
+        !is_delivered.load(Ordering::Relaxed) && Arc::strong_count(is_delivered) == 1
     }
 }

@@ -5,37 +5,40 @@
 //! Waiting messages are not deleted. Clients that do not read the archive get them on the stream. Other clients
 //! recognise them by their archive ids.
 
-use crate::archive::{Question, Step};
-use crate::protocol::accounts::{Begin, Begun};
+use crate::archive::{ArchiveQuery, ArchiveStep};
+use crate::protocol::accounts::{BeginSession, BeginSessionResponse};
 use crate::user::User;
-use crate::user::iq::{Answer, Reply, Request, with};
-use stentor_engine::{Effects, Rows};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, respond_with};
+use stentor_engine::{Effects, QueryResult};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Condition, IqType, ns};
+use stentor_xmpp::{IqType, StanzaCondition, ns};
 
 /// Starts the session of a resource. Carbon copies are turned on first, so they include messages that are sent while
 /// the archive is read.
-pub(crate) fn begin_session(user: &mut User, begin: &Begin, effects: &mut Effects) -> Answer {
+pub(crate) fn begin_session(user: &mut User, begin: &BeginSession, effects: &mut Effects) -> HandlerResult {
     let resource = user.resources.iter_mut().find(|resource| resource.name() == begin.resource);
-    let resource = resource.ok_or(Condition::ItemNotFound)?;
+    let resource = resource.ok_or(StanzaCondition::ItemNotFound)?;
     if begin.wants_carbons {
-        resource.want_copies(true, effects);
+        resource.set_carbons(true, effects);
     }
     if !user.has_archive() {
-        return with(&Begun { metadata: None });
+        return respond_with(&BeginSessionResponse { metadata: None });
     }
     let metadata = ElementBuilder::new("metadata", ns::ARCHIVE).build();
-    go_on(Question::ask(IqType::Get, &metadata, user)?)
+    run_step(ArchiveQuery::start(IqType::Get, &metadata, user)?)
 }
 
-fn go_on(step: Step) -> Answer {
+fn run_step(step: ArchiveStep) -> HandlerResult {
     Ok(match step {
-        Step::Ask(question, queries) => {
-            let next = |user: &mut User, _: &Request<'_>, rows: Vec<Rows>, _: &mut Effects| {
-                go_on(question.goes_on(user, rows)?)
-            };
-            Reply::Ask(queries, Box::new(next))
+        ArchiveStep::Query(query, queries) => {
+            let next =
+                |user: &mut User, _: &IqRequest<'_>, query_result: Vec<QueryResult>, _: &mut Effects| {
+                    run_step(query.resume(user, query_result)?)
+                };
+            HandlerResponse::Query(queries, Box::new(next))
         }
-        Step::Answer(_, metadata) => return with(&Begun { metadata: Some(metadata) }),
+        ArchiveStep::Respond(_, metadata) => {
+            return respond_with(&BeginSessionResponse { metadata: Some(metadata) });
+        }
     })
 }

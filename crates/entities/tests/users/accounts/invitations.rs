@@ -1,22 +1,22 @@
 //! XEP-0401: a host has any number of invitations, and a request reads only a few.
 
 use super::removed_names::grants;
-use crate::Scene;
-use stentor_engine::{Collection, Command};
+use crate::Scenario;
+use stentor_engine::{Collection, EntityCommand};
 
 const HOST: &str = "a.example";
 const ENDS: u64 = 9_999_999_999_999;
 
 /// A host with invitations as earlier versions stored them. Each has a name and the contact Alice.
-fn with_old(count: usize, ends: u64) -> Scene {
-    let mut scene = Scene::new();
+fn with_old(count: usize, ends: u64) -> Scenario {
+    let mut scenario = Scenario::new();
     for number in 0..count {
         let value = format!(
             r#"{{"v":1,"name":"n{number}","contact":"alice@a.example","ends":{ends},"claimed":null}}"#
         );
-        scene.stores(HOST, ("invitations", &format!("t{number}")), &value);
+        scenario.stores(HOST, ("invitations", &format!("t{number}")), &value);
     }
-    scene
+    scenario
 }
 
 #[test]
@@ -40,32 +40,40 @@ fn requests_read_as_much_at_any_size() {
         ("show", "token='further'".to_owned(), true),
     ];
     let read = [50, 10_000].map(|count| {
-        let mut scene = with_old(count, ENDS);
-        assert!(grants(&mut scene, "show", &format!("token='t{}'", count - 1)));
-        assert_eq!(scene.records(HOST, Collection("invitations")), 0, "all are migrated");
-        scene.records_read = 0;
+        let mut scenario = with_old(count, ENDS);
+        assert!(grants(&mut scenario, "show", &format!("token='t{}'", count - 1)));
+        assert_eq!(scenario.records(HOST, Collection("invitations")), 0, "all are migrated");
+        scenario.records_read = 0;
         for (name, attributes, is_granted) in &requests {
-            assert_eq!(grants(&mut scene, name, attributes), *is_granted, "{name} {attributes}");
+            assert_eq!(grants(&mut scenario, name, attributes), *is_granted, "{name} {attributes}");
         }
-        scene.records_read
+        scenario.records_read
     });
     assert_eq!(read[0], read[1]);
 }
 
 #[test]
 fn expired_invitations_leave_with_new_ones() {
-    let mut scene = with_old(20, 1);
+    let mut scenario = with_old(20, 1);
     for number in 0..3 {
-        assert!(grants(&mut scene, "make", &format!("token='new{number}' name='n1{number}' ends='{ENDS}'")));
-        assert!(!grants(&mut scene, "claim", &format!("name='n1{number}'")));
+        assert!(grants(
+            &mut scenario,
+            "make",
+            &format!("token='new{number}' name='n1{number}' ends='{ENDS}'")
+        ));
+        assert!(!grants(&mut scenario, "claim", &format!("name='n1{number}'")));
     }
-    assert_eq!(scene.records(HOST, Collection("invited")), 3 * 3, "each is stored by token, name and time");
+    assert_eq!(
+        scenario.records(HOST, Collection("invited")),
+        3 * 3,
+        "each is stored by token, name and time"
+    );
 }
 
 #[test]
 fn all_invitations_end_with_their_contact() {
-    let mut scene = with_old(450, ENDS);
-    scene.account("alice@a.example");
-    scene.command("alice@a.example", Command::RemoveAccount);
-    assert_eq!(["invitations", "invited"].map(|name| scene.records(HOST, Collection(name))), [0, 0]);
+    let mut scenario = with_old(450, ENDS);
+    scenario.account("alice@a.example");
+    scenario.command("alice@a.example", EntityCommand::RemoveAccount);
+    assert_eq!(["invitations", "invited"].map(|name| scenario.records(HOST, Collection(name))), [0, 0]);
 }

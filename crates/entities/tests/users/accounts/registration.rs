@@ -1,12 +1,12 @@
 //! XEP-0077: a client changes its account's password, and removes the account.
 
-use crate::{Scene, error};
+use crate::{Scenario, error};
 
 const A: &str = "alice@a.example/x";
 const A2: &str = "alice@a.example/y";
 
-fn set(scene: &mut Scene, to: &str, payload: &str) {
-    scene.sends(
+fn set(scenario: &mut Scenario, to: &str, payload: &str) {
+    scenario.sends(
         A,
         &format!("<iq type='set' id='1'{to}><query xmlns='jabber:iq:register'>{payload}</query></iq>"),
     );
@@ -14,9 +14,9 @@ fn set(scene: &mut Scene, to: &str, payload: &str) {
 
 #[test]
 fn registered() {
-    let mut scene = Scene::online(&[A]);
-    scene.sends(A, "<iq type='get' id='1' to='a.example'><query xmlns='jabber:iq:register'/></iq>");
-    scene.gets(
+    let mut scenario = Scenario::online(&[A]);
+    scenario.sends(A, "<iq type='get' id='1' to='a.example'><query xmlns='jabber:iq:register'/></iq>");
+    scenario.assert_received(
         A,
         &["<iq to='alice@a.example/x' from='a.example' type='result' id='1'>\
            <query xmlns='jabber:iq:register'><registered/><instructions>You have an account. To change its password, give your username and the new \
@@ -28,14 +28,14 @@ fn registered() {
 #[test]
 fn password_change_ends_other_sessions() {
     for to in ["", " to='a.example'", " to='alice@a.example'"] {
-        let mut scene = Scene::online(&[A, A2]);
-        set(&mut scene, to, "<username>Alice</username><password>new</password>");
-        scene.gets(
+        let mut scenario = Scenario::online(&[A, A2]);
+        set(&mut scenario, to, "<username>Alice</username><password>new</password>");
+        scenario.assert_received(
             A,
             &["<iq to='alice@a.example/x'… type='result' id='1'/>", "<presence …/y' type='unavailable'/>"],
         );
-        scene.gets(A2, &["end: reset"]);
-        let credentials = scene.memory.rows().any(|row| format!("{row:?}").contains("\\\"new\\\":1"));
+        scenario.assert_received(A2, &["end: reset"]);
+        let credentials = scenario.memory.rows().any(|row| format!("{row:?}").contains("\\\"new\\\":1"));
         assert!(credentials, "the new keys are stored");
     }
     let rows = [
@@ -45,23 +45,23 @@ fn password_change_ends_other_sessions() {
         ("<username>bob</username><password>new</password>", "auth", "forbidden"),
         ("", "modify", "bad-request"),
     ];
-    let mut scene = Scene::online(&[A, A2]);
+    let mut scenario = Scenario::online(&[A, A2]);
     for (payload, kind, condition) in rows {
-        set(&mut scene, "", payload);
+        set(&mut scenario, "", payload);
         let head = "<iq to='alice@a.example/x' type='error' id='1'>";
-        scene.gets(A, &[&error(head, kind, condition)]);
-        scene.gets(A2, &[]);
+        scenario.assert_received(A, &[&error(head, kind, condition)]);
+        scenario.assert_received(A2, &[]);
     }
 }
 
 /// Requests that were under way when the account was removed must not store anything for the next owner of the name.
 #[test]
 fn nothing_is_written_after_removal() {
-    let mut scene = Scene::online(&[A]);
+    let mut scenario = Scenario::online(&[A]);
     let publish = "<publish node='urn:xmpp:bookmarks:1'><item id='den@rooms.a.example'>\
                    <conference xmlns='urn:xmpp:bookmarks:1'/></item></publish>";
     let iq = |payload: &str| format!("<iq type='set' id='1'>{payload}</iq>");
-    scene.sends_together(
+    scenario.sends_together(
         A,
         &[
             iq(&format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{publish}</pubsub>")),
@@ -70,28 +70,31 @@ fn nothing_is_written_after_removal() {
             iq("<query xmlns='jabber:iq:register'><remove/></query>"),
         ],
     );
-    assert_eq!(scene.take(A).last().unwrap(), "end: not-authorized");
-    scene.passes(10);
-    assert_eq!(scene.rows("alice@a.example"), 0);
+    assert_eq!(scenario.take(A).last().unwrap(), "end: not-authorized");
+    scenario.advance_time(10);
+    assert_eq!(scenario.rows("alice@a.example"), 0);
 }
 
 /// 3.2: the account, its roster and its messages are deleted, and its subscriptions end.
 #[test]
 fn removed_account_leaves_no_data() {
     const B: &str = "bob@b.example/x";
-    let mut scene = Scene::online(&[A, A2, B]);
-    scene.befriends("alice@a.example", "bob@b.example");
-    set(&mut scene, "", "<remove/><username>alice</username>");
-    scene.gets(A, &[&error("<iq to='alice@a.example/x' type='error' id='1'>", "modify", "bad-request")]);
-    set(&mut scene, " to='b.example'", "<remove/>");
+    let mut scenario = Scenario::online(&[A, A2, B]);
+    scenario.befriends("alice@a.example", "bob@b.example");
+    set(&mut scenario, "", "<remove/><username>alice</username>");
+    scenario.assert_received(
+        A,
+        &[&error("<iq to='alice@a.example/x' type='error' id='1'>", "modify", "bad-request")],
+    );
+    set(&mut scenario, " to='b.example'", "<remove/>");
     let head = "<iq to='alice@a.example/x' from='b.example' type='error' id='1'>";
-    scene.gets(A, &[&error(head, "cancel", "service-unavailable")]);
-    set(&mut scene, "", "<remove/>");
-    let got = scene.take(A);
+    scenario.assert_received(A, &[&error(head, "cancel", "service-unavailable")]);
+    set(&mut scenario, "", "<remove/>");
+    let got = scenario.take(A);
     assert_eq!(got.first().unwrap(), "<iq to='alice@a.example/x' type='result' id='1'/>");
     assert_eq!(got.last().unwrap(), "end: not-authorized");
-    assert_eq!(scene.take(A2).last().unwrap(), "end: not-authorized");
-    let got = scene.take(B).join("\n");
+    assert_eq!(scenario.take(A2).last().unwrap(), "end: not-authorized");
+    let got = scenario.take(B).join("\n");
     for expected in [
         "from='alice@a.example/x' type='unavailable'",
         "from='alice@a.example/y' type='unavailable'",
@@ -101,8 +104,8 @@ fn removed_account_leaves_no_data() {
     ] {
         assert!(got.contains(expected), "{expected}: {got}");
     }
-    scene.passes(10);
-    assert_eq!(scene.rows("alice@a.example"), 0);
-    scene.connects(A);
-    scene.gets(A, &["no resource: not-allowed"]);
+    scenario.advance_time(10);
+    assert_eq!(scenario.rows("alice@a.example"), 0);
+    scenario.connects(A);
+    scenario.assert_received(A, &["no resource: not-allowed"]);
 }

@@ -1,7 +1,7 @@
 //! The removal of an account loses no message.
 
-use crate::Scene;
-use stentor_engine::{Command, Reply};
+use crate::Scenario;
+use stentor_engine::{CommandReply, EntityCommand};
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@a.example/x";
@@ -12,8 +12,8 @@ fn chat(to: &str, id: &str) -> String {
 }
 
 /// The messages that a client has received.
-fn messages(scene: &mut Scene, client: &str) -> Vec<String> {
-    scene.take(client).into_iter().filter(|stanza| stanza.starts_with("<message")).collect()
+fn messages(scenario: &mut Scenario, client: &str) -> Vec<String> {
+    scenario.take(client).into_iter().filter(|stanza| stanza.starts_with("<message")).collect()
 }
 
 fn assert_refused(got: &[String], ids: &[&str]) {
@@ -25,47 +25,52 @@ fn assert_refused(got: &[String], ids: &[&str]) {
 
 #[test]
 fn senders_of_waiting_messages_get_one_error() {
-    let mut scene = Scene::online(&[B]);
-    scene.account("alice@a.example");
-    scene.sends(B, &chat("alice@a.example", "m1"));
-    scene.sends(B, &chat("alice@a.example", "m2"));
-    scene.passes(60);
+    let mut scenario = Scenario::online(&[B]);
+    scenario.account("alice@a.example");
+    scenario.sends(B, &chat("alice@a.example", "m1"));
+    scenario.sends(B, &chat("alice@a.example", "m2"));
+    scenario.advance_time(60);
     // The process dies before the errors have arrived.
-    scene.loses_forwards = true;
-    assert_eq!(scene.command("alice@a.example", Command::RemoveAccount), Reply::Done);
-    scene.loses_forwards = false;
-    scene.restarts();
-    scene.wakes_all();
-    scene.connects(B);
-    scene.sends(B, "<presence/>");
-    scene.passes(10);
-    assert_refused(&messages(&mut scene, B), &["m1", "m2"]);
-    assert_eq!(scene.rows("alice@a.example"), 0);
+    scenario.loses_forwards = true;
+    assert_eq!(scenario.command("alice@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
+    scenario.loses_forwards = false;
+    scenario.restarts();
+    scenario.wakes_all();
+    scenario.connects(B);
+    scenario.sends(B, "<presence/>");
+    scenario.advance_time(10);
+    assert_refused(&messages(&mut scenario, B), &["m1", "m2"]);
+    assert_eq!(scenario.rows("alice@a.example"), 0);
 }
 
 #[test]
 fn removal_by_the_client_returns_messages_too() {
-    let mut scene = Scene::online(&[B]);
-    scene.account("alice@a.example");
-    scene.sends(B, &chat("alice@a.example", "m1"));
-    scene.connects(A);
-    scene.clear();
-    scene.sends(A, REMOVE);
-    scene.gets(A, &["<iq to='alice@a.example/x' type='result' id='1'/>", "end: not-authorized"]);
-    assert_refused(&messages(&mut scene, B), &["m1"]);
+    let mut scenario = Scenario::online(&[B]);
+    scenario.account("alice@a.example");
+    scenario.sends(B, &chat("alice@a.example", "m1"));
+    scenario.connects(A);
+    scenario.clear();
+    scenario.sends(A, REMOVE);
+    scenario
+        .assert_received(A, &["<iq to='alice@a.example/x' type='result' id='1'/>", "end: not-authorized"]);
+    assert_refused(&messages(&mut scenario, B), &["m1"]);
 }
 
 #[test]
 fn outbox_of_a_removed_account_is_still_sent() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[A, B]);
-    scene.loses_forwards = true;
-    scene.sends(A, &chat("bob@a.example", "goodbye"));
-    scene.sends(A, &chat("nobody@a.example", "refused"));
-    scene.sends(A, REMOVE);
-    scene.loses_forwards = false;
-    scene.passes(20);
-    let got = messages(&mut scene, B);
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[A, B]);
+    scenario.loses_forwards = true;
+    scenario.sends(A, &chat("bob@a.example", "goodbye"));
+    scenario.sends(A, &chat("nobody@a.example", "refused"));
+    scenario.sends(A, REMOVE);
+    scenario.loses_forwards = false;
+    scenario.advance_time(20);
+    let got = messages(&mut scenario, B);
     assert!(matches!(&got[..], [one] if one.contains("id='goodbye'")), "{got:?}");
-    assert_eq!(scene.rows("alice@a.example"), 0, "the next owner of the name finds no archive and no error");
+    assert_eq!(
+        scenario.rows("alice@a.example"),
+        0,
+        "the next owner of the name finds no archive and no error"
+    );
 }

@@ -1,7 +1,7 @@
 //! Rosters, subscriptions, presence and blocking.
 
 mod blocking;
-mod lost_abroad;
+mod lost_remote;
 mod presence;
 mod returned;
 mod roster;

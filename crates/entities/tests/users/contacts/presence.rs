@@ -1,6 +1,6 @@
 //! RFC 6121 4: presence.
 
-use crate::{Scene, error};
+use crate::{Scenario, error};
 
 const A: &str = "alice@a.example/x";
 const A2: &str = "alice@a.example/y";
@@ -10,14 +10,14 @@ const B: &str = "bob@b.example/x";
 /// sender included.
 #[test]
 fn presence_reaches_contacts_and_own_resources() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.befriends("alice@a.example", "bob@b.example");
-    scene.connects(A2);
-    scene.sends(A2, "<presence id='1'><show>chat</show><priority>5</priority></presence>");
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.befriends("alice@a.example", "bob@b.example");
+    scenario.connects(A2);
+    scenario.sends(A2, "<presence id='1'><show>chat</show><priority>5</priority></presence>");
     let initial = "from='alice@a.example/y' id='1'><show>chat</show><priority>5</priority></presence>";
-    scene.gets(A, &[&format!("<presence to='alice@a.example' {initial}")]);
-    scene.gets(B, &[&format!("<presence to='bob@b.example' {initial}")]);
-    scene.gets(
+    scenario.assert_received(A, &[&format!("<presence to='alice@a.example' {initial}")]);
+    scenario.assert_received(B, &[&format!("<presence to='bob@b.example' {initial}")]);
+    scenario.assert_received(
         A2,
         &[
             &format!("<presence to='alice@a.example' {initial}"),
@@ -26,59 +26,63 @@ fn presence_reaches_contacts_and_own_resources() {
             "<presence to='alice@a.example/y' from='bob@b.example/x'/>",
         ],
     );
-    scene.sends(A2, "<presence><show>dnd</show></presence>");
+    scenario.sends(A2, "<presence><show>dnd</show></presence>");
     for (client, to) in [(A, "alice@a.example"), (A2, "alice@a.example"), (B, "bob@b.example")] {
         let subsequent = format!("<presence to='{to}' from='alice@a.example/y'><show>dnd</show></presence>");
-        scene.gets(client, &[&subsequent]);
+        scenario.assert_received(client, &[&subsequent]);
     }
-    scene.sends(A2, "<presence type='unavailable'><status>bye</status></presence>");
+    scenario.sends(A2, "<presence type='unavailable'><status>bye</status></presence>");
     for (client, to) in [(A, "alice@a.example"), (A2, "alice@a.example"), (B, "bob@b.example")] {
         let gone = format!(
             "<presence to='{to}' from='alice@a.example/y' type='unavailable'><status>bye</status></presence>"
         );
-        scene.gets(client, &[&gone]);
+        scenario.assert_received(client, &[&gone]);
     }
     // 4.5.2: a second `unavailable` is ignored. Presence after it is initial presence again.
-    scene.sends(A2, "<presence type='unavailable'/>");
-    scene.gets(B, &[]);
-    scene.sends(A2, "<presence/>");
-    scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/y'/>"]);
+    scenario.sends(A2, "<presence type='unavailable'/>");
+    scenario.assert_received(B, &[]);
+    scenario.sends(A2, "<presence/>");
+    scenario.assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/y'/>"]);
     // 4.5.2: the stream ends without `unavailable`.
-    scene.take(A);
-    scene.closes(A2);
-    scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/y' type='unavailable'/>"]);
-    scene.gets(A, &["<presence to='alice@a.example' from='alice@a.example/y' type='unavailable'/>"]);
+    scenario.take(A);
+    scenario.closes(A2);
+    scenario
+        .assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/y' type='unavailable'/>"]);
+    scenario.assert_received(
+        A,
+        &["<presence to='alice@a.example' from='alice@a.example/y' type='unavailable'/>"],
+    );
 }
 
 /// Presence goes only to subscribers.
 #[test]
 fn presence_goes_only_to_subscribers() {
-    let mut scene = Scene::online(&[A, B]);
+    let mut scenario = Scenario::online(&[A, B]);
     // Alice is subscribed to Bob, but Bob is not subscribed to Alice.
-    scene.sends(A, "<presence to='bob@b.example' type='subscribe'/>");
-    scene.sends(B, "<presence to='alice@a.example' type='subscribed'/>");
-    scene.clear();
-    scene.sends(A, "<presence><show>away</show></presence>");
-    scene.gets(B, &[]);
-    scene.sends(B, "<presence><show>away</show></presence>");
-    scene.take(B);
+    scenario.sends(A, "<presence to='bob@b.example' type='subscribe'/>");
+    scenario.sends(B, "<presence to='alice@a.example' type='subscribed'/>");
+    scenario.clear();
+    scenario.sends(A, "<presence><show>away</show></presence>");
+    scenario.assert_received(B, &[]);
+    scenario.sends(B, "<presence><show>away</show></presence>");
+    scenario.take(B);
     let shown = "<presence to='alice@a.example' from='bob@b.example/x'><show>away</show></presence>";
-    scene.take(A);
-    scene.sends(B, "<presence><show>away</show></presence>");
-    scene.gets(A, &[shown]);
+    scenario.take(A);
+    scenario.sends(B, "<presence><show>away</show></presence>");
+    scenario.assert_received(A, &[shown]);
     // At login, only contacts whose presence the account is subscribed to are probed.
-    scene.closes(A);
-    scene.connects(A);
-    scene.clear();
-    scene.sends(A, "<presence/>");
-    scene.gets(
+    scenario.closes(A);
+    scenario.connects(A);
+    scenario.clear();
+    scenario.sends(A, "<presence/>");
+    scenario.assert_received(
         A,
         &[
             "<presence to='alice@a.example' from='alice@a.example/x'/>",
             "<presence to='alice@a.example/x' from='bob@b.example/x'><show>away</show></presence>",
         ],
     );
-    scene.gets(B, &[]);
+    scenario.assert_received(B, &[]);
 }
 
 /// 4.7.2.3.
@@ -97,15 +101,15 @@ fn invalid_priority_is_refused() {
         ("1.5", false),
     ];
     for (priority, is_valid) in rows {
-        let mut scene = Scene::online(&[A]);
-        scene.sends(A, &format!("<presence id='p'><priority>{priority}</priority></presence>"));
+        let mut scenario = Scenario::online(&[A]);
+        scenario.sends(A, &format!("<presence id='p'><priority>{priority}</priority></presence>"));
         let head = "<presence to='alice@a.example/x' type='error' id='p'>";
         let expected = if is_valid {
             "<presence to='alice@a.example' from='alice@a.example/x' id='p'>…".to_owned()
         } else {
             error(head, "modify", "bad-request")
         };
-        scene.gets(A, &[&expected]);
+        scenario.assert_received(A, &[&expected]);
     }
 }
 
@@ -161,23 +165,23 @@ fn subscription_decides_the_answer_to_a_probe() {
         ("nobody, full JID", false, None, "nobody@a.example/x", unsubscribed("nobody@a.example")),
     ];
     for (row, is_contact, alice, to, expected) in rows {
-        let mut scene = Scene::online(&[B]);
+        let mut scenario = Scenario::online(&[B]);
         if let Some(presence) = alice {
-            scene.come_online(&[A]);
-            scene.sends(A, presence);
+            scenario.come_online(&[A]);
+            scenario.sends(A, presence);
             if *is_contact {
-                scene.befriends("alice@a.example", "bob@b.example");
+                scenario.befriends("alice@a.example", "bob@b.example");
             } else {
                 // Bob has asked for a subscription. So his client gets the answer to the probe.
-                scene.sends(B, "<presence to='alice@a.example' type='subscribe'/>");
+                scenario.sends(B, "<presence to='alice@a.example' type='subscribe'/>");
             }
         } else {
-            scene.sends(B, "<presence to='nobody@a.example' type='subscribe'/>");
+            scenario.sends(B, "<presence to='nobody@a.example' type='subscribe'/>");
         }
-        scene.clear();
-        scene.sends(B, &format!("<presence to='{to}' type='probe' id='p'/>"));
+        scenario.clear();
+        scenario.sends(B, &format!("<presence to='{to}' type='probe' id='p'/>"));
         let got: Vec<String> =
-            scene.take(B).into_iter().filter(|stanza| stanza.starts_with("<presence ")).collect();
+            scenario.take(B).into_iter().filter(|stanza| stanza.starts_with("<presence ")).collect();
         // An `unsubscribed` is addressed to the account (3.2.3).
         let expected = expected.replace(
             "to='bob@b.example/x' from='alice@a.example' type='unsub",
@@ -208,43 +212,47 @@ fn unavailable_follows_directed_presence() {
         ),
     ];
     for (row, said, expected) in rows {
-        let mut scene = Scene::online(&[A, B]);
-        scene.sends(A, "<presence to='bob@b.example/x'><show>chat</show></presence>");
+        let mut scenario = Scenario::online(&[A, B]);
+        scenario.sends(A, "<presence to='bob@b.example/x'><show>chat</show></presence>");
         let shown = "<presence to='bob@b.example/x' from='alice@a.example/x'><show>chat</show></presence>";
-        scene.gets(B, &[shown]);
-        said.iter().for_each(|stanza| scene.sends(A, stanza));
-        assert_eq!(scene.take(B), *expected, "RFC 6121 4.6: {row}");
+        scenario.assert_received(B, &[shown]);
+        said.iter().for_each(|stanza| scenario.sends(A, stanza));
+        assert_eq!(scenario.take(B), *expected, "RFC 6121 4.6: {row}");
     }
     // 4.6.3: the same holds for a resource that is not available, and for a stream that ends without `unavailable`.
-    let mut scene = Scene::online(&[B]);
-    scene.account("alice@a.example");
-    scene.connects(A);
-    scene.sends(A, "<presence to='bob@b.example/x'/>");
-    scene.take(B);
+    let mut scenario = Scenario::online(&[B]);
+    scenario.account("alice@a.example");
+    scenario.connects(A);
+    scenario.sends(A, "<presence to='bob@b.example/x'/>");
+    scenario.take(B);
     // 4.6.6: Bob may probe this resource. The answer only says that it is available.
-    scene.sends(B, "<presence to='alice@a.example/x' type='probe' id='p'/>");
-    scene.gets(B, &["<presence to='bob@b.example/x' from='alice@a.example/x' id='p'/>"]);
-    scene.closes(A);
-    scene.gets(B, &[unavailable]);
+    scenario.sends(B, "<presence to='alice@a.example/x' type='probe' id='p'/>");
+    scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x' id='p'/>"]);
+    scenario.closes(A);
+    scenario.assert_received(B, &[unavailable]);
     // 4.6.1: a contact who has left gets no `unavailable`.
-    scene.connects(A);
-    scene.sends(A, "<presence to='bob@b.example/x'/>");
-    scene.sends(B, "<presence to='alice@a.example/x' type='unavailable'/>");
-    scene.clear();
-    scene.closes(A);
-    scene.gets(B, &[]);
+    scenario.connects(A);
+    scenario.sends(A, "<presence to='bob@b.example/x'/>");
+    scenario.sends(B, "<presence to='alice@a.example/x' type='unavailable'/>");
+    scenario.clear();
+    scenario.closes(A);
+    scenario.assert_received(B, &[]);
 }
 
 /// 4.6.1: a subscriber gets presence once, even if directed presence was sent too.
 #[test]
 fn subscriber_gets_unavailable_once() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.sends(A, "<presence to='bob@b.example'/>");
-    scene.befriends("alice@a.example", "bob@b.example");
-    scene.sends(A, "<presence to='alice@a.example/y'/>");
-    scene.sends(A, "<presence type='unavailable'/>");
-    scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
-    scene.gets(A, &["<presence to='alice@a.example' from='alice@a.example/x' type='unavailable'/>"]);
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(A, "<presence to='bob@b.example'/>");
+    scenario.befriends("alice@a.example", "bob@b.example");
+    scenario.sends(A, "<presence to='alice@a.example/y'/>");
+    scenario.sends(A, "<presence type='unavailable'/>");
+    scenario
+        .assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
+    scenario.assert_received(
+        A,
+        &["<presence to='alice@a.example' from='alice@a.example/x' type='unavailable'/>"],
+    );
 }
 
 /// S109: a stranger sends requests to the bare and the full address of an account. Except for the address, each
@@ -273,10 +281,10 @@ fn stranger_cannot_detect_an_account() {
     for request in requests {
         for resource in ["", "/x"] {
             let answers = |name: &str| {
-                let mut scene = Scene::online(&[A, B]);
+                let mut scenario = Scenario::online(&[A, B]);
                 let to = format!("{name}@a.example{resource}");
-                scene.sends(B, &request.replace("TO", &to));
-                let answers = scene.take(B).into_iter().map(|answer| answer.replace(name, "NAME"));
+                scenario.sends(B, &request.replace("TO", &to));
+                let answers = scenario.take(B).into_iter().map(|answer| answer.replace(name, "NAME"));
                 answers.collect::<Vec<_>>()
             };
             let (alice, nobody) = (answers("alice"), answers("nobody"));
@@ -294,15 +302,15 @@ fn stranger_cannot_detect_an_account() {
 /// A server ignores presence and probes that are sent to it.
 #[test]
 fn server_ignores_presence_and_probes() {
-    let mut scene = Scene::online(&[A]);
+    let mut scenario = Scenario::online(&[A]);
     for stanza in ["<presence to='b.example'/>", "<presence to='b.example' type='probe'/>"] {
-        scene.sends(A, stanza);
-        scene.gets(A, &[]);
+        scenario.sends(A, stanza);
+        scenario.assert_received(A, &[]);
     }
     // 4.7.1: presence of these types needs an address.
     for kind in ["probe", "subscribe", "subscribed", "unsubscribe", "unsubscribed"] {
-        scene.sends(A, &format!("<presence type='{kind}' id='1'/>"));
+        scenario.sends(A, &format!("<presence type='{kind}' id='1'/>"));
         let head = "<presence to='alice@a.example/x' type='error' id='1'>";
-        scene.gets(A, &[&error(head, "modify", "bad-request")]);
+        scenario.assert_received(A, &[&error(head, "modify", "bad-request")]);
     }
 }

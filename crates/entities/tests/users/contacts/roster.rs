@@ -1,9 +1,9 @@
 //! RFC 6121 2: rosters.
 
 use crate::client::matches;
-use crate::scene::error_saying;
-use crate::{Scene, error};
-use stentor_engine::Command;
+use crate::scene::error_with_text;
+use crate::{Scenario, error};
+use stentor_engine::EntityCommand;
 use stentor_entities::UserLimits;
 
 const X: &str = "alice@a.example/x";
@@ -11,8 +11,8 @@ const Y: &str = "alice@a.example/y";
 /// The version of a new account's roster. Each change adds one.
 const VERSION: u64 = 1_700_000_000_000;
 
-fn set(scene: &mut Scene, item: &str) {
-    scene.sends(X, &format!("<iq type='set' id='s'><query xmlns='jabber:iq:roster'>{item}</query></iq>"));
+fn set(scenario: &mut Scenario, item: &str) {
+    scenario.sends(X, &format!("<iq type='set' id='s'><query xmlns='jabber:iq:roster'>{item}</query></iq>"));
 }
 
 fn push(resource: &str, version: u64, item: &str) -> String {
@@ -40,10 +40,10 @@ const DONE: &str = "<iq to='alice@a.example/x' type='result' id='s'/>";
 /// either order. A resource that did not ask for the roster gets no push (2.2).
 #[test]
 fn add_update_remove() {
-    let mut scene = Scene::online(&[X, Y]);
-    scene.connects("alice@a.example/z");
-    scene.sends("alice@a.example/z", "<presence/>");
-    scene.clear();
+    let mut scenario = Scenario::online(&[X, Y]);
+    scenario.connects("alice@a.example/z");
+    scenario.sends("alice@a.example/z", "<presence/>");
+    scenario.clear();
     let steps: &[(&str, &str)] = &[
         (
             "<item jid='bob@b.example' name='Bob'><group>F</group></item>",
@@ -66,18 +66,18 @@ fn add_update_remove() {
         ),
     ];
     for (version, (given, pushed)) in (VERSION + 1..).zip(steps) {
-        set(&mut scene, given);
-        scene.gets(X, &[&push("x", version, pushed), DONE]);
-        scene.gets(Y, &[&push("y", version, pushed)]);
-        scene.gets("alice@a.example/z", &[]);
+        set(&mut scenario, given);
+        scenario.assert_received(X, &[&push("x", version, pushed), DONE]);
+        scenario.assert_received(Y, &[&push("y", version, pushed)]);
+        scenario.assert_received("alice@a.example/z", &[]);
     }
     let (get, result) = roster("", VERSION + 5, "<item jid='carol@c.example' subscription='none'/>");
-    scene.sends(X, &get);
-    scene.gets(X, &[&result]);
-    scene.restarts();
-    scene.connects(X);
-    scene.sends(X, &get);
-    scene.gets(X, &[&result]);
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &[&result]);
+    scenario.restarts();
+    scenario.connects(X);
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &[&result]);
 }
 
 /// 2.3.3, 2.5.3, 2.1.5.
@@ -114,21 +114,21 @@ fn errors() {
             "item-not-found",
         ),
     ];
-    let mut scene = Scene::online(&[X, Y]);
+    let mut scenario = Scenario::online(&[X, Y]);
     for (row, item, kind, condition) in rows {
-        set(&mut scene, item);
+        set(&mut scenario, item);
         let head = "<iq to='alice@a.example/x' type='error' id='s'>";
-        let got = scene.take(X);
+        let got = scenario.take(X);
         let expected = match *condition {
-            "not-acceptable" => error_saying(head, kind, condition, " "),
+            "not-acceptable" => error_with_text(head, kind, condition, " "),
             _ => error(head, kind, condition),
         };
         assert!(matches!(&*got, [got] if matches(got, &expected)), "RFC 6121 2.3.3: {row}: {got:?}");
-        scene.gets(Y, &[]);
+        scenario.assert_received(Y, &[]);
     }
     let (get, empty) = roster("", VERSION, "");
-    scene.sends(X, &get);
-    scene.gets(X, &[&empty]);
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &[&empty]);
 }
 
 /// S101: nobody can read or change another person's roster, or get its pushes. A set is always forbidden (2.1.5),
@@ -137,28 +137,28 @@ fn errors() {
 fn roster_of_another_account_is_inaccessible() {
     const BOB: &str = "bob@b.example/x";
     for is_contact in [true, false] {
-        let mut scene = Scene::online(&[X, BOB]);
+        let mut scenario = Scenario::online(&[X, BOB]);
         if is_contact {
-            scene.befriends("alice@a.example", "bob@b.example");
+            scenario.befriends("alice@a.example", "bob@b.example");
         }
         for asked in ["get", "set"] {
             let query = "<query xmlns='jabber:iq:roster'><item jid='eve@b.example'/></query>";
-            scene.sends(BOB, &format!("<iq to='alice@a.example' type='{asked}' id='1'>{query}</iq>"));
+            scenario.sends(BOB, &format!("<iq to='alice@a.example' type='{asked}' id='1'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='alice@a.example' type='error' id='1'>";
             let answer = |is_known: bool| match is_known || asked == "set" {
                 true => ("auth", "forbidden"),
                 false => ("cancel", "service-unavailable"),
             };
             let (kind, condition) = answer(is_contact);
-            scene.gets(BOB, &[&error(head, kind, condition)]);
-            scene.sends(BOB, &format!("<iq to='alice@a.example/x' type='{asked}' id='2'>{query}</iq>"));
+            scenario.assert_received(BOB, &[&error(head, kind, condition)]);
+            scenario.sends(BOB, &format!("<iq to='alice@a.example/x' type='{asked}' id='2'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='alice@a.example/x' type='error' id='2'>";
-            scene.gets(BOB, &[&error(head, "cancel", "service-unavailable")]);
-            scene.sends(BOB, &format!("<iq to='nobody@a.example' type='{asked}' id='3'>{query}</iq>"));
+            scenario.assert_received(BOB, &[&error(head, "cancel", "service-unavailable")]);
+            scenario.sends(BOB, &format!("<iq to='nobody@a.example' type='{asked}' id='3'>{query}</iq>"));
             let head = "<iq to='bob@b.example/x' from='nobody@a.example' type='error' id='3'>";
             let (kind, condition) = answer(false);
-            scene.gets(BOB, &[&error(head, kind, condition)]);
-            scene.gets(X, &[]);
+            scenario.assert_received(BOB, &[&error(head, kind, condition)]);
+            scenario.assert_received(X, &[]);
         }
     }
 }
@@ -166,62 +166,62 @@ fn roster_of_another_account_is_inaccessible() {
 /// 2.6: the version of a cached roster. 2.6.2: a client without a cache sends an empty version.
 #[test]
 fn versions() {
-    let mut scene = Scene::online(&[X]);
-    set(&mut scene, "<item jid='bob@b.example'/>");
-    scene.clear();
+    let mut scenario = Scenario::online(&[X]);
+    set(&mut scenario, "<item jid='bob@b.example'/>");
+    scenario.clear();
     let item = "<item jid='bob@b.example' subscription='none'/>";
     for ver in ["", " ver=''", " ver='0'", &format!(" ver='{VERSION}'"), " ver='x'"] {
         let (get, whole) = roster(ver, VERSION + 1, item);
-        scene.sends(X, &get);
-        scene.gets(X, &[&whole]);
+        scenario.sends(X, &get);
+        scenario.assert_received(X, &[&whole]);
     }
     let (get, _) = roster(&format!(" ver='{}'", VERSION + 1), 0, "");
-    scene.sends(X, &get);
-    scene.gets(X, &["<iq to='alice@a.example/x' type='result' id='g'/>"]);
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &["<iq to='alice@a.example/x' type='result' id='g'/>"]);
     // 2.6.3: a change that clients do not see gives no new version.
-    scene.come_online(&["bob@b.example/x"]);
-    scene.sends("bob@b.example/x", "<presence to='alice@a.example' type='subscribe'/>");
-    scene.clear();
-    scene.sends(X, &get);
-    scene.gets(X, &["<iq to='alice@a.example/x' type='result' id='g'/>"]);
+    scenario.come_online(&["bob@b.example/x"]);
+    scenario.sends("bob@b.example/x", "<presence to='alice@a.example' type='subscribe'/>");
+    scenario.clear();
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &["<iq to='alice@a.example/x' type='result' id='g'/>"]);
 }
 
 /// An account is removed and created again. A version of the old roster never matches the new one.
 #[test]
 fn recreated_account_gets_new_roster_versions() {
-    let mut scene = Scene::online(&[X]);
-    set(&mut scene, "<item jid='bob@b.example'/>");
-    scene.command("alice@a.example", Command::RemoveAccount);
-    scene.passes(60);
-    scene.come_online(&[X]);
-    set(&mut scene, "<item jid='carol@b.example'/>");
-    scene.clear();
+    let mut scenario = Scenario::online(&[X]);
+    set(&mut scenario, "<item jid='bob@b.example'/>");
+    scenario.command("alice@a.example", EntityCommand::RemoveAccount);
+    scenario.advance_time(60);
+    scenario.come_online(&[X]);
+    set(&mut scenario, "<item jid='carol@b.example'/>");
+    scenario.clear();
     let (get, _) = roster(&format!(" ver='{}'", VERSION + 1), 0, "");
-    scene.sends(X, &get);
-    scene.gets(X, &["…<item jid='carol@b.example' subscription='none'/></query></iq>"]);
+    scenario.sends(X, &get);
+    scenario.assert_received(X, &["…<item jid='carol@b.example' subscription='none'/></query></iq>"]);
 }
 
 #[test]
 fn items_are_limited() {
-    let mut scene = Scene::with(UserLimits { roster_items_max: 2, ..UserLimits::default() });
-    scene.come_online(&[X, "c@b.example/x", "d@b.example/x", "e@b.example/x"]);
+    let mut scenario = Scenario::with_limits(UserLimits { roster_items_max: 2, ..UserLimits::default() });
+    scenario.come_online(&[X, "c@b.example/x", "d@b.example/x", "e@b.example/x"]);
     // Subscription requests from others do not count towards the limit.
     for client in ["c@b.example/x", "d@b.example/x", "e@b.example/x"] {
-        scene.sends(client, "<presence to='alice@a.example' type='subscribe'/>");
+        scenario.sends(client, "<presence to='alice@a.example' type='subscribe'/>");
     }
-    set(&mut scene, "<item jid='one@b.example'/>");
-    scene.sends(X, "<presence to='two@b.example' type='subscribe'/>");
-    scene.clear();
-    set(&mut scene, "<item jid='three@b.example'/>");
+    set(&mut scenario, "<item jid='one@b.example'/>");
+    scenario.sends(X, "<presence to='two@b.example' type='subscribe'/>");
+    scenario.clear();
+    set(&mut scenario, "<item jid='three@b.example'/>");
     let head = "<iq to='alice@a.example/x' type='error' id='s'>";
-    scene.gets(X, &[&error_saying(head, "wait", "resource-constraint", "2 contacts")]);
+    scenario.assert_received(X, &[&error_with_text(head, "wait", "resource-constraint", "2 contacts")]);
     for kind in ["subscribe", "subscribed"] {
-        scene.sends(X, &format!("<presence to='three@b.example' type='{kind}' id='4'/>"));
+        scenario.sends(X, &format!("<presence to='three@b.example' type='{kind}' id='4'/>"));
         let head = "<presence to='alice@a.example/x' from='three@b.example' type='error' id='4'>";
-        scene.gets(X, &[&error_saying(head, "wait", "resource-constraint", "2 contacts")]);
+        scenario.assert_received(X, &[&error_with_text(head, "wait", "resource-constraint", "2 contacts")]);
     }
-    set(&mut scene, "<item jid='one@b.example' name='1'/>");
-    scene.gets(
+    set(&mut scenario, "<item jid='one@b.example' name='1'/>");
+    scenario.assert_received(
         X,
         &["<iq …ver='…'><item jid='one@b.example' name='1' subscription='none'/></query></iq>", DONE],
     );
@@ -231,14 +231,14 @@ fn items_are_limited() {
 #[test]
 fn very_large_roster_is_loaded_whole() {
     const CLIENT: &str = "many@a.example/x";
-    let mut scene = Scene::new();
-    scene.account("many@a.example");
+    let mut scenario = Scenario::new();
+    scenario.account("many@a.example");
     for number in 0..20_100 {
         let jid = crate::scene::bare(&format!("{number}@far.example"));
-        scene.command("many@a.example", Command::AddContact { jid, name: String::new() });
+        scenario.command("many@a.example", EntityCommand::AddContact { jid, name: String::new() });
     }
-    scene.restarts();
-    scene.connects(CLIENT);
-    scene.sends(CLIENT, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
-    assert_eq!(scene.take(CLIENT).concat().matches("<item ").count(), 20_100);
+    scenario.restarts();
+    scenario.connects(CLIENT);
+    scenario.sends(CLIENT, "<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
+    assert_eq!(scenario.take(CLIENT).concat().matches("<item ").count(), 20_100);
 }

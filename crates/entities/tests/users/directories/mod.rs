@@ -8,30 +8,30 @@ mod rooms;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    Batch, Collection, Epoch, Event, Expect, Key, Now, Output, Query, Reply, Rows, Sent, Shell, Write,
-    WriteSet,
+    Collection, CommandReply, EntityEvent, EntityKey, Epoch, Now, OutgoingEffect, Precondition, QueryResult,
+    Shell, ShellOutput, StoreQuery, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_entities::{Host, Hosts, Profile, Resident, UserLimits};
-use stentor_store::{Memory, Row};
+use stentor_entities::{AnyEntity, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_store::{MemoryStore, StoredRow};
 use stentor_xmpp::{BareJid, Stanza};
 
 const ALICE: &str = "alice@a.example";
 
-struct Bench {
+struct DirectoryHarness {
     hosts: Arc<Hosts>,
-    memory: Memory,
-    shells: BTreeMap<Key, Shell<Resident>>,
-    events: VecDeque<(Key, Event)>,
-    timers: BTreeMap<(u64, usize), (Key, u64)>,
+    memory: MemoryStore,
+    shells: BTreeMap<EntityKey, Shell<AnyEntity>>,
+    events: VecDeque<(EntityKey, EntityEvent)>,
+    timers: BTreeMap<(u64, usize), (EntityKey, u64)>,
     serial: usize,
     now: Now,
     /// The stanzas for people and the operator.
-    answers: Vec<String>,
+    responses: Vec<String>,
     /// Other events for rooms and people.
-    others: Vec<Event>,
+    others: Vec<EntityEvent>,
     /// The rows that services have read, the commits of each entity, and the loads of nodes.
     rows: usize,
-    commits: BTreeMap<Key, usize>,
+    commits: BTreeMap<EntityKey, usize>,
     nodes_loaded: usize,
     /// True if questions to the store fail, once their entity is loaded.
     fails: bool,
@@ -54,18 +54,18 @@ fn all_after<'a>(text: &'a str, start: &str, end: char) -> Vec<&'a str> {
     text.split(start).skip(1).map(|rest| rest.split(end).next().unwrap()).collect()
 }
 
-impl Bench {
+impl DirectoryHarness {
     fn new() -> Self {
-        let host = Host::new("a.example", Profile::default());
+        let host = VirtualHost::new("a.example", HostProfile::default());
         Self {
             hosts: Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0)),
-            memory: Memory::new(),
+            memory: MemoryStore::new(),
             shells: BTreeMap::new(),
             events: VecDeque::new(),
             timers: BTreeMap::new(),
             serial: 0,
             now: Now { monotonic: 1_000, unix: 1_700_000_000_000 },
-            answers: Vec::new(),
+            responses: Vec::new(),
             others: Vec::new(),
             rows: 0,
             commits: BTreeMap::new(),
@@ -77,30 +77,30 @@ impl Bench {
     /// Stores records, as an earlier version did.
     fn stores(
         &mut self,
-        owner: &Key,
+        owner: &EntityKey,
         collection: &'static str,
         records: impl IntoIterator<Item = (String, String)>,
     ) {
-        let put = |(key, value): (String, String)| Write::Put {
+        let put = |(key, value): (String, String)| StoreWrite::Put {
             collection: Collection(collection),
             key: key.into(),
             value: value.into(),
-            expect: Expect::Any,
+            expect: Precondition::Any,
         };
         let writes = records.into_iter().map(put).collect();
-        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes, tie: None });
+        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes, offer_role: None });
     }
 
     fn commit(&mut self, set: WriteSet) {
         self.serial += 1;
-        let refused = self.memory.commit(&Batch { number: self.serial as u64, sets: vec![set] });
+        let refused = self.memory.commit(&WriteBatch { number: self.serial as u64, sets: vec![set] });
         assert!(refused.is_empty(), "{refused:?}");
     }
 
     /// The keys and values of a collection, of all owners.
     fn records(&self, wanted: &str) -> Vec<String> {
         let record = |row| match row {
-            Row::Record { collection, key, value, .. } if *collection == *wanted => {
+            StoredRow::Record { collection, key, value, .. } if *collection == *wanted => {
                 Some(format!("{key}={}", String::from_utf8_lossy(&value)))
             }
             _ => None,
@@ -116,20 +116,20 @@ impl Bench {
     }
 
     /// Queues a request of a person.
-    fn sends(&mut self, from: &str, to: &Key, kind: &str, payload: &str) {
+    fn sends(&mut self, from: &str, to: &EntityKey, kind: &str, payload: &str) {
         let service = to.jid().domain();
         let xml = format!("<iq type='{kind}' id='1' from='{from}/r' to='{service}'>{payload}</iq>");
-        self.events.push_back((to.clone(), Event::Relay(Stanza::parse(&xml).unwrap())));
+        self.events.push_back((to.clone(), EntityEvent::Relay(Stanza::parse(&xml).unwrap())));
     }
 
     /// Sends a request, and returns the answer as soon as it is there.
-    fn asks(&mut self, from: &str, to: &Key, kind: &str, payload: &str) -> String {
-        self.answers.clear();
+    fn request(&mut self, from: &str, to: &EntityKey, kind: &str, payload: &str) -> String {
+        self.responses.clear();
         self.sends(from, to, kind, payload);
-        while self.answers.is_empty() {
+        while self.responses.is_empty() {
             assert!(self.step(), "no answer to {payload}");
         }
-        self.answers.remove(0)
+        self.responses.remove(0)
     }
 
     /// The rows that services read for something, from their loading on.
@@ -145,7 +145,7 @@ impl Bench {
         while self.step() {}
     }
 
-    fn passes(&mut self, seconds: u64) {
+    fn advance_time(&mut self, seconds: u64) {
         let end = self.now.monotonic + seconds * 1_000;
         loop {
             self.run();
@@ -153,7 +153,7 @@ impl Bench {
             let at = timer.as_ref().map_or(end, |timer| timer.key().0);
             self.now = Now { monotonic: at, unix: self.now.unix + at - self.now.monotonic };
             let Some((key, token)) = timer.map(|timer| timer.remove()) else { return };
-            self.events.push_back((key, Event::Timer(token)));
+            self.events.push_back((key, EntityEvent::Timer(token)));
         }
     }
 
@@ -165,49 +165,56 @@ impl Bench {
         self.shells.entry(key.clone()).or_insert_with(load).handle(self.now, event, &mut out);
         let mut out = VecDeque::from(out);
         while let Some(output) = out.pop_front() {
-            out.extend(self.carry_out(&key, output));
+            out.extend(self.apply_output(&key, output));
         }
         true
     }
 
-    fn carry_out(&mut self, key: &Key, output: Output) -> Vec<Output> {
+    fn apply_output(&mut self, key: &EntityKey, output: ShellOutput) -> Vec<ShellOutput> {
         let mut more = Vec::new();
         match output {
-            Output::Write(set) => {
-                self.shells.get_mut(key).unwrap().committed(set.ticket, &mut more);
+            ShellOutput::Write(set) => {
+                self.shells.get_mut(key).unwrap().on_committed(set.ticket, &mut more);
                 *self.commits.entry(key.clone()).or_default() += 1;
                 self.commit(set);
             }
-            Output::Load(queries) => {
-                self.nodes_loaded += usize::from(matches!(key, Key::Node(_)));
-                let rows = self.read(key, &queries);
-                self.shells.get_mut(key).unwrap().loaded(self.now, rows, &mut more);
+            ShellOutput::Load(queries) => {
+                self.nodes_loaded += usize::from(matches!(key, EntityKey::Node(_)));
+                let query_result = self.read(key, &queries);
+                self.shells.get_mut(key).unwrap().on_loaded(self.now, query_result, &mut more);
             }
-            Output::Timer(after, token) => {
+            ShellOutput::Timer(after, token) => {
                 self.serial += 1;
                 self.timers.insert((self.now.monotonic + after, self.serial), (key.clone(), token));
             }
-            Output::Sent(Sent::Query(token, queries)) => {
-                let rows =
-                    if self.fails { vec![Rows::Failed("a test".into())] } else { self.read(key, &queries) };
-                self.events.push_back((key.clone(), Event::Rows(token, rows)));
+            ShellOutput::Send(OutgoingEffect::Query(token, queries)) => {
+                let query_result = if self.fails {
+                    vec![QueryResult::Failed("a test".into())]
+                } else {
+                    self.read(key, &queries)
+                };
+                self.events.push_back((key.clone(), EntityEvent::Rows(token, query_result)));
             }
-            Output::Sent(Sent::Event(to @ (Key::Service(_) | Key::Node(_)), event)) => {
-                self.events.push_back((to, event))
+            ShellOutput::Send(OutgoingEffect::Event(
+                to @ (EntityKey::Service(_) | EntityKey::Node(_)),
+                event,
+            )) => self.events.push_back((to, event)),
+            ShellOutput::Send(
+                OutgoingEffect::Event(_, EntityEvent::Relay(stanza))
+                | OutgoingEffect::Reply(_, CommandReply::Response(stanza)),
+            ) => {
+                self.responses.push(String::from_utf8_lossy(&stanza.to_bytes()).into_owned());
             }
-            Output::Sent(Sent::Event(_, Event::Relay(stanza)) | Sent::Reply(_, Reply::Answer(stanza))) => {
-                self.answers.push(String::from_utf8_lossy(&stanza.to_bytes()).into_owned());
-            }
-            Output::Sent(Sent::Event(_, event)) => self.others.push(event),
-            Output::Sent(_) => {}
+            ShellOutput::Send(OutgoingEffect::Event(_, event)) => self.others.push(event),
+            ShellOutput::Send(_) => {}
         }
         more
     }
 
-    fn read(&mut self, key: &Key, queries: &[Query]) -> Vec<Rows> {
-        let answers: Vec<Rows> = queries.iter().map(|query| self.memory.query(key, query)).collect();
-        for rows in &answers {
-            if let (Key::Service(_), Rows::Records(records)) = (key, rows) {
+    fn read(&mut self, key: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
+        let answers: Vec<QueryResult> = queries.iter().map(|query| self.memory.query(key, query)).collect();
+        for query_result in &answers {
+            if let (EntityKey::Service(_), QueryResult::Records(records)) = (key, query_result) {
                 self.rows += records.len();
             }
         }

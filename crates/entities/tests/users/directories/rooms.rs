@@ -2,10 +2,10 @@
 
 use super::*;
 use std::collections::BTreeSet;
-use stentor_engine::{Ask, Command, Forward, ForwardName, LogId};
+use stentor_engine::{EntityCommand, ForwardId, ForwardedStanza, LogId, RequestId};
 
-fn service() -> Key {
-    Key::Service(jid("rooms.a.example"))
+fn service() -> EntityKey {
+    EntityKey::Service(jid("rooms.a.example"))
 }
 
 fn listing(name: &str, is_public: bool, users: usize) -> String {
@@ -13,33 +13,33 @@ fn listing(name: &str, is_public: bool, users: usize) -> String {
 }
 
 /// A store of an earlier version. The hidden rooms `h…` come before the public rooms `p…`.
-fn stored(hidden: usize, public: usize) -> Bench {
-    let mut bench = Bench::new();
+fn stored(hidden: usize, public: usize) -> DirectoryHarness {
+    let mut harness = DirectoryHarness::new();
     let hidden = (0..hidden).map(|n| (format!("h{n:06}@rooms.a.example"), listing("Chat", false, 0)));
     let name = |n| format!("Chat {} n{n:06}", if n % 4 == 0 { "chatter" } else { "" });
     let public = (0..public).map(|n| (format!("p{n:06}@rooms.a.example"), listing(&name(n), true, n % 7)));
-    bench.stores(&service(), "listed", hidden.chain(public));
-    bench
+    harness.stores(&service(), "listed", hidden.chain(public));
+    harness
 }
 
-fn indexed(hidden: usize, public: usize) -> Bench {
-    let mut bench = stored(hidden, public);
-    bench.events.push_back((service(), Event::Command(Ask(1), Command::Settle)));
-    bench.run();
-    bench
+fn indexed(hidden: usize, public: usize) -> DirectoryHarness {
+    let mut harness = stored(hidden, public);
+    harness.events.push_back((service(), EntityEvent::Command(RequestId(1), EntityCommand::Flush)));
+    harness.run();
+    harness
 }
 
 /// Queues the report of a room. It is empty if the room has ended.
-fn reports(bench: &mut Bench, room: &str, id: u64, listing: &str) {
+fn reports(harness: &mut DirectoryHarness, room: &str, id: u64, listing: &str) {
     let xml = format!("<message><listing xmlns='urn:stentor:rooms:1'>{listing}</listing></message>");
-    let name = ForwardName { sender: Key::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
-    let forward = Forward { name, previous: None, stanza: Stanza::parse(&xml).unwrap() };
-    bench.events.push_back((service(), Event::Forward(forward)));
+    let name = ForwardId { sender: EntityKey::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
+    let stanza = ForwardedStanza { name, previous: None, stanza: Stanza::parse(&xml).unwrap() };
+    harness.events.push_back((service(), EntityEvent::Forward(stanza)));
 }
 
 /// The localparts on a page, its position and the count.
-fn page(bench: &mut Bench, inner: &str) -> String {
-    shown(&bench.asks(ALICE, &service(), "get", &items(inner)))
+fn page(harness: &mut DirectoryHarness, inner: &str) -> String {
+    shown(&harness.request(ALICE, &service(), "get", &items(inner)))
 }
 
 fn shown(answer: &str) -> String {
@@ -48,13 +48,14 @@ fn shown(answer: &str) -> String {
     format!("{rooms} [{index}/{count}]")
 }
 
-fn operator_page(bench: &mut Bench, inner: &str) -> String {
+fn operator_page(harness: &mut DirectoryHarness, inner: &str) -> String {
     let xml = format!("<iq type='get' id='1' to='rooms.a.example'>{}</iq>", items(inner));
-    bench
-        .events
-        .push_back((service(), Event::Command(Ask(1), Command::Request(Stanza::parse(&xml).unwrap()))));
-    bench.run();
-    shown(&bench.answers.pop().unwrap())
+    harness.events.push_back((
+        service(),
+        EntityEvent::Command(RequestId(1), EntityCommand::Request(Stanza::parse(&xml).unwrap())),
+    ));
+    harness.run();
+    shown(&harness.responses.pop().unwrap())
 }
 
 fn search(field: &str, value: &str, inner: &str) -> String {
@@ -64,16 +65,16 @@ fn search(field: &str, value: &str, inner: &str) -> String {
     format!("<search xmlns='urn:xmpp:channel-search:0:search'>{form}{}</search>", set(inner))
 }
 
-fn finds(bench: &mut Bench, words: &str) -> String {
-    all_after(&bench.asks(ALICE, &service(), "get", &search("q", words, "")), "<item address='", '@')
+fn finds(harness: &mut DirectoryHarness, words: &str) -> String {
+    all_after(&harness.request(ALICE, &service(), "get", &search("q", words, "")), "<item address='", '@')
         .join(" ")
 }
 
 /// The rooms on all pages of a search.
-fn finds_all(bench: &mut Bench, field: &str, value: &str) -> Vec<String> {
+fn finds_all(harness: &mut DirectoryHarness, field: &str, value: &str) -> Vec<String> {
     let (mut found, mut after) = (Vec::new(), String::new());
     loop {
-        let answer = bench.asks(ALICE, &service(), "get", &search(field, value, &after));
+        let answer = harness.request(ALICE, &service(), "get", &search(field, value, &after));
         found.extend(all_after(&answer, "<item address='", '@').into_iter().map(str::to_owned));
         let Some(last) = all_after(&answer, "<last>", '<').pop() else { return found };
         after = format!("<after>{last}</after>");
@@ -83,28 +84,34 @@ fn finds_all(bench: &mut Bench, field: &str, value: &str) -> Vec<String> {
 #[test]
 fn cost_does_not_depend_on_the_size() {
     let [small, large] = [(300, 700), (100_000, 2_000)].map(|(hidden, public)| {
-        let mut bench = indexed(hidden, public);
+        let mut harness = indexed(hidden, public);
         let (all, last) = (hidden + public, format!("p{:06}", public - 1));
         let mut costs = Vec::new();
-        let mut check = |work: &dyn Fn(&mut Bench) -> String, expected: &str| {
-            costs.push(bench.cost(|bench| assert_eq!(work(bench), expected)));
+        let mut check = |work: &dyn Fn(&mut DirectoryHarness) -> String, expected: &str| {
+            costs.push(harness.cost(|harness| assert_eq!(work(harness), expected)));
         };
-        check(&|bench| page(bench, "<max>1</max>"), &format!("p000000 [0/{public}]"));
-        check(&|bench| page(bench, "<max>1</max><before/>"), &format!("{last} [{}/{public}]", public - 1));
-        check(&|bench| page(bench, "<max>0</max>"), &format!(" [/{public}]"));
-        check(&|bench| operator_page(bench, "<max>1</max>"), &format!("h000000 [0/{all}]"));
-        check(&|bench| operator_page(bench, "<max>1</max><before/>"), &format!("{last} [{}/{all}]", all - 1));
+        check(&|harness| page(harness, "<max>1</max>"), &format!("p000000 [0/{public}]"));
+        check(
+            &|harness| page(harness, "<max>1</max><before/>"),
+            &format!("{last} [{}/{public}]", public - 1),
+        );
+        check(&|harness| page(harness, "<max>0</max>"), &format!(" [/{public}]"));
+        check(&|harness| operator_page(harness, "<max>1</max>"), &format!("h000000 [0/{all}]"));
+        check(
+            &|harness| operator_page(harness, "<max>1</max><before/>"),
+            &format!("{last} [{}/{all}]", all - 1),
+        );
         // It has no people, so it is not among the first rooms.
-        check(&|bench| finds(bench, "chat n000693"), "p000693");
-        check(&|bench| finds(bench, "p000693@rooms.a.example"), "p000693");
-        check(&|bench| finds(bench, "nothing"), "");
-        let renames = |bench: &mut Bench| {
-            reports(bench, "p000000", 1, &listing("Wine", true, 3));
-            page(bench, "<max>1</max>")
+        check(&|harness| finds(harness, "chat n000693"), "p000693");
+        check(&|harness| finds(harness, "p000693@rooms.a.example"), "p000693");
+        check(&|harness| finds(harness, "nothing"), "");
+        let renames = |harness: &mut DirectoryHarness| {
+            reports(harness, "p000000", 1, &listing("Wine", true, 3));
+            page(harness, "<max>1</max>")
         };
         check(&renames, &format!("p000000 [0/{public}]"));
-        assert_eq!(finds(&mut bench, "wine"), "p000000");
-        let common = bench.cost(|bench| assert_eq!(finds(bench, "chat").split(' ').count(), 100));
+        assert_eq!(finds(&mut harness, "wine"), "p000000");
+        let common = harness.cost(|harness| assert_eq!(finds(harness, "chat").split(' ').count(), 100));
         assert!(common < 1_000, "{common} rows");
         costs
     });
@@ -141,7 +148,7 @@ fn search_reaches_every_room() {
         assert_eq!((found.len(), found.iter().collect::<BTreeSet<_>>().len()), (count, count), "{value}");
         assert!(found[..100].is_sorted_by_key(|room| 7 - users(room)), "{value}: {found:?}");
     }
-    let mut refusal = |inner| bench.asks(ALICE, &service(), "get", &search("q", "chat", inner));
+    let mut refusal = |inner| bench.request(ALICE, &service(), "get", &search("q", "chat", inner));
     assert!(refusal("<before/>").contains("can only be read forwards"));
     assert!(refusal("<after>word wine wine x</after>").contains("item-not-found"));
 }
@@ -174,7 +181,7 @@ fn build_survives_crashes_and_changes() {
     bench.sends(ALICE, &service(), "get", &search("q", "wine", ""));
     assert!(page(&mut bench, "<max>3</max>").starts_with("a h000001 p000000 "));
     bench.run();
-    assert_eq!(all_after(&bench.answers.concat(), "<item address='", '@'), ["p000590"]);
+    assert_eq!(all_after(&bench.responses.concat(), "<item address='", '@'), ["p000590"]);
     for collection in ["listed", "public", "ranked", "words", "directory"] {
         assert_eq!(bench.records(collection), calm.records(collection), "{collection}");
     }
@@ -183,17 +190,17 @@ fn build_survives_crashes_and_changes() {
 
 #[test]
 fn ended_room_stays_unlisted_after_a_repeat() {
-    let mut bench = Bench::new();
-    reports(&mut bench, "cave", 1, &listing("The Cave", true, 1));
-    reports(&mut bench, "cave", 2, &listing("Grotto", true, 2));
+    let mut harness = DirectoryHarness::new();
+    reports(&mut harness, "cave", 1, &listing("The Cave", true, 1));
+    reports(&mut harness, "cave", 2, &listing("Grotto", true, 2));
     // The request is answered after the reports before it.
-    assert_eq!(finds(&mut bench, "grotto"), "cave");
-    reports(&mut bench, "cave", 3, "");
-    bench.run();
-    bench.crashes();
-    reports(&mut bench, "cave", 2, &listing("Grotto", true, 2));
-    assert_eq!(page(&mut bench, ""), " [/0]");
-    assert_eq!(["listed", "public", "ranked", "words"].map(|name| bench.records(name).len()), [0; 4]);
+    assert_eq!(finds(&mut harness, "grotto"), "cave");
+    reports(&mut harness, "cave", 3, "");
+    harness.run();
+    harness.crashes();
+    reports(&mut harness, "cave", 2, &listing("Grotto", true, 2));
+    assert_eq!(page(&mut harness, ""), " [/0]");
+    assert_eq!(["listed", "public", "ranked", "words"].map(|name| harness.records(name).len()), [0; 4]);
 }
 
 #[test]
@@ -201,11 +208,11 @@ fn failed_store_gives_an_error_and_recovers() {
     let mut bench = stored(0, 300);
     bench.fails = true;
     reports(&mut bench, "cave", 1, &listing("", true, 1));
-    assert!(bench.asks(ALICE, &service(), "get", &items("")).contains("type='wait'"));
+    assert!(bench.request(ALICE, &service(), "get", &items("")).contains("type='wait'"));
     bench.run();
     assert!(bench.others.is_empty(), "the report is not confirmed");
     bench.fails = false;
-    bench.passes(60);
+    bench.advance_time(60);
     assert_eq!(page(&mut bench, "<max>0</max>"), " [/300]");
 }
 
@@ -216,7 +223,7 @@ fn flood_of_searches_leaves_room_for_others() {
     (0..2_000).for_each(|_| bench.sends("mallory@a.example", &service(), "get", &search("q", "zz", "")));
     bench.sends(ALICE, &service(), "get", &search("q", "chat", ""));
     bench.run();
-    let count = |text| bench.answers.iter().filter(|answer| answer.contains(text)).count();
+    let count = |text| bench.responses.iter().filter(|answer| answer.contains(text)).count();
     assert_eq!((count("<rate-limit "), count("p000000")), (2_000 - 32, 1));
 }
 

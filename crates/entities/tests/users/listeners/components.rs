@@ -1,8 +1,8 @@
 //! Privileged components (XEP-0356): what they may do with accounts, and what is refused.
 
-use crate::scene::Scene;
-use stentor_engine::{Event, FromSession, Key, MemberId, SessionKey};
-use stentor_entities::{Access, Component, Rights, Watched};
+use crate::scene::Scenario;
+use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
+use stentor_entities::{ComponentConfig, ComponentPrivileges, IqAccess, PresenceAccess};
 use stentor_xmpp::{BareJid, Stanza};
 
 const A: &str = "alice@a.example/x";
@@ -10,27 +10,28 @@ const B: &str = "bob@b.example/x";
 const ALICE: &str = "alice@a.example";
 
 /// Two clients, and a component on the host of the first one.
-fn scene(rights: Rights) -> Scene {
-    let mut scene = Scene::new();
-    let component = Component { host: "a.example".into(), is_federated: false, rights, connections_max: 1 };
-    scene.hosts_mut().components.insert("irc.a.example".into(), component);
-    scene.come_online(&[A, B]);
-    scene
+fn scenario(privileges: ComponentPrivileges) -> Scenario {
+    let mut scenario = Scenario::new();
+    let component =
+        ComponentConfig { host: "a.example".into(), is_federated: false, privileges, connections_max: 1 };
+    scenario.hosts_mut().components.insert("irc.a.example".into(), component);
+    scenario.come_online(&[A, B]);
+    scenario
 }
 
-impl Scene {
+impl Scenario {
     /// The component connects.
     fn component_comes(&mut self) {
         let session = SessionKey { member: MemberId(9), arbiter: 0, serial: 9 };
         let bind = FromSession::Bind { resource: "component".into(), peer: None };
-        let key = Key::Domain(BareJid::parse("irc.a.example").unwrap());
-        self.give(key, Event::Session(session, bind));
+        let key = EntityKey::Domain(BareJid::parse("irc.a.example").unwrap());
+        self.dispatch(key, EntityEvent::Session(session, bind));
     }
 }
 
-fn relay(scene: &mut Scene, xml: &str) {
-    let alice = Key::User(BareJid::parse(ALICE).unwrap());
-    scene.give(alice, Event::Relay(Stanza::parse(xml).unwrap()));
+fn relay(scenario: &mut Scenario, xml: &str) {
+    let alice = EntityKey::User(BareJid::parse(ALICE).unwrap());
+    scenario.dispatch(alice, EntityEvent::Relay(Stanza::parse(xml).unwrap()));
 }
 
 /// 3.3, and RFC 6121 2.1.6: the component can put its own addresses on rosters, and no others.
@@ -42,16 +43,16 @@ fn privileged_component_adds_its_contacts_to_rosters() {
              <item jid='{jid}' subscription='both'/></query></iq>"
         )
     };
-    let mut scene = scene(Rights::BRIDGE);
+    let mut scene = scenario(ComponentPrivileges::BRIDGE);
     for (jid, subscription) in [("friend@irc.a.example", "both"), ("bob@b.example", "none")] {
         relay(&mut scene, &set(jid));
         let got = scene.take(A).concat();
         let item = format!("jid='{jid}' subscription='{subscription}'");
         assert!(got.contains(&item), "{item}: {got}");
     }
-    let mut scene = self::scene(Rights::default());
+    let mut scene = scenario(ComponentPrivileges::default());
     relay(&mut scene, &set("friend@irc.a.example"));
-    scene.gets(A, &[]);
+    scene.assert_received(A, &[]);
 }
 
 /// 4.1, 4.3.
@@ -67,7 +68,11 @@ fn privileged_component_sends_messages_for_users() {
     for (is_privileged, from, is_said) in
         [(true, ALICE, true), (true, A, false), (true, "bob@b.example", false), (false, ALICE, false)]
     {
-        let mut scene = scene(if is_privileged { Rights::BRIDGE } else { Rights::default() });
+        let mut scene = scenario(if is_privileged {
+            ComponentPrivileges::BRIDGE
+        } else {
+            ComponentPrivileges::default()
+        });
         scene.delivers(ALICE, &message(from));
         let got = scene.take(B).concat();
         assert_eq!(got.contains("from='alice@a.example'"), is_said, "{is_privileged} {from}: {got}");
@@ -78,14 +83,16 @@ fn privileged_component_sends_messages_for_users() {
 fn component_is_stopped_like_the_account() {
     let block =
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
-    let disable = stentor_entities::protocol::accounts::Disable { reason: None };
+    let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
     for is_disabled in [false, true] {
-        let mut scene = scene(Rights::BRIDGE);
+        let mut scene = scenario(ComponentPrivileges::BRIDGE);
         scene.component_comes();
         match is_disabled {
             true => drop(scene.command(
                 ALICE,
-                stentor_engine::Command::Request(stentor_entities::protocol::Internal::to_iq(&disable)),
+                stentor_engine::EntityCommand::Request(stentor_entities::protocol::InternalElement::to_iq(
+                    &disable,
+                )),
             )),
             false => scene.sends(A, block),
         }
@@ -113,7 +120,7 @@ fn component_speaks_for_server_and_accounts_only() {
         ("b.example", "bob@b.example", "", FORBIDDEN),
         ("bob@b.example", "bob@b.example", "", FORBIDDEN),
     ] {
-        let mut scene = scene(Rights::BRIDGE);
+        let mut scene = scenario(ComponentPrivileges::BRIDGE);
         scene.component_comes();
         scene.sent_to_components();
         scene.arrives(&format!(
@@ -137,7 +144,7 @@ fn wrong_requests_in_users_names_are_forbidden() {
         ("a.example", "jabber:client", "get"),
         ("nobody@a.example", "jabber:client", "get"),
     ] {
-        let mut scene = scene(Rights::BRIDGE);
+        let mut scene = scenario(ComponentPrivileges::BRIDGE);
         scene.component_comes();
         scene.sent_to_components();
         scene.arrives(&format!(
@@ -147,7 +154,7 @@ fn wrong_requests_in_users_names_are_forbidden() {
         ));
         let got = scene.sent_to_components().concat();
         assert!(got.contains("<forbidden"), "{to} {namespace} {kind}: {got}");
-        scene.gets(A, &[]);
+        scene.assert_received(A, &[]);
     }
 }
 
@@ -160,21 +167,21 @@ fn components_have_the_rights_that_were_granted() {
     let change = "<query xmlns='jabber:iq:roster'><item jid='bob@b.example'/></query>";
     let inner = "<privileged_iq xmlns='urn:xmpp:privilege:2'><iq xmlns='jabber:client' type='get' id='2'>\
                  <pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='n'/></pubsub></iq></privileged_iq>";
-    let read = Rights { roster: Access::Get, ..Rights::default() };
-    let ask = Rights { iq: Access::Get, ..Rights::default() };
-    for (rights, kind, payload, expected) in [
+    let read = ComponentPrivileges { roster: IqAccess::Get, ..ComponentPrivileges::default() };
+    let ask = ComponentPrivileges { iq: IqAccess::Get, ..ComponentPrivileges::default() };
+    for (privileges, kind, payload, expected) in [
         (read, "get", "<query xmlns='jabber:iq:roster'/>", "type='result'"),
         (read, "set", change, "<forbidden"),
         (read, "get", inner, "<forbidden"),
         (ask, "get", "<query xmlns='jabber:iq:roster'/>", "<forbidden"),
         (ask, "get", inner, "forwarded"),
     ] {
-        let mut scene = scene(rights);
+        let mut scene = scenario(privileges);
         scene.component_comes();
         scene.sent_to_components();
         relay(&mut scene, &iq(kind, payload));
         let got = scene.sent_to_components().concat();
-        assert!(got.contains(expected), "{rights:?} {kind}: {got}");
+        assert!(got.contains(expected), "{privileges:?} {kind}: {got}");
     }
 }
 
@@ -182,8 +189,12 @@ fn components_have_the_rights_that_were_granted() {
 #[test]
 fn components_get_the_presence_of_contacts() {
     let presence = "<presence from='bob@b.example/y' to='alice@a.example'/>";
-    for (watched, expected) in [(Watched::Contacts, 1), (Watched::Users, 0)] {
-        let mut scene = scene(Rights { roster: Access::Get, presence: watched, ..Rights::default() });
+    for (access, expected) in [(PresenceAccess::Contacts, 1), (PresenceAccess::Users, 0)] {
+        let mut scene = scenario(ComponentPrivileges {
+            roster: IqAccess::Get,
+            presence: access,
+            ..ComponentPrivileges::default()
+        });
         scene.befriends(A, B);
         scene.component_comes();
         scene.sent_to_components();
@@ -202,17 +213,17 @@ fn components_get_the_presence_of_contacts() {
 /// Bridges upload pictures. They request upload slots for themselves and in users' names.
 #[test]
 fn components_upload_files() {
-    let mut scene = Scene::new();
-    let component = Component {
+    let mut scenario = Scenario::new();
+    let component = ComponentConfig {
         host: "memory.example".into(),
         is_federated: false,
-        rights: Rights::BRIDGE,
+        privileges: ComponentPrivileges::BRIDGE,
         connections_max: 1,
     };
-    scene.hosts_mut().components.insert("irc.a.example".into(), component);
-    scene.come_online(&["carol@memory.example/x"]);
-    scene.component_comes();
-    scene.sent_to_components();
+    scenario.hosts_mut().components.insert("irc.a.example".into(), component);
+    scenario.come_online(&["carol@memory.example/x"]);
+    scenario.component_comes();
+    scenario.sent_to_components();
     let ask = |to: &str, payload: &str| {
         format!("<iq type='get' id='1' from='irc.a.example' to='{to}'>{payload}</iq>")
     };
@@ -224,8 +235,8 @@ fn components_upload_files() {
     let mut places = std::collections::BTreeSet::new();
     let asked = [ask("upload.memory.example", request), ask("carol@memory.example", &inner)];
     for asked in asked.iter().chain(&asked) {
-        scene.arrives(asked);
-        let got = scene.sent_to_components().concat();
+        scenario.arrives(asked);
+        let got = scenario.sent_to_components().concat();
         let place = got.split("<get url='").nth(1).and_then(|rest| rest.split('\'').next());
         assert!(
             places.insert(place.unwrap_or_else(|| panic!("{asked}: {got}")).to_owned()),
@@ -238,7 +249,7 @@ fn components_upload_files() {
 #[test]
 fn components_hear_what_users_have_read() {
     const NODE: &str = "urn:xmpp:mds:displayed:0";
-    let mut scene = scene(Rights::BRIDGE);
+    let mut scene = scenario(ComponentPrivileges::BRIDGE);
     scene.component_comes();
     let item = "<query xmlns='jabber:iq:roster'><item jid='irc.a.example' subscription='both'/></query>";
     relay(&mut scene, &format!("<iq type='set' id='1' from='irc.a.example' to='{ALICE}'>{item}</iq>"));

@@ -1,9 +1,9 @@
 //! The list of chats: by XEP-0430, in MongooseIM's form, and for the API.
 
-use crate::scene::{Scene, key};
-use stentor_engine::{Collection, Command, FormatLevel, LogId, Reply};
-use stentor_entities::protocol::Internal;
-use stentor_entities::protocol::conversations::{ListChats, ListedChats};
+use crate::scene::{Scenario, key};
+use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
 
 const ALICE: &str = "alice@a.example/phone";
 const LAPTOP: &str = "alice@a.example/laptop";
@@ -11,20 +11,20 @@ const BOB: &str = "bob@b.example/desk";
 const CAROL: &str = "carol@a.example/desk";
 const MONGOOSE: &str = "erlang-solutions.com:xmpp:inbox:0";
 
-fn scene() -> Scene {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, LAPTOP, BOB, CAROL]);
-    scene
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, LAPTOP, BOB, CAROL]);
+    scenario
 }
 
-fn says(scene: &mut Scene, from: &str, id: &str, content: &str) {
+fn says(scenario: &mut Scenario, from: &str, id: &str, content: &str) {
     let to = if from.starts_with("alice") { "bob@b.example" } else { "alice@a.example" };
-    scene.sends(from, &format!("<message type='chat' to='{to}' id='{id}'>{content}</message>"));
+    scenario.sends(from, &format!("<message type='chat' to='{to}' id='{id}'>{content}</message>"));
 }
 
 /// Each message has its text as its id.
-fn writes(scene: &mut Scene, from: &str, texts: &[&str]) {
-    texts.iter().for_each(|text| says(scene, from, text, &format!("<body>{text}</body>")));
+fn writes(scenario: &mut Scenario, from: &str, texts: &[&str]) {
+    texts.iter().for_each(|text| says(scenario, from, text, &format!("<body>{text}</body>")));
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
@@ -32,10 +32,10 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 }
 
 /// What Alice's phone gets for a request.
-fn asks(scene: &mut Scene, kind: &str, payload: &str) -> Vec<String> {
-    scene.clear();
-    scene.sends(ALICE, &format!("<iq type='{kind}' id='q'>{payload}</iq>"));
-    scene.take(ALICE)
+fn asks(scenario: &mut Scenario, kind: &str, payload: &str) -> Vec<String> {
+    scenario.clear();
+    scenario.sends(ALICE, &format!("<iq type='{kind}' id='q'>{payload}</iq>"));
+    scenario.take(ALICE)
 }
 
 /// The text and the count of each chat, and the answer to the request.
@@ -45,37 +45,40 @@ fn summed(mut got: Vec<String>) -> (Vec<String>, String) {
     (got.iter().map(chat).collect(), end)
 }
 
-fn inbox(scene: &mut Scene, set: &str) -> (Vec<String>, String) {
+fn inbox(scenario: &mut Scenario, set: &str) -> (Vec<String>, String) {
     let set = format!("<set xmlns='http://jabber.org/protocol/rsm'>{set}</set>");
-    summed(asks(scene, "get", &format!("<inbox xmlns='urn:xmpp:inbox:1'>{set}</inbox>")))
+    summed(asks(scenario, "get", &format!("<inbox xmlns='urn:xmpp:inbox:1'>{set}</inbox>")))
 }
 
-fn chats(scene: &mut Scene) -> Vec<String> {
-    inbox(scene, "").0
+fn chats(scenario: &mut Scenario) -> Vec<String> {
+    inbox(scenario, "").0
 }
 
-fn filtered(scene: &mut Scene, fields: &[(&str, &str)]) -> (Vec<String>, String) {
+fn filtered(scenario: &mut Scenario, fields: &[(&str, &str)]) -> (Vec<String>, String) {
     let field = |(name, value): &(&str, &str)| format!("<field var='{name}'><value>{value}</value></field>");
     let form = format!(
         "<x xmlns='jabber:x:data' type='submit'>{}</x>",
         fields.iter().map(field).collect::<String>()
     );
-    summed(asks(scene, "set", &format!("<inbox xmlns='{MONGOOSE}' queryid='i'>{form}</inbox>")))
+    summed(asks(scenario, "set", &format!("<inbox xmlns='{MONGOOSE}' queryid='i'>{form}</inbox>")))
 }
 
-fn sets(scene: &mut Scene, jid: &str, properties: &str) -> Vec<String> {
-    asks(scene, "set", &format!("<query xmlns='{MONGOOSE}#conversation' jid='{jid}'>{properties}</query>"))
+fn sets(scenario: &mut Scenario, jid: &str, properties: &str) -> Vec<String> {
+    asks(scenario, "set", &format!("<query xmlns='{MONGOOSE}#conversation' jid='{jid}'>{properties}</query>"))
 }
 
-fn by_api(scene: &mut Scene, after: Option<String>) -> ListedChats {
+fn by_api(scenario: &mut Scenario, after: Option<String>) -> ListChatsResponse {
     let request = ListChats { after, limit: Some(1), is_only_unread: false }.to_iq();
-    let Reply::Answer(answer) = scene.command("alice@a.example", Command::Request(request)) else { panic!() };
-    ListedChats::within(&answer).unwrap()
+    let CommandReply::Response(answer) = scenario.command("alice@a.example", EntityCommand::Request(request))
+    else {
+        panic!()
+    };
+    ListChatsResponse::from_stanza(&answer).unwrap()
 }
 
 #[test]
 fn each_chat_has_its_last_message_and_its_count() {
-    let mut scene = scene();
+    let mut scene = scenario();
     assert_eq!(chats(&mut scene), [""; 0]);
     writes(&mut scene, BOB, &["b1", "b2"]);
     writes(&mut scene, CAROL, &["c1"]);
@@ -97,21 +100,21 @@ fn each_chat_has_its_last_message_and_its_count() {
 
 #[test]
 fn account_that_never_asks_stores_nothing() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1"]);
     says(&mut scene, ALICE, "m", "<displayed xmlns='urn:xmpp:chat-markers:0' id='b1'/>");
-    scene.passes(60);
+    scene.advance_time(60);
     assert_eq!(scene.records("alice@a.example", Collection("chats")), 0);
     chats(&mut scene);
     writes(&mut scene, CAROL, &["c1"]);
     assert_eq!(scene.records("alice@a.example", Collection("chats")), 1);
-    scene.passes(60);
+    scene.advance_time(60);
     assert_eq!(scene.records("alice@a.example", Collection("chats")), 2);
 }
 
 #[test]
 fn half_read_chat_counts_from_its_mark_on_all_devices() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1", "b2", "b3"]);
     let third = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     writes(&mut scene, BOB, &["b4"]);
@@ -142,7 +145,7 @@ fn half_read_chat_counts_from_its_mark_on_all_devices() {
 
 #[test]
 fn first_list_knows_the_marks_from_before() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1"]);
     let first = between(scene.take(LAPTOP).last().unwrap(), "<stanza-id", "/>").to_owned();
     says(
@@ -157,7 +160,7 @@ fn first_list_knows_the_marks_from_before() {
 
 #[test]
 fn reactions_corrections_and_retractions_are_not_unread() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1", "b2"]);
     says(&mut scene, BOB, "r", "<reactions xmlns='urn:xmpp:reactions:0' id='x'/><body>like</body>");
     says(&mut scene, BOB, "c", "<replace xmlns='urn:xmpp:message-correct:0' id='b2'/><body>better</body>");
@@ -175,26 +178,28 @@ fn reactions_corrections_and_retractions_are_not_unread() {
 
 #[test]
 fn deleted_and_expired_messages_leave_the_list() {
-    let mut scene = Scene::archiving_for(1);
-    scene.come_online(&[ALICE, BOB, CAROL]);
-    writes(&mut scene, CAROL, &["c1"]);
-    scene.passes(3 * 86_400);
-    writes(&mut scene, BOB, &["b1", "b2"]);
-    assert_eq!(chats(&mut scene), ["b2 2", "c1 1"]);
-    scene.passes(60);
-    scene.expires();
-    let (listed, end) = inbox(&mut scene, "<max>1</max>");
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, BOB, CAROL]);
+    writes(&mut scenario, CAROL, &["c1"]);
+    scenario.advance_time(3 * 86_400);
+    writes(&mut scenario, BOB, &["b1", "b2"]);
+    assert_eq!(chats(&mut scenario), ["b2 2", "c1 1"]);
+    scenario.advance_time(60);
+    scenario.expires();
+    let (listed, end) = inbox(&mut scenario, "<max>1</max>");
     assert!(listed == ["b2 2"] && end.contains("total='1' unread='1' all-unread='2'"), "{listed:?} {end}");
-    let query = stentor_engine::Query::LogBefore { before: None, limit: 1 };
-    let stentor_engine::Rows::Log(rows) = &scene.read("alice@a.example", &[query])[0] else { panic!() };
+    let query = stentor_engine::StoreQuery::LogBefore { before: None, limit: 1 };
+    let stentor_engine::QueryResult::Log(rows) = &scenario.read("alice@a.example", &[query])[0] else {
+        panic!()
+    };
     let last: LogId = rows[0].id;
-    scene.commands(key("alice@a.example"), Command::RemoveArchived(vec![last]));
-    assert_eq!(chats(&mut scene), ["b1 1"]);
+    scenario.commands(key("alice@a.example"), EntityCommand::RemoveArchived(vec![last]));
+    assert_eq!(chats(&mut scenario), ["b1 1"]);
 }
 
 #[test]
 fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, CAROL, &["c1"]);
     for number in 0..1_010 {
         writes(&mut scene, BOB, &[&format!("b{number}")]);
@@ -207,7 +212,7 @@ fn long_archive_is_summed_up_in_portions_and_counted_to_999() {
 
 #[test]
 fn pages_go_both_ways() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1"]);
     writes(&mut scene, CAROL, &["c1"]);
     scene.sends(ALICE, "<message type='chat' to='alice@a.example'><body>note</body></message>");
@@ -231,7 +236,7 @@ fn pages_go_both_ways() {
 
 #[test]
 fn mongooseim_form_filters_and_orders() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1", "b2"]);
     writes(&mut scene, CAROL, &["c1"]);
     let (listed, end) = filtered(&mut scene, &[("order", "asc")]);
@@ -255,14 +260,14 @@ fn mongooseim_form_filters_and_orders() {
 
 #[test]
 fn properties_are_the_same_on_all_devices() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1"]);
     writes(&mut scene, CAROL, &["c1"]);
     sets(&mut scene, "bob@b.example", "<read>true</read><box>archive</box><mute>3600</mute>");
     let told = format!(
         "…<x xmlns='{MONGOOSE}#conversation' jid='bob@b.example'><read>true</read><box>archive</box><archive>true</archive><mute>2…</mute></x>…"
     );
-    scene.gets(LAPTOP, &[&told]);
+    scene.assert_received(LAPTOP, &[&told]);
     sets(&mut scene, "carol@a.example", "<box>bin</box>");
     assert_eq!(filtered(&mut scene, &[]).0, ["b1 0"]);
     assert_eq!(filtered(&mut scene, &[("box", "all")]).0, ["c1 1", "b1 0"]);
@@ -270,7 +275,7 @@ fn properties_are_the_same_on_all_devices() {
     assert_eq!(filtered(&mut scene, &[("archive", "true")]).0, ["b1 1"]);
     writes(&mut scene, BOB, &["b2", "b3"]);
     assert_eq!(filtered(&mut scene, &[("box", "inbox")]).0, ["b3 2"]);
-    scene.passes(3_601);
+    scene.advance_time(3_601);
     assert!(sets(&mut scene, "bob@b.example", "")[1].contains("<mute>0</mute>"));
     assert!(sets(&mut scene, "nobody@b.example", "<read>true</read>")[0].contains("<item-not-found"));
     assert!(sets(&mut scene, "bob@b.example", "<mute>-1</mute>")[0].contains("<bad-request"));
@@ -278,14 +283,14 @@ fn properties_are_the_same_on_all_devices() {
 
 #[test]
 fn list_is_private_and_ends_with_its_account() {
-    let mut scene = scene();
+    let mut scene = scenario();
     writes(&mut scene, BOB, &["b1"]);
     assert_eq!(chats(&mut scene), ["b1 1"]);
     scene.sends(BOB, "<iq type='get' id='q' to='alice@a.example'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
-    scene.gets(BOB, &["…<service-unavailable…"]);
+    scene.assert_received(BOB, &["…<service-unavailable…"]);
     writes(&mut scene, BOB, &["b2"]);
-    scene.command("alice@a.example", Command::RemoveAccount);
-    scene.passes(60);
+    scene.command("alice@a.example", EntityCommand::RemoveAccount);
+    scene.advance_time(60);
     assert_eq!(scene.rows("alice@a.example"), 0);
     scene.come_online(&[ALICE]);
     assert_eq!(chats(&mut scene), [""; 0]);
@@ -293,10 +298,10 @@ fn list_is_private_and_ends_with_its_account() {
 
 #[test]
 fn list_needs_an_archive_and_level_3() {
-    let mut scene = Scene::online(&[ALICE]);
-    assert!(inbox(&mut scene, "").1.contains("needs an archive"));
-    let mut scene = Scene::archiving();
-    scene.hosts_mut().level = FormatLevel::V2;
-    scene.come_online(&[ALICE]);
-    assert!(inbox(&mut scene, "").1.contains("needs format level 3"));
+    let mut scenario = Scenario::online(&[ALICE]);
+    assert!(inbox(&mut scenario, "").1.contains("needs an archive"));
+    let mut scenario = Scenario::archiving();
+    scenario.hosts_mut().level = FormatLevel::V2;
+    scenario.come_online(&[ALICE]);
+    assert!(inbox(&mut scenario, "").1.contains("needs format level 3"));
 }

@@ -1,8 +1,8 @@
 //! XEP-0355 as a transcript: a component answers requests in place of its host and the accounts there.
 
-use crate::scene::{Scene, bare};
-use stentor_engine::{Event, FromSession, Key, MemberId, SessionKey};
-use stentor_entities::{Component, Delegation, Rights};
+use crate::scene::{Scenario, bare};
+use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
+use stentor_entities::{ComponentConfig, ComponentPrivileges, NamespaceDelegation};
 
 const JULIET: &str = "juliet@a.example/balcony";
 const ROMEO: &str = "romeo@a.example/orchard";
@@ -13,27 +13,27 @@ const MOOD: &str = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish \
 const DONE: &str = "<pubsub xmlns='http://jabber.org/protocol/pubsub'/>";
 
 /// Two clients of a host, and a component to which these namespaces are delegated. It is not connected yet.
-fn scene(namespaces: &[&str], rights: Rights) -> Scene {
-    let mut scene = Scene::new();
+fn scenario(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
+    let mut scenario = Scenario::new();
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
         let component =
-            Component { host: "a.example".into(), is_federated: false, rights, connections_max: 1 };
-        scene.hosts_mut().components.insert(domain.into(), component);
+            ComponentConfig { host: "a.example".into(), is_federated: false, privileges, connections_max: 1 };
+        scenario.hosts_mut().components.insert(domain.into(), component);
     }
-    let delegation = |namespace: &&str| Delegation {
+    let delegation = |namespace: &&str| NamespaceDelegation {
         namespace: (*namespace).into(),
         host: "a.example".into(),
         component: "pubsub.c.example".into(),
         domains: vec!["pubsub.c.example".into(), "people.c.example".into()],
     };
-    scene.hosts_mut().delegations = namespaces.iter().map(delegation).collect();
-    scene.come_online(&[JULIET, ROMEO]);
-    scene
+    scenario.hosts_mut().delegations = namespaces.iter().map(delegation).collect();
+    scenario.come_online(&[JULIET, ROMEO]);
+    scenario
 }
 
-/// Like [`scene`], with connected components.
-fn connected(namespaces: &[&str], rights: Rights) -> Scene {
-    let mut scene = scene(namespaces, rights);
+/// Like [`scenario`], with connected components.
+fn connected(namespaces: &[&str], privileges: ComponentPrivileges) -> Scenario {
+    let mut scene = scenario(namespaces, privileges);
     for domain in ["pubsub.c.example", "people.c.example", "other.c.example"] {
         scene.binds(domain);
     }
@@ -41,12 +41,12 @@ fn connected(namespaces: &[&str], rights: Rights) -> Scene {
     scene
 }
 
-impl Scene {
+impl Scenario {
     /// A component connects.
     fn binds(&mut self, domain: &str) {
         let session = SessionKey { member: MemberId(9), arbiter: 0, serial: domain.len() as u64 };
         let bind = FromSession::Bind { resource: "component".into(), peer: None };
-        self.give(Key::Domain(bare(domain)), Event::Session(session, bind));
+        self.dispatch(EntityKey::Domain(bare(domain)), EntityEvent::Session(session, bind));
     }
 
     /// The only stanza that was sent to components.
@@ -58,12 +58,12 @@ impl Scene {
     }
 
     /// The component sends this reply to a question.
-    fn replies(&mut self, question: &str, reply: &str) {
+    fn replies(&mut self, request: &str, reply: &str) {
         let text = format!(
             "<iq from='pubsub.c.example' to='a.example' id='{}' type='result'>\
              <delegation xmlns='urn:xmpp:delegation:2'><forwarded xmlns='urn:xmpp:forward:0'>{reply}</forwarded>\
              </delegation></iq>",
-            id(question)
+            id(request)
         );
         self.arrives(&text);
     }
@@ -77,7 +77,7 @@ fn id(stanza: &str) -> &str {
 /// 4.2.
 #[test]
 fn component_learns_its_namespaces() {
-    let mut scene = scene(&["urn:xmpp:mam:2", PUBSUB], Rights::default());
+    let mut scene = scenario(&["urn:xmpp:mam:2", PUBSUB], ComponentPrivileges::default());
     scene.binds("pubsub.c.example");
     assert_eq!(
         scene.asked(),
@@ -92,24 +92,24 @@ fn component_learns_its_namespaces() {
 /// 4.3: the examples of the specification.
 #[test]
 fn component_answers_for_the_account() {
-    let mut scene = connected(&[PUBSUB], Rights::default());
-    scene.sends(JULIET, &format!("<iq id='pep1' type='set'>{MOOD}</iq>"));
-    scene.gets(JULIET, &[]);
-    let question = scene.asked();
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+    scenario.sends(JULIET, &format!("<iq id='pep1' type='set'>{MOOD}</iq>"));
+    scenario.assert_received(JULIET, &[]);
+    let request = scenario.asked();
     assert_eq!(
-        question,
+        request,
         format!(
             "<iq to='pubsub.c.example' from='a.example' type='set' id='{}'>\
              <delegation xmlns='urn:xmpp:delegation:2'><forwarded xmlns='urn:xmpp:forward:0'>\
              <iq xmlns='jabber:client' from='{JULIET}' type='set' id='pep1'>{MOOD}</iq></forwarded></delegation></iq>",
-            id(&question)
+            id(&request)
         )
     );
     let reply = format!("<iq to='{JULIET}' id='pep1' type='result' xmlns='jabber:client'>{DONE}</iq>");
-    scene.replies(&question, &reply);
-    scene.gets(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='pep1'>{DONE}</iq>")]);
-    scene.replies(&question, &reply);
-    scene.gets(JULIET, &[]);
+    scenario.replies(&request, &reply);
+    scenario.assert_received(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='pep1'>{DONE}</iq>")]);
+    scenario.replies(&request, &reply);
+    scenario.assert_received(JULIET, &[]);
 }
 
 /// 4.3: a reply with a wrong address, id or type is not sent on. An error of the component becomes one of the server.
@@ -129,16 +129,16 @@ fn wrong_reply_becomes_an_error() {
         (format!("<iq {to} {id} {result} xmlns='jabber:client'>{DONE}{DONE}</iq>"), false),
         (String::new(), false),
     ] {
-        let mut scene = connected(&[PUBSUB], Rights::default());
-        scene.sends(JULIET, &format!("<iq id='1' type='set' to='a.example'>{MOOD}</iq>"));
-        let question = scene.asked();
-        scene.replies(&question, &reply);
-        let got = scene.take(JULIET);
+        let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+        scenario.sends(JULIET, &format!("<iq id='1' type='set' to='a.example'>{MOOD}</iq>"));
+        let request = scenario.asked();
+        scenario.replies(&request, &reply);
+        let got = scenario.take(JULIET);
         assert_eq!(got.len(), 1, "{reply}: {got:?}");
         assert!(got[0].starts_with(&format!("<iq to='{JULIET}' from='a.example'")), "{reply}: {got:?}");
         assert_eq!(got[0].contains("type='result' id='1'"), is_right, "{reply}: {got:?}");
         assert_eq!(got[0].contains("<service-unavailable"), !is_right, "{reply}: {got:?}");
-        scene.gets(ROMEO, &[]);
+        scenario.assert_received(ROMEO, &[]);
     }
 }
 
@@ -146,36 +146,36 @@ fn wrong_reply_becomes_an_error() {
 #[test]
 fn request_fails_without_the_component() {
     let request = format!("<iq id='1' type='set'>{MOOD}</iq>");
-    let mut scene = scene(&[PUBSUB], Rights::default());
+    let mut scene = scenario(&[PUBSUB], ComponentPrivileges::default());
     scene.sends(JULIET, &request);
     let got = scene.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it is away: {got}");
 
-    let mut scene = connected(&[PUBSUB], Rights::default());
+    let mut scene = connected(&[PUBSUB], ComponentPrivileges::default());
     scene.sends(JULIET, &request);
     let question = scene.asked();
     let error =
         |from: &str| format!("<iq from='{from}' to='a.example' id='{}' type='error'/>", id(&question));
     scene.arrives(&error("other.c.example"));
-    scene.gets(JULIET, &[]);
+    scene.assert_received(JULIET, &[]);
     scene.arrives(&error("pubsub.c.example"));
     let got = scene.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it has refused: {got}");
 
     scene.sends(JULIET, &request);
-    scene.passes(59);
-    scene.gets(JULIET, &[]);
-    scene.passes(1);
+    scene.advance_time(59);
+    scene.assert_received(JULIET, &[]);
+    scene.advance_time(1);
     let got = scene.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "it does not answer: {got}");
 }
 
 #[test]
 fn request_fails_when_the_account_moves() {
-    let mut scene = connected(&[PUBSUB], Rights::default());
-    scene.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
-    scene.is_given(JULIET);
-    let got = scene.take(JULIET).concat();
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+    scenario.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
+    scenario.hands_over(JULIET);
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("<service-unavailable"), "{got}");
 }
 
@@ -190,16 +190,19 @@ fn only_requests_to_the_host_and_its_accounts_are_forwarded() {
         ("b.example", false),
         ("nobody@a.example", false),
     ] {
-        let mut scene = connected(&[PUBSUB], Rights::default());
-        scene.sends(JULIET, &format!("<iq id='1' type='get' to='{to}'>{DONE}</iq>"));
-        let sent = scene.sent_to_components();
+        let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+        scenario.sends(JULIET, &format!("<iq id='1' type='get' to='{to}'>{DONE}</iq>"));
+        let sent = scenario.sent_to_components();
         assert_eq!(sent.len(), usize::from(is_forwarded), "{to}: {sent:?}");
-        if let Some(question) = sent.first() {
+        if let Some(request) = sent.first() {
             let reply = format!(
                 "<iq to='{JULIET}' from='{to}' id='1' type='result' xmlns='jabber:client'>{DONE}</iq>"
             );
-            scene.replies(question, &reply);
-            scene.gets(JULIET, &[&format!("<iq to='{JULIET}' from='{to}' type='result' id='1'>{DONE}</iq>")]);
+            scenario.replies(request, &reply);
+            scenario.assert_received(
+                JULIET,
+                &[&format!("<iq to='{JULIET}' from='{to}' type='result' id='1'>{DONE}</iq>")],
+            );
         }
     }
 }
@@ -224,9 +227,10 @@ fn component_does_not_get_its_own_requests() {
         ("other.c.example", &own, true),
         ("other.c.example", &other, true),
     ] {
-        let mut scene = connected(&[PUBSUB], Rights::BRIDGE);
-        scene.arrives(&format!("<iq type='get' id='1' from='{from}' to='juliet@a.example'>{payload}</iq>"));
-        let got = scene.asked();
+        let mut scenario = connected(&[PUBSUB], ComponentPrivileges::BRIDGE);
+        scenario
+            .arrives(&format!("<iq type='get' id='1' from='{from}' to='juliet@a.example'>{payload}</iq>"));
+        let got = scenario.asked();
         assert_eq!(got.contains("urn:xmpp:delegation:2"), is_forwarded, "{from} {payload}: {got}");
         assert_eq!(got.contains(&format!("<iq to='{from}'")), !is_forwarded, "{from} {payload}: {got}");
     }
@@ -235,66 +239,69 @@ fn component_does_not_get_its_own_requests() {
 /// 4.3.1: the component changes the roster, for which it has the right. Then the client gets the change.
 #[test]
 fn component_filters_the_roster() {
-    let mut scene = connected(&["jabber:iq:roster"], Rights::BRIDGE);
-    scene.connects("juliet@a.example/new");
-    scene.sends("juliet@a.example/new", "<iq id='1' type='get'><query xmlns='jabber:iq:roster'/></iq>");
-    assert!(scene.asked().contains("urn:xmpp:delegation:2"));
-    scene.clear();
-    scene.arrives(
+    let mut scenario = connected(&["jabber:iq:roster"], ComponentPrivileges::BRIDGE);
+    scenario.connects("juliet@a.example/new");
+    scenario.sends("juliet@a.example/new", "<iq id='1' type='get'><query xmlns='jabber:iq:roster'/></iq>");
+    assert!(scenario.asked().contains("urn:xmpp:delegation:2"));
+    scenario.clear();
+    scenario.arrives(
         "<iq to='juliet@a.example' from='pubsub.c.example' id='roster2' type='set'>\
          <query xmlns='jabber:iq:roster'><item jid='romeo@a.example' name='My Romeo'><group>Rivals</group></item>\
          </query></iq>",
     );
-    let got = scene.take("juliet@a.example/new").concat();
+    let got = scenario.take("juliet@a.example/new").concat();
     assert!(got.contains("<group>Rivals</group>"), "{got}");
-    let sent = scene.sent_to_components().concat();
+    let sent = scenario.sent_to_components().concat();
     assert!(sent.contains("type='result' id='roster2'"), "{sent}");
 }
 
 /// An account has a limit for its own clients, and another for everybody else.
 #[test]
 fn account_has_a_limit_of_open_requests() {
-    let mut scene = connected(&[PUBSUB], Rights::default());
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     for _ in 0..64 {
-        scene.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
+        scenario.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
     }
-    scene.gets(JULIET, &[]);
-    let questions = scene.sent_to_components();
-    scene.sends(JULIET, &format!("<iq id='2' type='set'>{MOOD}</iq>"));
-    let got = scene.take(JULIET).concat();
+    scenario.assert_received(JULIET, &[]);
+    let requests = scenario.sent_to_components();
+    scenario.sends(JULIET, &format!("<iq id='2' type='set'>{MOOD}</iq>"));
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("<resource-constraint"), "{got}");
-    assert!(scene.sent_to_components().is_empty());
-    scene.sends(ROMEO, &format!("<iq id='3' type='get' to='juliet@a.example'>{DONE}</iq>"));
-    assert!(scene.asked().contains("urn:xmpp:delegation:2"), "Romeo's request has room");
-    scene.replies(&questions[0], "");
-    scene.clear();
-    scene.sends(JULIET, &format!("<iq id='4' type='set'>{MOOD}</iq>"));
-    assert!(scene.asked().contains("urn:xmpp:delegation:2"), "an answer makes room");
+    assert!(scenario.sent_to_components().is_empty());
+    scenario.sends(ROMEO, &format!("<iq id='3' type='get' to='juliet@a.example'>{DONE}</iq>"));
+    assert!(scenario.asked().contains("urn:xmpp:delegation:2"), "Romeo's request has room");
+    scenario.replies(&requests[0], "");
+    scenario.clear();
+    scenario.sends(JULIET, &format!("<iq id='4' type='set'>{MOOD}</iq>"));
+    assert!(scenario.asked().contains("urn:xmpp:delegation:2"), "an answer makes room");
 }
 
 /// A delegation is the administrator's choice, and no user notices it.
 #[test]
 fn blocked_component_still_answers_for_the_server() {
-    let mut scene = connected(&[PUBSUB], Rights::default());
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     let block = "<block xmlns='urn:xmpp:blocking'><item jid='pubsub.c.example'/></block>";
-    scene.sends(JULIET, &format!("<iq id='0' type='set'>{block}</iq>"));
-    scene.clear();
-    scene.sent_to_components();
-    scene.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
-    let question = scene.asked();
-    scene.replies(&question, &format!("<iq to='{JULIET}' id='1' type='result' xmlns='jabber:client'/>"));
-    scene.gets(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='1'/>")]);
+    scenario.sends(JULIET, &format!("<iq id='0' type='set'>{block}</iq>"));
+    scenario.clear();
+    scenario.sent_to_components();
+    scenario.sends(JULIET, &format!("<iq id='1' type='set'>{MOOD}</iq>"));
+    let request = scenario.asked();
+    scenario.replies(&request, &format!("<iq to='{JULIET}' id='1' type='result' xmlns='jabber:client'/>"));
+    scenario.assert_received(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='1'/>")]);
 }
 
 /// Clients choose the ids of their own requests to a component.
 #[test]
 fn client_gets_the_answer_to_its_own_request() {
-    let mut scene = connected(&[PUBSUB], Rights::default());
+    let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
     let id = "delegated-1-1-juliet@a.example";
-    scene.sends(JULIET, &format!("<iq id='{id}' type='get' to='pubsub.c.example'>{DONE}</iq>"));
-    assert!(!scene.asked().contains("urn:xmpp:delegation:2"));
-    scene.arrives(&format!("<iq id='{id}' type='result' to='{JULIET}' from='pubsub.c.example'/>"));
-    scene.gets(JULIET, &[&format!("<iq to='{JULIET}' from='pubsub.c.example' type='result' id='{id}'/>")]);
+    scenario.sends(JULIET, &format!("<iq id='{id}' type='get' to='pubsub.c.example'>{DONE}</iq>"));
+    assert!(!scenario.asked().contains("urn:xmpp:delegation:2"));
+    scenario.arrives(&format!("<iq id='{id}' type='result' to='{JULIET}' from='pubsub.c.example'/>"));
+    scenario.assert_received(
+        JULIET,
+        &[&format!("<iq to='{JULIET}' from='pubsub.c.example' type='result' id='{id}'/>")],
+    );
 }
 
 /// 7.2: the component's features replace those of the server, for the server and for accounts.
@@ -303,21 +310,21 @@ fn discovery_shows_the_features_of_the_component() {
     let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
     for (to, node) in [("a.example", "::"), ("juliet@a.example", ":bare:")] {
         let ask = format!("<iq id='disco1' type='get' to='{to}'>{query}</iq>");
-        let mut scene = connected(&[PUBSUB], Rights::default());
-        scene.sends(JULIET, &ask);
-        scene.gets(JULIET, &[]);
-        let question = scene.asked();
+        let mut scenario = connected(&[PUBSUB], ComponentPrivileges::default());
+        scenario.sends(JULIET, &ask);
+        scenario.assert_received(JULIET, &[]);
+        let request = scenario.asked();
         let node = format!("urn:xmpp:delegation:2{node}http://jabber.org/protocol/pubsub");
         let asked = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{node}'/></iq>");
-        assert!(question.ends_with(&asked), "{question}");
-        scene.arrives(&format!(
+        assert!(request.ends_with(&asked), "{request}");
+        scenario.arrives(&format!(
             "<iq from='pubsub.c.example' to='a.example' id='{}' type='result'>\
              <query xmlns='http://jabber.org/protocol/disco#info' node='{node}'><identity category='pubsub' \
              type='pep'/><feature var='http://jabber.org/protocol/pubsub#publish'/>\
              <feature var='http://jabber.org/protocol/disco#info'/><x xmlns='jabber:x:data' type='result'/></query></iq>",
-            id(&question)
+            id(&request)
         ));
-        let got = scene.take(JULIET).concat();
+        let got = scenario.take(JULIET).concat();
         assert_eq!(got.contains("<feature var='urn:xmpp:delegation:2'/>"), to == "a.example", "{got}");
         for once in
             ["pubsub#publish'", "disco#info'/>", "type='pep'", "<x xmlns='jabber:x:data' type='result'/>"]
@@ -326,13 +333,13 @@ fn discovery_shows_the_features_of_the_component() {
         }
         assert!(!got.contains("pubsub#auto-create") && !got.contains("urn:xmpp:bookmarks:1#compat"), "{got}");
 
-        scene.sends(JULIET, &ask);
-        scene.passes(5);
-        let got = scene.take(JULIET).concat();
+        scenario.sends(JULIET, &ask);
+        scenario.advance_time(5);
+        let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it does not answer: {got}");
-        let mut scene = self::scene(&[PUBSUB], Rights::default());
-        scene.sends(JULIET, &ask);
-        let got = scene.take(JULIET).concat();
+        let mut scenario = self::scenario(&[PUBSUB], ComponentPrivileges::default());
+        scenario.sends(JULIET, &ask);
+        let got = scenario.take(JULIET).concat();
         assert!(got.contains("type='result'") && !got.contains("pubsub"), "it is away: {got}");
     }
 }
@@ -348,10 +355,10 @@ fn component_answers_about_the_nodes_of_accounts() {
         ("info", "juliet@a.example", false),
         ("items", "a.example", false),
     ] {
-        let mut scene = connected(&names, Rights::default());
+        let mut scenario = connected(&names, ComponentPrivileges::default());
         let query = format!("<query xmlns='http://jabber.org/protocol/disco#{query}'/>");
-        scene.sends(JULIET, &format!("<iq id='1' type='get' to='{to}'>{query}</iq>"));
-        let (got, sent) = (scene.take(JULIET), scene.sent_to_components());
+        scenario.sends(JULIET, &format!("<iq id='1' type='get' to='{to}'>{query}</iq>"));
+        let (got, sent) = (scenario.take(JULIET), scenario.sent_to_components());
         assert_eq!((got.len(), sent.len()), if is_forwarded { (0, 1) } else { (1, 0) }, "{query} {to}");
     }
 }

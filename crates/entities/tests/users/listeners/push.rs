@@ -1,11 +1,11 @@
 //! XEP-0357: the events that wake a sleeping client, their number, and the content of the notification.
 
-use crate::Scene;
-use stentor_engine::{Command, Reply};
+use crate::Scenario;
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_xmpp::{IqType, Stanza};
 
 pub(crate) const PHONE: &str = "juliet@a.example/phone";
-pub(crate) const DESK: &str = "juliet@a.example/desk";
+pub(crate) const DESKTOP: &str = "juliet@a.example/desk";
 pub(crate) const ROMEO: &str = "romeo@b.example/orchard";
 /// The push service of an app.
 pub(crate) const SERVICE: &str = "push@b.example/app";
@@ -16,26 +16,27 @@ pub(crate) const ENABLE: &str = "<iq type='set' id='e'><enable xmlns='urn:xmpp:p
     <field var='secret'><value>s3cret</value></field></x></enable></iq>";
 
 /// A phone with a push registration, and a desktop client. Both are connected.
-fn scene() -> Scene {
-    let mut scene = Scene::online(&[PHONE, DESK, ROMEO, SERVICE]);
-    scene.befriends("juliet@a.example", "romeo@b.example");
-    scene.enables(PHONE, true);
-    scene.sends(PHONE, ENABLE);
-    assert!(scene.take(PHONE).concat().contains("type='result' id='e'"));
-    scene.clear();
-    scene
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::online(&[PHONE, DESKTOP, ROMEO, SERVICE]);
+    scenario.befriends("juliet@a.example", "romeo@b.example");
+    scenario.enables_sm(PHONE, true);
+    scenario.sends(PHONE, ENABLE);
+    assert!(scenario.take(PHONE).concat().contains("type='result' id='e'"));
+    scenario.clear();
+    scenario
 }
 
-fn says(scene: &mut Scene, id: &str, payload: &str) {
-    scene.sends(ROMEO, &format!("<message to='juliet@a.example' type='chat' id='{id}'>{payload}</message>"));
+fn says(scenario: &mut Scenario, id: &str, payload: &str) {
+    scenario
+        .sends(ROMEO, &format!("<message to='juliet@a.example' type='chat' id='{id}'>{payload}</message>"));
 }
 
 /// The notifications that the push service got. It answers each of them with `answer`.
-pub(crate) fn pushes(scene: &mut Scene, answer: &str) -> Vec<String> {
+pub(crate) fn pushes(scenario: &mut Scenario, answer: &str) -> Vec<String> {
     let got: Vec<String> =
-        scene.take(SERVICE).into_iter().filter(|it| it.contains("urn:xmpp:push:0")).collect();
+        scenario.take(SERVICE).into_iter().filter(|it| it.contains("urn:xmpp:push:0")).collect();
     for _ in &got {
-        scene.sends(SERVICE, &format!("<iq to='juliet@a.example' id='push-0' {answer}</iq>"));
+        scenario.sends(SERVICE, &format!("<iq to='juliet@a.example' id='push-0' {answer}</iq>"));
     }
     got
 }
@@ -49,29 +50,29 @@ fn refusal(kind: &str, condition: &str) -> String {
 }
 
 /// The report that an operator gets about the push registrations.
-fn report(scene: &mut Scene) -> String {
+fn report(scenario: &mut Scenario) -> String {
     let mut request = Stanza::iq(IqType::Get, "1");
     request.push(&stentor_xml::ElementBuilder::new("clients", "urn:xmpp:push:0").build());
-    match scene.command("juliet@a.example", Command::Request(request)) {
-        Reply::Answer(answer) => String::from_utf8(answer.to_bytes().to_vec()).unwrap(),
+    match scenario.command("juliet@a.example", EntityCommand::Request(request)) {
+        CommandReply::Response(answer) => String::from_utf8(answer.to_bytes().to_vec()).unwrap(),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn user_is_told_of_a_displaced_registration() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for number in 2..=21 {
-        scene.sends(DESK, &ENABLE.replace("push@", &format!("push{number}@")));
-        let got = scene.take(DESK).concat();
+        scene.sends(DESKTOP, &ENABLE.replace("push@", &format!("push{number}@")));
+        let got = scene.take(DESKTOP).concat();
         assert_eq!(got.contains("of the client phone, was removed"), number == 21, "{got}");
     }
 }
 
 #[test]
 fn thousand_stanzas_wake_a_sleeping_client_once() {
-    let mut scene = scene();
-    scene.drops(PHONE);
+    let mut scene = scenario();
+    scene.loses_connection(PHONE);
     let mixed = [
         "<composing xmlns='http://jabber.org/protocol/chatstates'/>",
         "<body>Wherefore art thou?</body>",
@@ -96,7 +97,7 @@ fn thousand_stanzas_wake_a_sleeping_client_once() {
     assert!(matches!(&*pushes(&mut scene, DONE), [call] if call.contains("Incoming call")));
     // The client returns and goes to sleep again.
     scene.resumes(PHONE, 0);
-    scene.drops(PHONE);
+    scene.loses_connection(PHONE);
     says(&mut scene, "later", "<body>Good night!</body>");
     says(&mut scene, "later still", "<body>Good night!</body>");
     assert_eq!(pushes(&mut scene, DONE).len(), 1);
@@ -104,32 +105,32 @@ fn thousand_stanzas_wake_a_sleeping_client_once() {
 
 #[test]
 fn client_that_only_seems_connected_is_woken() {
-    let mut scene = scene();
-    let sent = |scene: &mut Scene| scene.take(PHONE).len() as u32;
+    let mut scene = scenario();
+    let sent = |scene: &mut Scenario| scene.take(PHONE).len() as u32;
     says(&mut scene, "1", "<body>hi</body>");
     // The first stanza was the answer to its registration.
     let count = 1 + sent(&mut scene);
     scene.acks(PHONE, count);
-    scene.passes(60);
+    scene.advance_time(60);
     assert!(pushes(&mut scene, DONE).is_empty(), "it is awake");
     says(&mut scene, "2", "<body>hello?</body>");
     assert!(pushes(&mut scene, DONE).is_empty(), "it has some seconds");
-    scene.passes(60);
+    scene.advance_time(60);
     assert_eq!(pushes(&mut scene, DONE).len(), 1);
     // A call does not wait for that time to pass.
     says(&mut scene, "3", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
     assert_eq!(pushes(&mut scene, DONE).len(), 1);
     let count = count + sent(&mut scene);
     scene.acks(PHONE, count);
-    scene.drops(PHONE);
+    scene.loses_connection(PHONE);
     says(&mut scene, "4", "<body>Are you there?</body>");
     assert_eq!(pushes(&mut scene, DONE).len(), 1, "it was back");
 }
 
 #[test]
 fn registration_survives_failures_and_restarts() {
-    let mut scene = scene();
-    scene.drops(PHONE);
+    let mut scene = scenario();
+    scene.loses_connection(PHONE);
     for number in 0..20 {
         says(&mut scene, &format!("w{number}"), "<body>hi</body>");
         assert_eq!(pushes(&mut scene, &refusal("wait", "resource-constraint")).len(), 1, "{number}");
@@ -152,21 +153,21 @@ fn registration_survives_failures_and_restarts() {
 
 #[test]
 fn only_hours_of_refusals_turn_push_off() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(PHONE);
     let refused = refusal("cancel", "item-not-found");
     for hour in 0..7 {
         assert!(!report(&mut scene).contains("off='true'"), "{hour}");
         says(&mut scene, &format!("h{hour}"), "<body>hi</body>");
         assert_eq!(pushes(&mut scene, &refused).len(), 1, "{hour}");
-        scene.passes(3_600);
+        scene.advance_time(3_600);
         scene.take(SERVICE);
     }
     assert!(report(&mut scene).contains("off='true'"));
     says(&mut scene, "off", "<body>hi</body>");
     assert!(pushes(&mut scene, DONE).is_empty());
     // 7.1: a new try after a day.
-    scene.passes(24 * 3_600);
+    scene.advance_time(24 * 3_600);
     says(&mut scene, "again", "<body>hi</body>");
     assert_eq!(pushes(&mut scene, DONE).len(), 1);
     assert!(!report(&mut scene).contains("off='true'"));
@@ -174,29 +175,29 @@ fn only_hours_of_refusals_turn_push_off() {
 
 #[test]
 fn notification_is_repeated_until_the_service_accepts() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(PHONE);
     says(&mut scene, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
     assert_eq!(pushes(&mut scene, &refusal("wait", "recipient-unavailable")).len(), 1);
-    scene.passes(30);
+    scene.advance_time(30);
     assert!(matches!(&*scene.take(SERVICE), [late] if late.contains("New message")), "it does not ring");
-    scene.passes(120);
+    scene.advance_time(120);
     assert_eq!(scene.take(SERVICE).len(), 1, "there was no answer");
     scene.restarts();
     scene.connects(SERVICE);
     report(&mut scene);
-    scene.passes(20);
+    scene.advance_time(20);
     assert_eq!(pushes(&mut scene, DONE).len(), 1, "the next process goes on");
-    scene.passes(24 * 3_600);
+    scene.advance_time(24 * 3_600);
     assert!(pushes(&mut scene, DONE).is_empty());
 }
 
 #[test]
 fn repeats_for_a_silent_service_end() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(PHONE);
     says(&mut scene, "1", "<body>hi</body>");
-    scene.passes(24 * 3_600);
+    scene.advance_time(24 * 3_600);
     assert_eq!(scene.take(SERVICE).len(), 8);
     assert_eq!(
         scene.limits_reached,
@@ -206,36 +207,36 @@ fn repeats_for_a_silent_service_end() {
 
 #[test]
 fn new_message_wakes_again_after_some_minutes() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(PHONE);
     for (number, expected) in [1, 0, 1].into_iter().enumerate() {
         says(&mut scene, &number.to_string(), "<body>hi</body>");
         assert_eq!(pushes(&mut scene, DONE).len(), expected, "{number}");
-        scene.passes(200);
+        scene.advance_time(200);
     }
 }
 
-fn says_again(scene: &mut Scene, id: &str) {
-    scene.connects(ROMEO);
-    says(scene, id, "<body>hi</body>");
+fn says_again(scenario: &mut Scenario, id: &str) {
+    scenario.connects(ROMEO);
+    says(scenario, id, "<body>hi</body>");
 }
 
 #[test]
 fn blocked_people_and_muted_chats_wake_nobody() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(
-        DESK,
+        DESKTOP,
         "<iq type='set' id='m'><pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='urn:xmpp:bookmarks:1'>\
          <item id='romeo@b.example'><conference xmlns='urn:xmpp:bookmarks:1'><extensions>\
          <notify xmlns='urn:xmpp:notification-settings:1'><always identity-category='client' identity-type='pc'/>\
          <never/></notify></extensions></conference></item></publish></pubsub></iq>",
     );
-    assert!(scene.take(DESK).concat().contains("type='result' id='m'"));
-    scene.drops(PHONE);
+    assert!(scene.take(DESKTOP).concat().contains("type='result' id='m'"));
+    scene.loses_connection(PHONE);
     says(&mut scene, "1", "<body>hi</body>");
     assert!(pushes(&mut scene, DONE).is_empty(), "it is muted");
     scene.sends(
-        DESK,
+        DESKTOP,
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='push@b.example'/></block></iq>",
     );
     scene.sends(SERVICE, "<message to='juliet@a.example' type='chat' id='2'><body>hi</body></message>");
@@ -244,7 +245,7 @@ fn blocked_people_and_muted_chats_wake_nobody() {
 
 #[test]
 fn client_has_one_registration() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for number in 0..20 {
         scene.sends(PHONE, &ENABLE.replace("n1", &format!("n{number}")));
     }
@@ -262,7 +263,7 @@ fn client_has_one_registration() {
     );
     assert_eq!(report(&mut scene).matches("<client ").count(), 0);
     scene.sends(PHONE, ENABLE);
-    assert_eq!(scene.command("juliet@a.example", Command::RemoveAccount), Reply::Done);
+    assert_eq!(scene.command("juliet@a.example", EntityCommand::RemoveAccount), CommandReply::Done);
     scene.account("juliet@a.example");
     assert_eq!(report(&mut scene).matches("<client ").count(), 0, "of the account before nothing is left");
     scene.connects(PHONE);

@@ -1,9 +1,9 @@
 //! XEP-0377: the operator learns which addresses users have blocked, and why. `b.example` has an XMPP address as its
 //! contact for abuse, and `a.example` has none.
 
-use crate::Scene;
+use crate::Scenario;
 use stentor_engine::AbuseReason;
-use stentor_entities::chores::reports;
+use stentor_entities::admin_tasks::reports;
 
 const JULIET: &str = "juliet@b.example/chamber";
 const ABUSE: &str = "abuse@b.example/desk";
@@ -22,18 +22,18 @@ const WITH_IDS: &str = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:re
 
 #[test]
 fn report_reaches_the_contact_for_abuse() {
-    let mut scene = Scene::online(&[JULIET, ABUSE]);
-    scene.sends(JULIET, &block(WITH_IDS));
-    scene.gets(JULIET, &["<iq…type='result' id='block1'/>"]);
+    let mut scenario = Scenario::online(&[JULIET, ABUSE]);
+    scenario.sends(JULIET, &block(WITH_IDS));
+    scenario.assert_received(JULIET, &["<iq…type='result' id='block1'/>"]);
     let text = "juliet@b.example blocked and reported romeo@example.net.\nReason: spam\n\
         Comment: Never came trouble to my house like this.\nMessages: 28482-98726-73623, 38383-38018-18385";
-    scene.gets(
+    scenario.assert_received(
         ABUSE,
         &[&format!(
             "<message to='abuse@b.example' from='b.example' type='chat'><body>{text}</body><stanza-id…/></message>"
         )],
     );
-    let report = scene.reports.pop().expect("a report for the log");
+    let report = scenario.reports.pop().expect("a report for the log");
     assert_eq!(
         (report.reporter.as_str(), report.reported.as_str()),
         ("juliet@b.example", "romeo@example.net")
@@ -41,25 +41,27 @@ fn report_reaches_the_contact_for_abuse() {
     assert_eq!((report.reason, report.messages), (AbuseReason::Spam, 2));
 
     // An address that is blocked already can be reported too.
-    scene.sends(JULIET, &block("<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:abuse'/>"));
+    scenario
+        .sends(JULIET, &block("<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:abuse'/>"));
     let text = "juliet@b.example blocked and reported romeo@example.net.\nReason: abuse";
-    scene.gets(ABUSE, &[&format!("<message…><body>{text}</body><stanza-id…/></message>")]);
-    scene.sends(JULIET, &block(""));
-    scene.gets(ABUSE, &[]);
-    assert_eq!(scene.reports.len(), 1, "a block without a report is private");
+    scenario.assert_received(ABUSE, &[&format!("<message…><body>{text}</body><stanza-id…/></message>")]);
+    scenario.sends(JULIET, &block(""));
+    scenario.assert_received(ABUSE, &[]);
+    assert_eq!(scenario.reports.len(), 1, "a block without a report is private");
 }
 
 #[test]
 fn report_names_the_time_of_archived_messages() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[JULIET, ABUSE, "romeo@a.example/x"]);
-    scene.sends("romeo@a.example/x", "<message to='juliet@b.example' type='chat'><body>buy</body></message>");
-    let got = scene.take(JULIET).concat();
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[JULIET, ABUSE, "romeo@a.example/x"]);
+    scenario
+        .sends("romeo@a.example/x", "<message to='juliet@b.example' type='chat'><body>buy</body></message>");
+    let got = scenario.take(JULIET).concat();
     let (_, id) = got.split_once("<stanza-id ").unwrap();
     let id = format!("<stanza-id {}/>", id.split_once("/>").unwrap().0);
     let unknown = "<stanza-id xmlns='urn:xmpp:sid:0' by='juliet@b.example' id='x'/>".repeat(21);
-    scene.sends(JULIET, &block(&format!("<report xmlns='urn:xmpp:reporting:1'>{id}{unknown}</report>")));
-    let got = scene.take(ABUSE).concat();
+    scenario.sends(JULIET, &block(&format!("<report xmlns='urn:xmpp:reporting:1'>{id}{unknown}</report>")));
+    let got = scenario.take(ABUSE).concat();
     assert!(
         got.contains("Reason: none\nMessages: 2023-11-14T22:13:20") && got.contains("x, and 2 more<"),
         "{got}"
@@ -69,49 +71,49 @@ fn report_names_the_time_of_archived_messages() {
 
 #[test]
 fn report_survives_a_refused_commit_once() {
-    let mut scene = Scene::online(&[JULIET, ABUSE]);
-    scene.refuses(JULIET);
-    scene.sends(JULIET, &block(WITH_IDS));
-    assert_eq!(scene.take(ABUSE).len(), 1);
-    assert_eq!(scene.reports.len(), 1);
+    let mut scenario = Scenario::online(&[JULIET, ABUSE]);
+    scenario.rejects_commit(JULIET);
+    scenario.sends(JULIET, &block(WITH_IDS));
+    assert_eq!(scenario.take(ABUSE).len(), 1);
+    assert_eq!(scenario.reports.len(), 1);
 }
 
 #[test]
 fn user_gets_no_error_for_an_unread_report() {
     // The account for abuse does not exist.
-    let mut scene = Scene::online(&[JULIET]);
-    scene.sends(JULIET, &block(WITH_IDS));
-    scene.gets(JULIET, &["<iq…type='result' id='block1'/>"]);
-    scene.passes(10);
-    scene.gets(JULIET, &[]);
-    assert!(scene.log(JULIET).is_empty(), "nothing waits");
-    assert_eq!(scene.reports.len(), 1);
+    let mut scenario = Scenario::online(&[JULIET]);
+    scenario.sends(JULIET, &block(WITH_IDS));
+    scenario.assert_received(JULIET, &["<iq…type='result' id='block1'/>"]);
+    scenario.advance_time(10);
+    scenario.assert_received(JULIET, &[]);
+    assert!(scenario.log(JULIET).is_empty(), "nothing waits");
+    assert_eq!(scenario.reports.len(), 1);
 }
 
 #[test]
 fn many_reports_at_once_are_limited() {
-    let mut scene = Scene::online(&["juliet@a.example/chamber"]);
+    let mut scenario = Scenario::online(&["juliet@a.example/chamber"]);
     let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:example:boring'/>";
     let items: String =
         (0..50).map(|number| format!("<item jid='{number}@example.net'>{report}</item>")).collect();
     let block = format!("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'>{items}</block></iq>");
-    scene.sends("juliet@a.example/chamber", &block);
-    let got = scene.take("juliet@a.example/chamber").concat();
+    scenario.sends("juliet@a.example/chamber", &block);
+    let got = scenario.take("juliet@a.example/chamber").concat();
     assert!(got.contains("type='result' id='b'") && got.contains("only the first 10 were reported"), "{got}");
-    assert_eq!(scene.reports.len(), 10);
-    assert!(scene.reports.iter().all(|report| report.reason == AbuseReason::Other));
+    assert_eq!(scenario.reports.len(), 10);
+    assert!(scenario.reports.iter().all(|report| report.reason == AbuseReason::Other));
 }
 
 #[test]
 fn report_shows_where_a_text_is_cut() {
-    let mut scene = Scene::online(&[JULIET, ABUSE]);
+    let mut scenario = Scenario::online(&[JULIET, ABUSE]);
     let long = "x".repeat(129);
     let id = format!("<stanza-id xmlns='urn:xmpp:sid:0' by='romeo@example.net' id='{long}'/>");
-    scene.sends(
+    scenario.sends(
         JULIET,
         &block(&format!("<report xmlns='urn:xmpp:reporting:1' reason='{long}'>{id}</report>")),
     );
-    assert_eq!(scene.take(ABUSE).concat().matches("x [cut after 128 bytes]").count(), 2);
+    assert_eq!(scenario.take(ABUSE).concat().matches("x [cut after 128 bytes]").count(), 2);
 }
 
 #[test]
@@ -119,20 +121,21 @@ fn report_about_a_nickname_names_its_author_to_the_own_host() {
     const ROOM: &str = "ball@rooms.a.example";
     const SPAMMER: &str = "mallory@a.example/bot";
     for (reporter, host, is_named) in [("ann@a.example/x", "a.example", true), (JULIET, "b.example", false)] {
-        let mut scene = Scene::archiving();
-        scene.come_online(&[reporter, SPAMMER]);
+        let mut scenario = Scenario::archiving();
+        scenario.come_online(&[reporter, SPAMMER]);
         let muc = "http://jabber.org/protocol/muc";
-        scene.sends(SPAMMER, &format!("<presence to='{ROOM}/Pills'><x xmlns='{muc}'/></presence>"));
+        scenario.sends(SPAMMER, &format!("<presence to='{ROOM}/Pills'><x xmlns='{muc}'/></presence>"));
         let open = format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>");
-        scene.sends(SPAMMER, &format!("<iq type='set' id='o' to='{ROOM}'>{open}</iq>"));
-        scene.sends(reporter, &format!("<presence to='{ROOM}/Ann'><x xmlns='{muc}'/></presence>"));
-        scene.sends(SPAMMER, &format!("<message to='{ROOM}' type='groupchat'><body>buy</body></message>"));
-        let got = scene.take(reporter).concat();
+        scenario.sends(SPAMMER, &format!("<iq type='set' id='o' to='{ROOM}'>{open}</iq>"));
+        scenario.sends(reporter, &format!("<presence to='{ROOM}/Ann'><x xmlns='{muc}'/></presence>"));
+        scenario.sends(SPAMMER, &format!("<message to='{ROOM}' type='groupchat'><body>buy</body></message>"));
+        let got = scenario.take(reporter).concat();
         let id = got.rsplit_once("<stanza-id ").expect(&got).1.split_once("/>").unwrap().0;
-        scene.closes(SPAMMER);
+        scenario.closes(SPAMMER);
         let report = format!("<report xmlns='urn:xmpp:reporting:1'><stanza-id {id}/></report>");
-        scene.sends(reporter, &block(&report).replace("romeo@example.net", &format!("{ROOM}/Pills")));
-        let about = |about| reports::read(&scene.read(host, &[reports::page(about, None, 9, 0)])).0;
+        scenario.sends(reporter, &block(&report).replace("romeo@example.net", &format!("{ROOM}/Pills")));
+        let about =
+            |about| reports::parse_reports(&scenario.read(host, &[reports::page_query(about, None, 9, 0)])).0;
         assert_eq!(about(None).len(), 1);
         assert_eq!(about(Some("mallory@a.example")).len(), usize::from(is_named), "{host}");
     }

@@ -1,17 +1,17 @@
 //! XEP-0313, 0059 and 0441: the content of the archive, and how clients page through it.
 
-use crate::scene::Scene;
+use crate::scene::Scenario;
 
 const ALICE: &str = "alice@a.example/phone";
 const BOB: &str = "bob@b.example/desk";
 
 /// The answer to a query: the ids and bodies of the messages, and the `<fin/>`.
-struct Page {
+struct MamPage {
     messages: Vec<(String, String)>,
     fin: String,
 }
 
-impl Page {
+impl MamPage {
     fn bodies(&self) -> Vec<&str> {
         self.messages.iter().map(|(_, body)| &**body).collect()
     }
@@ -31,7 +31,7 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
 }
 
 /// Sends a query with these form fields. `set` is the content of `<set/>`, `more` is further content of the query.
-fn ask(scene: &mut Scene, fields: &[(&str, &str)], set: &str, more: &str) -> Page {
+fn ask(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str, more: &str) -> MamPage {
     let fields: String = fields
         .iter()
         .map(|(name, value)| format!("<field var='{name}'><value>{value}</value></field>"))
@@ -41,35 +41,35 @@ fn ask(scene: &mut Scene, fields: &[(&str, &str)], set: &str, more: &str) -> Pag
          <x xmlns='jabber:x:data' type='submit'>{fields}</x>\
          <set xmlns='http://jabber.org/protocol/rsm'>{set}</set>{more}</query></iq>"
     );
-    scene.take(ALICE);
-    scene.sends(ALICE, &query);
-    let mut got = scene.take(ALICE);
+    scenario.take(ALICE);
+    scenario.sends(ALICE, &query);
+    let mut got = scenario.take(ALICE);
     let fin = got.pop().unwrap_or_default();
     let messages = got.iter().map(|message| {
         assert!(message.contains("queryid='&apos;f27'") || message.contains("queryid=\"'f27\""), "{message}");
         let id = between(message, " id='", "'").expect("an id");
         (id.to_owned(), between(message, "<body>", "<").unwrap_or_default().to_owned())
     });
-    Page { messages: messages.collect(), fin }
+    MamPage { messages: messages.collect(), fin }
 }
 
 /// Alice and Bob have exchanged ten messages, one a second. The even ones are from Alice, the odd ones from Bob.
-fn conversation() -> Scene {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, BOB]);
+fn conversation() -> Scenario {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, BOB]);
     for number in 0..10 {
         let (from, to) = if number % 2 == 0 { (ALICE, BOB) } else { (BOB, ALICE) };
-        scene.sends(from, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
-        scene.passes(1);
+        scenario.sends(from, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
+        scenario.advance_time(1);
     }
-    scene.passes(20);
-    scene
+    scenario.advance_time(20);
+    scenario
 }
 
 #[test]
 fn each_page_has_the_requested_messages() {
-    let mut scene = conversation();
-    let all = ask(&mut scene, &[], "", "");
+    let mut scenario = conversation();
+    let all = ask(&mut scenario, &[], "", "");
     assert_eq!(all.bodies(), ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"], "{}", all.fin);
     assert!(all.is_complete());
     let id = |number: usize| &all.messages[number].0;
@@ -90,7 +90,7 @@ fn each_page_has_the_requested_messages() {
                 let is_whole = if is_backward { first == 0 } else { last == 10 };
                 for flip in ["", "<flip-page/>"] {
                     let set = format!("<max>{max}</max><{name}>{item}</{name}>");
-                    let page = ask(&mut scene, &[], &set, flip);
+                    let page = ask(&mut scenario, &[], &set, flip);
                     let mut expected: Vec<String> = (first..last).map(|number| number.to_string()).collect();
                     if !flip.is_empty() {
                         expected.reverse();
@@ -105,7 +105,7 @@ fn each_page_has_the_requested_messages() {
     }
 }
 
-fn error_of(page: &Page) -> &str {
+fn error_of(page: &MamPage) -> &str {
     let names =
         ["item-not-found", "bad-request", "feature-not-implemented", "jid-malformed", "policy-violation"];
     names.into_iter().find(|name| page.fin.contains(&format!("<{name} "))).unwrap_or("")
@@ -113,11 +113,11 @@ fn error_of(page: &Page) -> &str {
 
 #[test]
 fn filters_select_matching_messages() {
-    let mut scene = conversation();
-    scene.sends(ALICE, "<message to='alice@a.example' type='chat'><body>own</body></message>");
-    scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>10</body></message>");
-    scene.passes(20);
-    let all = ask(&mut scene, &[], "", "");
+    let mut scenario = conversation();
+    scenario.sends(ALICE, "<message to='alice@a.example' type='chat'><body>own</body></message>");
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>10</body></message>");
+    scenario.advance_time(20);
+    let all = ask(&mut scenario, &[], "", "");
     let id = |number: usize| all.messages[number].0.clone();
     let (second, fifth) = (id(1), id(4));
     // The first message has the time at which the scene starts, 22:13:20.
@@ -156,7 +156,7 @@ fn filters_select_matching_messages() {
             "5 6 7 8 9 10",
         ),
     ] {
-        let page = ask(&mut scene, fields, "", "");
+        let page = ask(&mut scenario, fields, "", "");
         assert_eq!(page.bodies().join(" "), expected, "{section}: {}", page.fin);
         assert!(page.is_complete(), "{section}: {}", page.fin);
     }
@@ -164,15 +164,15 @@ fn filters_select_matching_messages() {
         "<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'><x xmlns='jabber:x:data' type='submit'><field var='ids'>\
          <value>{fifth}</value><value>{second}</value><value>{fifth}</value></field></x></query></iq>"
     );
-    scene.sends(ALICE, &field);
-    let got = scene.take(ALICE);
+    scenario.sends(ALICE, &field);
+    let got = scenario.take(ALICE);
     assert_eq!(got.len(), 3, "4.1.3: each id once, oldest first: {got:?}");
     assert!(got[0].contains("<body>1<") && got[1].contains("<body>4<"), "{got:?}");
 }
 
 #[test]
 fn invalid_archive_query_is_refused() {
-    let mut scene = conversation();
+    let mut scenario = conversation();
     for (section, fields, set, expected) in [
         (
             "4.1.3: an id that was never given",
@@ -190,23 +190,23 @@ fn invalid_archive_query_is_refused() {
         ("XEP-0059 2.6: an index", &[], "<index>3</index>", "feature-not-implemented"),
         ("XEP-0059 2.1: no number", &[], "<max>many</max>", "bad-request"),
     ] {
-        let page = ask(&mut scene, fields, set, "");
+        let page = ask(&mut scenario, fields, set, "");
         assert_eq!((error_of(&page), page.messages.len()), (expected, 0), "{section}: {}", page.fin);
     }
-    let count = ask(&mut scene, &[], "<max>0</max>", "");
+    let count = ask(&mut scenario, &[], "<max>0</max>", "");
     assert_eq!((count.edge("count"), count.edge("first"), count.messages.len()), (Some("10"), None, 0));
 }
 
 /// XEP-0059 2.7: the count is also right if there are more messages than are read at once.
 #[test]
 fn messages_are_counted_some_at_a_time() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, BOB]);
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, BOB]);
     for number in 0..230 {
-        scene.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{number}</body></message>"));
+        scenario.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{number}</body></message>"));
     }
     for before in ["", "<before/>"] {
-        let count = ask(&mut scene, &[("with", BOB)], &format!("<max>0</max>{before}"), "");
+        let count = ask(&mut scenario, &[("with", BOB)], &format!("<max>0</max>{before}"), "");
         assert_eq!((count.edge("count"), count.is_complete()), (Some("230"), false), "{}", count.fin);
     }
 }
@@ -214,32 +214,32 @@ fn messages_are_counted_some_at_a_time() {
 /// XEP-0313 5 and XEP-0441.
 #[test]
 fn account_reports_archive_range_and_preferences() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, BOB]);
-    let get = |scene: &mut Scene, payload: &str| {
-        scene.sends(ALICE, &format!("<iq type='get' id='m'>{payload}</iq>"));
-        scene.take(ALICE).concat()
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, BOB]);
+    let get = |scenario: &mut Scenario, payload: &str| {
+        scenario.sends(ALICE, &format!("<iq type='get' id='m'>{payload}</iq>"));
+        scenario.take(ALICE).concat()
     };
     let metadata = "<metadata xmlns='urn:xmpp:mam:2'/>";
-    assert!(get(&mut scene, metadata).contains(metadata), "an empty archive has no edges");
+    assert!(get(&mut scenario, metadata).contains(metadata), "an empty archive has no edges");
     assert!(
-        get(&mut scene, "<prefs xmlns='urn:xmpp:mam:2'/>").contains("default='always'><always/><never/>")
+        get(&mut scenario, "<prefs xmlns='urn:xmpp:mam:2'/>").contains("default='always'><always/><never/>")
     );
     let prefs = "<prefs xmlns='urn:xmpp:mam:2' default='never'><always><jid>bob@b.example</jid></always><never>\
                  <jid>bob@b.example/home</jid></never></prefs>";
-    scene.sends(ALICE, &format!("<iq type='set' id='p'>{prefs}</iq>"));
-    assert!(scene.take(ALICE).concat().contains(prefs));
-    scene.restarts();
-    scene.come_online(&[ALICE, BOB]);
+    scenario.sends(ALICE, &format!("<iq type='set' id='p'>{prefs}</iq>"));
+    assert!(scenario.take(ALICE).concat().contains(prefs));
+    scenario.restarts();
+    scenario.come_online(&[ALICE, BOB]);
     for (to, body) in
         [(BOB, "1"), ("bob@b.example/home", "2"), ("carol@b.example", "3"), ("bob@b.example", "4")]
     {
-        scene.sends(ALICE, &format!("<message to='{to}' type='chat'><body>{body}</body></message>"));
-        scene.passes(1);
+        scenario.sends(ALICE, &format!("<message to='{to}' type='chat'><body>{body}</body></message>"));
+        scenario.advance_time(1);
     }
-    let page = ask(&mut scene, &[], "", "");
+    let page = ask(&mut scenario, &[], "", "");
     assert_eq!(page.bodies(), ["1", "4"]);
-    let edges = get(&mut scene, metadata);
+    let edges = get(&mut scenario, metadata);
     for (name, (id, _)) in [("start", &page.messages[0]), ("end", &page.messages[1])] {
         assert!(edges.contains(&format!("<{name} id='{id}' timestamp='2023-11-14T22:")), "{edges}");
     }
@@ -249,109 +249,112 @@ fn account_reports_archive_range_and_preferences() {
 /// keep the account loaded.
 #[test]
 fn archived_messages_are_not_loaded() {
-    use stentor_engine::{Collection, Query, Rows};
-    let mut scene = conversation();
-    let open = |scene: &Scene, jid: &str| match scene
+    use stentor_engine::{Collection, QueryResult, StoreQuery};
+    let mut scenario = conversation();
+    let open = |scenario: &Scenario, jid: &str| match scenario
         .memory
-        .query(&crate::scene::key(jid), &Query::LogOpen { limit: 99 })
+        .query(&crate::scene::key(jid), &StoreQuery::LogOpen { limit: 99 })
     {
-        Rows::Log(rows) => rows.len(),
-        rows => panic!("{rows:?}"),
+        QueryResult::Log(query_result) => query_result.len(),
+        query_result => panic!("{query_result:?}"),
     };
-    let is_quiet = |scene: &Scene, jid: &str| {
-        let query = Query::Record { collection: Collection("log"), key: "quiet".into() };
-        scene.memory.query(&crate::scene::key(jid), &query) != Rows::Record(None)
+    let is_quiet = |scenario: &Scenario, jid: &str| {
+        let query = StoreQuery::Record { collection: Collection("log"), key: "quiet".into() };
+        scenario.memory.query(&crate::scene::key(jid), &query) != QueryResult::Record(None)
     };
-    assert_eq!((scene.log(ALICE).len(), open(&scene, ALICE)), (10, 0));
-    assert!(!is_quiet(&scene, ALICE), "she may be sending");
-    scene.closes(ALICE);
-    scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>waits</body></message>");
-    scene.passes(20);
-    assert_eq!((scene.log(ALICE).len(), open(&scene, ALICE)), (11, 1));
-    assert!(is_quiet(&scene, ALICE), "a message that waits for her wakes nobody");
-    scene.restarts();
-    scene.connects(ALICE);
-    scene.sends(ALICE, "<presence/>");
-    let got = scene.take(ALICE).concat();
+    assert_eq!((scenario.log(ALICE).len(), open(&scenario, ALICE)), (10, 0));
+    assert!(!is_quiet(&scenario, ALICE), "she may be sending");
+    scenario.closes(ALICE);
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>waits</body></message>");
+    scenario.advance_time(20);
+    assert_eq!((scenario.log(ALICE).len(), open(&scenario, ALICE)), (11, 1));
+    assert!(is_quiet(&scenario, ALICE), "a message that waits for her wakes nobody");
+    scenario.restarts();
+    scenario.connects(ALICE);
+    scenario.sends(ALICE, "<presence/>");
+    let got = scenario.take(ALICE).concat();
     assert_eq!((got.matches("<body>").count(), got.contains("waits")), (1, true), "{got}");
 }
 
 /// A refused message stays in its sender's history. The error is a separate entry.
 #[test]
 fn refused_message_stays_in_the_archive() {
-    let mut scene = conversation();
-    scene.sends(ALICE, "<message to='nobody@b.example' type='chat' id='n'><body>hello?</body></message>");
-    scene.passes(20);
-    let page = ask(&mut scene, &[("with", "nobody@b.example")], "", "");
+    let mut scenario = conversation();
+    scenario.sends(ALICE, "<message to='nobody@b.example' type='chat' id='n'><body>hello?</body></message>");
+    scenario.advance_time(20);
+    let page = ask(&mut scenario, &[("with", "nobody@b.example")], "", "");
     assert_eq!(page.bodies(), ["hello?", ""]);
 }
 
 #[test]
 fn old_messages_are_deleted_except_waiting_ones() {
-    let mut scene = Scene::archiving_for(1);
-    scene.come_online(&[ALICE, BOB]);
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, BOB]);
     for number in 0..250 {
-        scene.sends(ALICE, &format!("<message to='{BOB}' type='chat'><body>{number}</body></message>"));
+        scenario.sends(ALICE, &format!("<message to='{BOB}' type='chat'><body>{number}</body></message>"));
     }
-    scene.sends(ALICE, "<message to='carol@b.example' type='chat'><body>to nobody</body></message>");
-    scene.passes(3_600);
-    scene.account("dave@b.example");
-    scene.sends(ALICE, "<message to='dave@b.example' type='chat'><body>waits</body></message>");
-    scene.passes(22 * 3_600);
-    assert_eq!((scene.expires().len(), scene.log(BOB).len()), (0, 250));
-    scene.passes(27 * 3_600);
-    assert_eq!(scene.expires().len(), 3);
-    assert_eq!((scene.log(ALICE).len(), scene.log(BOB).len(), scene.log("dave@b.example").len()), (0, 0, 1));
+    scenario.sends(ALICE, "<message to='carol@b.example' type='chat'><body>to nobody</body></message>");
+    scenario.advance_time(3_600);
+    scenario.account("dave@b.example");
+    scenario.sends(ALICE, "<message to='dave@b.example' type='chat'><body>waits</body></message>");
+    scenario.advance_time(22 * 3_600);
+    assert_eq!((scenario.expires().len(), scenario.log(BOB).len()), (0, 250));
+    scenario.advance_time(27 * 3_600);
+    assert_eq!(scenario.expires().len(), 3);
+    assert_eq!(
+        (scenario.log(ALICE).len(), scenario.log(BOB).len(), scenario.log("dave@b.example").len()),
+        (0, 0, 1)
+    );
 
     // The waiting message does not make its account due again, until it is delivered.
-    scene.passes(48 * 3_600);
-    assert_eq!(scene.expires(), [""; 0]);
-    scene.drops_idle();
-    scene.come_online(&["dave@b.example/x"]);
-    scene.passes(20);
-    assert_eq!(scene.expires(), ["dave@b.example"]);
-    assert_eq!(scene.log("dave@b.example").len(), 0);
+    scenario.advance_time(48 * 3_600);
+    assert_eq!(scenario.expires(), [""; 0]);
+    scenario.drops_idle();
+    scenario.come_online(&["dave@b.example/x"]);
+    scenario.advance_time(20);
+    assert_eq!(scenario.expires(), ["dave@b.example"]);
+    assert_eq!(scenario.log("dave@b.example").len(), 0);
 }
 
 #[test]
 fn sleeping_account_has_no_timer() {
     const CAROL: &str = "carol@b.example";
-    let mut scene = Scene::archiving_for(1);
-    scene.account(CAROL);
-    scene.drops_idle();
-    scene.command(CAROL, stentor_engine::Command::Settle);
-    scene.command(CAROL, stentor_engine::Command::Expire);
-    assert_eq!(scene.timers_of(&stentor_engine::Key::User(crate::scene::bare(CAROL))), 0);
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.account(CAROL);
+    scenario.drops_idle();
+    scenario.command(CAROL, stentor_engine::EntityCommand::Flush);
+    scenario.command(CAROL, stentor_engine::EntityCommand::Expire);
+    assert_eq!(scenario.timers_of(&stentor_engine::EntityKey::User(crate::scene::bare(CAROL))), 0);
 }
 
 #[test]
 fn search_finds_words_under_each_name_of_the_field() {
-    let mut scene = conversation();
+    let mut scenario = conversation();
     for field in ["{urn:xmpp:fulltext:0}fulltext", "withtext", "full-text-search"] {
-        let page = ask(&mut scene, &[(field, "7")], "", "");
+        let page = ask(&mut scenario, &[(field, "7")], "", "");
         assert!(page.bodies() == ["7"] && page.is_complete(), "{field}: {}", page.fin);
     }
-    assert_eq!(ask(&mut scene, &[("withtext", " ")], "", "").messages.len(), 10);
-    assert!(ask(&mut scene, &[("withtext", "7")], "<max>0</max>", "").fin.contains("<count>1</count>"));
+    assert_eq!(ask(&mut scenario, &[("withtext", " ")], "", "").messages.len(), 10);
+    assert!(ask(&mut scenario, &[("withtext", "7")], "<max>0</max>", "").fin.contains("<count>1</count>"));
 }
 
 #[test]
 fn long_search_ends_early_and_names_its_place() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, BOB]);
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, BOB]);
     let filler = "x".repeat(50_000);
     for number in 0..250 {
         let text = if number % 249 == 0 { "Needle" } else { &filler };
-        scene.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{text}</body></message>"));
-        scene.flushes(ALICE, number + 3);
+        scenario.sends(BOB, &format!("<message to='{ALICE}' type='chat'><body>{text}</body></message>"));
+        scenario.flushes(ALICE, number + 3);
     }
     for (first, edge, further) in
         [("<max>5</max>", "last", "after"), ("<max>5</max><before/>", "first", "before")]
     {
-        let page = ask(&mut scene, &[("withtext", "needle")], first, "");
+        let page = ask(&mut scenario, &[("withtext", "needle")], first, "");
         assert!(page.bodies() == ["Needle"] && !page.is_complete(), "{}", page.fin);
         let set = format!("<{further}>{}</{further}>", page.edge(edge).unwrap());
-        let next = ask(&mut scene, &[("withtext", "needle")], &set, "");
+        let next = ask(&mut scenario, &[("withtext", "needle")], &set, "");
         assert!(
             next.is_complete() && next.messages.len() == 1 && next.messages != page.messages,
             "{}",
@@ -362,12 +365,12 @@ fn long_search_ends_early_and_names_its_place() {
 
 #[test]
 fn found_message_is_still_delivered() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[ALICE, BOB]);
-    scene.closes(ALICE);
-    scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>needle</body></message>");
-    scene.connects(ALICE);
-    assert_eq!(ask(&mut scene, &[("withtext", "needle")], "", "").bodies(), ["needle"]);
-    scene.sends(ALICE, "<presence/>");
-    assert!(scene.take(ALICE).concat().contains("<body>needle"));
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, BOB]);
+    scenario.closes(ALICE);
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>needle</body></message>");
+    scenario.connects(ALICE);
+    assert_eq!(ask(&mut scenario, &[("withtext", "needle")], "", "").bodies(), ["needle"]);
+    scenario.sends(ALICE, "<presence/>");
+    assert!(scenario.take(ALICE).concat().contains("<body>needle"));
 }

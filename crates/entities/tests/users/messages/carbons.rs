@@ -1,24 +1,24 @@
 //! XEP-0280: copies of messages for the other clients of an account. No copy is missing or doubled when streams or
 //! users are lost.
 
-use crate::scene::Scene;
+use crate::scene::Scenario;
 
 const PHONE: &str = "alice@a.example/phone";
-const DESK: &str = "alice@a.example/desk";
+const DESKTOP: &str = "alice@a.example/desk";
 const BOB: &str = "bob@b.example/home";
 
-fn scene() -> Scene {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[PHONE, DESK, BOB]);
-    for client in [PHONE, DESK] {
-        scene.sends(client, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[PHONE, DESKTOP, BOB]);
+    for client in [PHONE, DESKTOP] {
+        scenario.sends(client, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
     }
-    scene.clear();
-    scene
+    scenario.clear();
+    scenario
 }
 
 /// The bodies that a client got. A prefix marks copies of sent and of received messages.
-fn bodies(scene: &mut Scene, client: &str) -> Vec<String> {
+fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let how = |text: &str| match () {
         () if text.contains("<sent xmlns='urn:xmpp:carbons:2'>") => "sent ",
         () if text.contains("<received xmlns='urn:xmpp:carbons:2'>") => "received ",
@@ -28,30 +28,30 @@ fn bodies(scene: &mut Scene, client: &str) -> Vec<String> {
         let (_, rest) = text.split_once("<body>")?;
         Some(format!("{}{}", how(text), rest.split_once('<')?.0))
     };
-    scene.take(client).iter().filter_map(body).collect()
+    scenario.take(client).iter().filter_map(body).collect()
 }
 
 #[test]
 fn copy_contains_the_forwarded_message() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(PHONE, &format!("<message to='{BOB}' type='chat' id='1'><body>hi</body></message>"));
     let id = "<stanza-id xmlns='urn:xmpp:sid:0' by='alice@a.example' id='…'/>";
     let copy = format!(
-        "<message to='{DESK}' from='alice@a.example' type='chat'><sent xmlns='urn:xmpp:carbons:2'>\
+        "<message to='{DESKTOP}' from='alice@a.example' type='chat'><sent xmlns='urn:xmpp:carbons:2'>\
          <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' to='{BOB}' from='{PHONE}' type='chat' \
          id='1'><body>hi</body>{id}</message></forwarded></sent></message>"
     );
-    scene.gets(DESK, &[&copy]);
-    scene.gets(PHONE, &[]);
+    scene.assert_received(DESKTOP, &[&copy]);
+    scene.assert_received(PHONE, &[]);
     scene.take(BOB);
     scene.sends(BOB, &format!("<message to='{PHONE}' type='chat' id='2'><body>ho</body></message>"));
     let message = format!("to='{PHONE}' from='{BOB}' type='chat' id='2'><body>ho</body>{id}</message>");
-    scene.gets(PHONE, &[&format!("<message {message}")]);
+    scene.assert_received(PHONE, &[&format!("<message {message}")]);
     let copy = format!(
-        "<message to='{DESK}' from='alice@a.example' type='chat'><received xmlns='urn:xmpp:carbons:2'>\
+        "<message to='{DESKTOP}' from='alice@a.example' type='chat'><received xmlns='urn:xmpp:carbons:2'>\
          <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' {message}</forwarded></received></message>"
     );
-    scene.gets(DESK, &[&copy]);
+    scene.assert_received(DESKTOP, &[&copy]);
 }
 
 #[test]
@@ -89,13 +89,13 @@ fn only_eligible_messages_are_copied() {
         ("6.1: a direct invitation", "", direct, true, true),
         ("6.1: private, in a room", "type='chat'", &format!("<body>b</body>{room}"), false, false),
     ] {
-        let mut scene = scene();
+        let mut scene = scenario();
         scene.sends(PHONE, &format!("<message to='{BOB}' {attributes}>{payload}</message>"));
-        let copies = scene.take(DESK);
+        let copies = scene.take(DESKTOP);
         assert_eq!(!copies.is_empty(), is_sent, "{section}, sent: {copies:?}");
         scene.clear();
         scene.sends(BOB, &format!("<message to='{PHONE}' {attributes}>{payload}</message>"));
-        let copies = scene.take(DESK);
+        let copies = scene.take(DESKTOP);
         assert_eq!(!copies.is_empty(), is_received, "{section}, received: {copies:?}");
     }
 }
@@ -103,7 +103,7 @@ fn only_eligible_messages_are_copied() {
 /// 6.1: an error is copied if its message was.
 #[test]
 fn errors_are_copied_like_their_messages() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(
         BOB,
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='alice@a.example'/></block></iq>",
@@ -134,7 +134,7 @@ fn errors_are_copied_like_their_messages() {
         }
         scene.sends(PHONE, &format!("<message to='{to}' id='m{number}' {attributes}>{payload}</message>"));
         assert!(scene.take(PHONE).concat().contains("type='error'"), "{to} {payload}");
-        let got = scene.take(DESK);
+        let got = scene.take(DESKTOP);
         assert_eq!(got.len(), copies, "{to} {attributes} {payload}: {got:?}");
     }
 }
@@ -142,16 +142,16 @@ fn errors_are_copied_like_their_messages() {
 /// 7: no client gets a copy of a message that it gets anyway. 10.1: enabling or disabling copies twice is no error.
 #[test]
 fn each_client_gets_each_message_once() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(BOB, "<message to='alice@a.example' type='chat'><body>both</body></message>");
-    scene.sends(BOB, &format!("<message to='{DESK}' type='chat'><body>desk</body></message>"));
-    scene.sends(DESK, "<message to='alice@a.example' type='chat'><body>own</body></message>");
+    scene.sends(BOB, &format!("<message to='{DESKTOP}' type='chat'><body>desk</body></message>"));
+    scene.sends(DESKTOP, "<message to='alice@a.example' type='chat'><body>own</body></message>");
     assert_eq!(bodies(&mut scene, PHONE), ["both", "received desk", "own"]);
-    assert_eq!(bodies(&mut scene, DESK), ["both", "desk", "own"]);
+    assert_eq!(bodies(&mut scene, DESKTOP), ["both", "desk", "own"]);
     for (switch, expected) in [("disable", 0), ("disable", 0), ("enable", 1), ("enable", 1)] {
         scene.sends(PHONE, &format!("<iq type='set' id='c'><{switch} xmlns='urn:xmpp:carbons:2'/></iq>"));
         assert!(scene.take(PHONE).concat().contains("type='result'"), "{switch}");
-        scene.sends(DESK, &format!("<message to='{BOB}' type='chat'><body>x</body></message>"));
+        scene.sends(DESKTOP, &format!("<message to='{BOB}' type='chat'><body>x</body></message>"));
         assert_eq!(scene.take(PHONE).len(), expected, "{switch}");
     }
 }
@@ -159,43 +159,43 @@ fn each_client_gets_each_message_once() {
 /// The user is lost and loaded again, and a stream is lost and resumed. Every copy arrives once and in order.
 #[test]
 fn copies_survive_the_loss_of_user_and_stream() {
-    let mut scene = scene();
-    scene.enables(DESK, true);
-    scene.enables(PHONE, true);
-    let say = |scene: &mut Scene, text: &str| {
+    let mut scene = scenario();
+    scene.enables_sm(DESKTOP, true);
+    scene.enables_sm(PHONE, true);
+    let say = |scene: &mut Scenario, text: &str| {
         scene.sends(PHONE, &format!("<message to='{BOB}' type='chat'><body>{text}</body></message>"));
     };
     say(&mut scene, "1");
     scene.reloads("alice@a.example");
     say(&mut scene, "2");
-    assert_eq!(bodies(&mut scene, DESK), ["sent 1", "sent 2"]);
-    scene.acks(DESK, 2);
-    scene.drops(DESK);
+    assert_eq!(bodies(&mut scene, DESKTOP), ["sent 1", "sent 2"]);
+    scene.acks(DESKTOP, 2);
+    scene.loses_connection(DESKTOP);
     say(&mut scene, "3");
     say(&mut scene, "4");
-    scene.resumes(DESK, 2);
-    assert_eq!(bodies(&mut scene, DESK), ["sent 3", "sent 4"]);
+    scene.resumes(DESKTOP, 2);
+    assert_eq!(bodies(&mut scene, DESKTOP), ["sent 3", "sent 4"]);
 }
 
 /// A client that reads slowly gets its copies from the log, in the order of the log. Until then they need no memory.
 #[test]
 fn a_slow_client_reads_its_copies_from_the_log() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let mut expected = Vec::new();
     for number in 0..900 {
-        let (from, to, how) = if number % 3 == 0 { (BOB, DESK, "") } else { (PHONE, BOB, "sent ") };
+        let (from, to, how) = if number % 3 == 0 { (BOB, DESKTOP, "") } else { (PHONE, BOB, "sent ") };
         scene.sends(from, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
-        scene.passes(1);
+        scene.advance_time(1);
         expected.push(format!("{how}{number}"));
     }
     let mut got = Vec::new();
     let mut flushed = 7;
     while got.len() < expected.len() {
-        let more = bodies(&mut scene, DESK);
+        let more = bodies(&mut scene, DESKTOP);
         assert!(!more.is_empty(), "{} of {}", got.len(), expected.len());
         flushed += more.len() as u64;
         got.extend(more);
-        scene.flushes(DESK, flushed);
+        scene.flushes(DESKTOP, flushed);
     }
     assert_eq!(got, expected);
 }

@@ -1,31 +1,31 @@
 //! RFC 6121 8.5: delivery of stanzas to a local account. Each row shows the result for the sender and for the
 //! resources.
 
-use crate::{Scene, error};
+use crate::{Scenario, error};
 
 const BOB: &str = "bob@b.example/x";
 const TYPES: [&str; 5] = ["normal", "chat", "groupchat", "headline", "error"];
 
 /// The state of Alice's account in a row. Without `account` it does not exist. `x` and `y` are the priorities of two
 /// resources. `-` stands for a resource that is connected but not available.
-fn scene(account: bool, x: Option<&str>, y: Option<&str>) -> Scene {
-    let mut scene = Scene::online(&[BOB]);
+fn scenario(account: bool, x: Option<&str>, y: Option<&str>) -> Scenario {
+    let mut scenario = Scenario::online(&[BOB]);
     if account {
-        scene.account("alice@a.example");
+        scenario.account("alice@a.example");
     }
     for (name, priority) in [("x", x), ("y", y)] {
         let Some(priority) = priority else { continue };
         let client = format!("alice@a.example/{name}");
-        scene.connects(&client);
+        scenario.connects(&client);
         if priority == "-" {
             // Until a client has sent something, the server writes no messages to it that must not be lost.
-            scene.sends(&client, "<iq type='get' id='r'><ping xmlns='urn:xmpp:ping'/></iq>");
+            scenario.sends(&client, "<iq type='get' id='r'><ping xmlns='urn:xmpp:ping'/></iq>");
         } else {
-            scene.sends(&client, &format!("<presence><priority>{priority}</priority></presence>"));
+            scenario.sends(&client, &format!("<presence><priority>{priority}</priority></presence>"));
         }
     }
-    scene.clear();
-    scene
+    scenario.clear();
+    scenario
 }
 
 /// The result of a message:
@@ -35,10 +35,10 @@ fn scene(account: bool, x: Option<&str>, y: Option<&str>) -> Scene {
 /// - `D`: the named resource (`x`) gets it.
 /// - `A`: all resources that take messages get it.
 /// - `O`: it waits for the next resource that takes messages.
-fn outcome(scene: &mut Scene, x: Option<&str>, y: Option<&str>) -> char {
-    let is_error = !scene.take(BOB).is_empty();
+fn outcome(scenario: &mut Scenario, x: Option<&str>, y: Option<&str>) -> char {
+    let is_error = !scenario.take(BOB).is_empty();
     let mut got = |client: &str, is_there: Option<&str>| {
-        is_there.is_some() && !scene.take(&format!("alice@a.example/{client}")).is_empty()
+        is_there.is_some() && !scenario.take(&format!("alice@a.example/{client}")).is_empty()
     };
     let (at_x, at_y) = (got("x", x), got("y", y));
     let takes = |priority: Option<&str>| priority.is_some_and(|p| p.parse::<i8>().is_ok_and(|p| p >= 0));
@@ -53,10 +53,10 @@ fn outcome(scene: &mut Scene, x: Option<&str>, y: Option<&str>) -> char {
     } else if at_x || at_y {
         outcomes.push('?');
     }
-    if scene.rows("alice@a.example") > 0 {
-        scene.connects("alice@a.example/later");
-        scene.sends("alice@a.example/later", "<presence/>");
-        if scene.take("alice@a.example/later").iter().any(|stanza| stanza.starts_with("<message ")) {
+    if scenario.rows("alice@a.example") > 0 {
+        scenario.connects("alice@a.example/later");
+        scenario.sends("alice@a.example/later", "<presence/>");
+        if scenario.take("alice@a.example/later").iter().any(|stanza| stanza.starts_with("<message ")) {
             outcomes.push('O');
         }
     }
@@ -96,7 +96,7 @@ fn messages() {
             for (payload, is_kept) in
                 [("<body>b</body>", true), ("<no-store xmlns='urn:xmpp:hints'/>", false)]
             {
-                let mut scene = scene(*account, *x, *y);
+                let mut scene = scenario(*account, *x, *y);
                 scene.sends(BOB, &format!("<message to='{to}' type='{kind}' id='1'>{payload}</message>"));
                 let expected = if !is_kept && expected == 'O' { 'S' } else { expected };
                 let became = outcome(&mut scene, *x, *y);
@@ -110,31 +110,32 @@ fn messages() {
 
 #[test]
 fn undeliverable_message_gets_service_unavailable() {
-    let mut scene = Scene::online(&[BOB, "alice@a.example/x"]);
-    scene.sends(BOB, "<message to='nobody@a.example' type='chat' id='1'><body>b</body></message>");
+    let mut scenario = Scenario::online(&[BOB, "alice@a.example/x"]);
+    scenario.sends(BOB, "<message to='nobody@a.example' type='chat' id='1'><body>b</body></message>");
     let head = "<message to='bob@b.example/x' from='nobody@a.example' type='error' id='1'>";
-    scene.gets(BOB, &[&error(head, "cancel", "service-unavailable")]);
+    scenario.assert_received(BOB, &[&error(head, "cancel", "service-unavailable")]);
     // 8.5.2.1.1: `to` is not rewritten.
-    scene.sends(BOB, "<message to='alice@a.example' type='chat' id='2'><body>b</body></message>");
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat' id='2'><body>b</body></message>");
     let message = "<message to='alice@a.example' from='bob@b.example/x' type='chat' id='2'><body>b</body>…";
-    scene.gets("alice@a.example/x", &[message]);
+    scenario.assert_received("alice@a.example/x", &[message]);
 }
 
 /// A message without `to` is one to the sender's own account (RFC 6120 10.3.1). A server takes no messages (10.5.1).
 /// Nobody can be reached at a domain that is not served here (10.4.3).
 #[test]
 fn message_to_unserved_address_is_refused() {
-    let mut scene = Scene::online(&[BOB]);
-    scene.sends(BOB, "<message id='1'><body>b</body></message>");
-    scene.gets(BOB, &["<message to='bob@b.example' from='bob@b.example/x' id='1'><body>b</body>…"]);
+    let mut scenario = Scenario::online(&[BOB]);
+    scenario.sends(BOB, "<message id='1'><body>b</body></message>");
+    scenario
+        .assert_received(BOB, &["<message to='bob@b.example' from='bob@b.example/x' id='1'><body>b</body>…"]);
     for (to, kind, condition) in [
         ("b.example", "cancel", "service-unavailable"),
         ("a.example/x", "cancel", "service-unavailable"),
         ("carol@elsewhere.example", "cancel", "remote-server-not-found"),
     ] {
-        scene.sends(BOB, &format!("<message to='{to}' id='2'><body>b</body></message>"));
+        scenario.sends(BOB, &format!("<message to='{to}' id='2'><body>b</body></message>"));
         let head = format!("<message to='bob@b.example/x' from='{to}' type='error' id='2'>");
-        scene.gets(BOB, &[&error(&head, kind, condition)]);
+        scenario.assert_received(BOB, &[&error(&head, kind, condition)]);
     }
 }
 
@@ -160,18 +161,18 @@ fn presence() {
     ];
     for (kind, to, expected) in ROWS {
         let clients = ["x", "y"].map(|name| format!("alice@a.example/{name}"));
-        let mut scene = Scene::online(&[BOB, &clients[0], &clients[1]]);
-        scene.connects("alice@a.example/z");
-        scene.clear();
-        scene.sends(BOB, &format!("<presence to='{to}'{kind}/>"));
+        let mut scenario = Scenario::online(&[BOB, &clients[0], &clients[1]]);
+        scenario.connects("alice@a.example/z");
+        scenario.clear();
+        scenario.sends(BOB, &format!("<presence to='{to}'{kind}/>"));
         let got: String = ["x", "y", "z"]
             .iter()
-            .filter(|name| !scene.take(&format!("alice@a.example/{name}")).is_empty())
+            .filter(|name| !scenario.take(&format!("alice@a.example/{name}")).is_empty())
             .copied()
             .collect();
         assert_eq!(got, *expected, "RFC 6121 8.5: presence{kind} to {to}");
         // The sender gets no answer except the roster push that follows from its own request.
-        let answers = scene.take(BOB).into_iter().filter(|stanza| !stanza.starts_with("<iq "));
+        let answers = scenario.take(BOB).into_iter().filter(|stanza| !stanza.starts_with("<iq "));
         assert_eq!(answers.collect::<Vec<_>>(), Vec::<String>::new(), "presence{kind} to {to}");
     }
 }
@@ -196,15 +197,16 @@ fn iq() {
     for (to, payload, contact, stranger) in ROWS {
         for (is_contact, expected) in [(true, contact), (false, stranger)] {
             for (kind, expected) in ["get", "set", "result", "error"].iter().zip(expected.chars()) {
-                let mut scene = Scene::online(&[BOB, "alice@a.example/x"]);
-                scene.connects("alice@a.example/y");
+                let mut scenario = Scenario::online(&[BOB, "alice@a.example/x"]);
+                scenario.connects("alice@a.example/y");
                 if is_contact {
-                    scene.befriends("alice@a.example", "bob@b.example");
+                    scenario.befriends("alice@a.example", "bob@b.example");
                 }
-                scene.sends(BOB, &format!("<iq to='{to}' type='{kind}' id='1'>{payload}</iq>"));
-                let answers = scene.take(BOB);
-                let is_delivered =
-                    ["x", "y"].iter().any(|name| !scene.take(&format!("alice@a.example/{name}")).is_empty());
+                scenario.sends(BOB, &format!("<iq to='{to}' type='{kind}' id='1'>{payload}</iq>"));
+                let answers = scenario.take(BOB);
+                let is_delivered = ["x", "y"]
+                    .iter()
+                    .any(|name| !scenario.take(&format!("alice@a.example/{name}")).is_empty());
                 let unavailable = error(
                     &format!("<iq to='bob@b.example/x' from='{to}' type='error' id='1'>"),
                     "cancel",
@@ -227,32 +229,32 @@ fn iq() {
 /// RFC 6121 8.5.3.1: a person to whom a resource has sent directed presence may also send it requests.
 #[test]
 fn directed_presence_allows_requests() {
-    let mut scene = Scene::online(&[BOB, "alice@a.example/x"]);
-    scene.sends("alice@a.example/x", "<presence to='bob@b.example/x'/>");
-    scene.clear();
-    scene.sends(BOB, "<iq to='alice@a.example/x' type='get' id='1'><ping xmlns='urn:xmpp:ping'/></iq>");
+    let mut scenario = Scenario::online(&[BOB, "alice@a.example/x"]);
+    scenario.sends("alice@a.example/x", "<presence to='bob@b.example/x'/>");
+    scenario.clear();
+    scenario.sends(BOB, "<iq to='alice@a.example/x' type='get' id='1'><ping xmlns='urn:xmpp:ping'/></iq>");
     let ping = "<iq to='alice@a.example/x' from='bob@b.example/x' type='get' id='1'>\
                 <ping xmlns='urn:xmpp:ping'/></iq>";
-    scene.gets("alice@a.example/x", &[ping]);
+    scenario.assert_received("alice@a.example/x", &[ping]);
 }
 
 /// S100, S103, S118: the server replaces any `from` that a client writes. A forged carbon arrives as an ordinary
 /// message of its real sender.
 #[test]
 fn server_sets_the_sender_address() {
-    let mut scene = Scene::online(&[BOB, "alice@a.example/x"]);
-    scene.befriends("alice@a.example", "bob@b.example");
+    let mut scenario = Scenario::online(&[BOB, "alice@a.example/x"]);
+    scenario.befriends("alice@a.example", "bob@b.example");
     const CARBON: &str = "<received xmlns='urn:xmpp:carbons:2'><forwarded xmlns='urn:xmpp:forward:0'>\
                           <message xmlns='jabber:client' from='carol@a.example/x'><body>b</body></message>\
                           </forwarded></received>";
     for from in ["alice@a.example", "alice@a.example/x", "a.example", "carol@b.example/x"] {
-        scene.sends(BOB, &format!("<message to='alice@a.example/x' from='{from}'>{CARBON}</message>"));
-        scene.sends(
+        scenario.sends(BOB, &format!("<message to='alice@a.example/x' from='{from}'>{CARBON}</message>"));
+        scenario.sends(
             BOB,
             &format!("<iq type='get' id='1' to='alice@a.example/x' from='{from}'><q xmlns='q'/></iq>"),
         );
-        scene.sends(BOB, &format!("<presence to='alice@a.example' from='{from}'/>"));
-        scene.gets(
+        scenario.sends(BOB, &format!("<presence to='alice@a.example' from='{from}'/>"));
+        scenario.assert_received(
             "alice@a.example/x",
             &[
                 &format!("<message to='alice@a.example/x' from='bob@b.example/x'>{CARBON}…</message>"),

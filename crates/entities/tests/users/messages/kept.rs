@@ -1,8 +1,8 @@
 //! Messages that are kept. The sender's log keeps a message until the recipient has it. The recipient's log keeps it
 //! until a client has it. XEP-0160, 0203, 0334, 0359.
 
-use crate::{Scene, error};
-use stentor_engine::Command;
+use crate::{Scenario, error};
+use stentor_engine::EntityCommand;
 use stentor_entities::UserLimits;
 
 const A: &str = "alice@a.example/x";
@@ -31,14 +31,14 @@ fn late(to: &str, id: &str) -> String {
 }
 
 /// Checks that both logs are empty after delivery and some time.
-fn assert_settled(scene: &mut Scene) {
+fn assert_settled(scenario: &mut Scenario) {
     for account in ["alice@a.example", "bob@b.example"] {
         // Loads the entity. After a restart, the server loads entities with unsettled messages by itself.
-        scene.command(account, Command::Sessions);
+        scenario.command(account, EntityCommand::ListSessions);
     }
-    scene.passes(10);
+    scenario.advance_time(10);
     for account in ["alice@a.example", "bob@b.example"] {
-        assert_eq!(scene.log(account), Vec::<String>::new(), "{account} has nothing left");
+        assert_eq!(scenario.log(account), Vec::<String>::new(), "{account} has nothing left");
     }
 }
 
@@ -47,53 +47,53 @@ fn assert_settled(scene: &mut Scene) {
 #[test]
 fn stored_messages_are_delivered_at_login() {
     for restarts in [false, true] {
-        let mut scene = Scene::online(&[B]);
-        scene.account("alice@a.example");
+        let mut scenario = Scenario::online(&[B]);
+        scenario.account("alice@a.example");
         for id in ["1", "2", "3"] {
-            scene.sends(B, &chat("alice@a.example", id));
+            scenario.sends(B, &chat("alice@a.example", id));
         }
-        scene.gets(B, &[]);
+        scenario.assert_received(B, &[]);
         if restarts {
-            scene.restarts();
+            scenario.restarts();
         } else {
-            scene.passes(60);
+            scenario.advance_time(60);
         }
-        scene.connects(A2);
-        scene.sends(A2, "<presence><priority>-1</priority></presence>");
-        scene.gets(A2, &["<presence …"]);
-        scene.connects(A);
-        scene.sends(A, "<presence/>");
+        scenario.connects(A2);
+        scenario.sends(A2, "<presence><priority>-1</priority></presence>");
+        scenario.assert_received(A2, &["<presence …"]);
+        scenario.connects(A);
+        scenario.sends(A, "<presence/>");
         let got = [late("alice@a.example", "1"), late("alice@a.example", "2"), late("alice@a.example", "3")];
-        scene.gets(A, &["<presence …", "<presence …", &got[0], &got[1], &got[2]]);
-        scene.gets(A2, &["<presence …"]);
-        scene.sends(A2, "<presence/>");
-        scene.clear();
-        assert_settled(&mut scene);
+        scenario.assert_received(A, &["<presence …", "<presence …", &got[0], &got[1], &got[2]]);
+        scenario.assert_received(A2, &["<presence …"]);
+        scenario.sends(A2, "<presence/>");
+        scenario.clear();
+        assert_settled(&mut scenario);
     }
 }
 
 /// The backlog is longer than one page. A new message does not overtake it.
 #[test]
 fn new_message_does_not_overtake_a_long_backlog() {
-    let mut scene = Scene::online(&[B]);
-    scene.account("alice@a.example");
+    let mut scenario = Scenario::online(&[B]);
+    scenario.account("alice@a.example");
     for n in 0..170 {
-        scene.sends(B, &chat("alice@a.example", &n.to_string()));
+        scenario.sends(B, &chat("alice@a.example", &n.to_string()));
     }
-    scene.connects(A);
-    scene.enables(A, true);
-    scene.sends(A, "<presence/>");
-    let mut got = scene.take(A);
-    scene.sends(B, &chat("alice@a.example", "170"));
+    scenario.connects(A);
+    scenario.enables_sm(A, true);
+    scenario.sends(A, "<presence/>");
+    let mut got = scenario.take(A);
+    scenario.sends(B, &chat("alice@a.example", "170"));
     for flushed in [60, 120, 180, 240] {
-        scene.flushes(A, flushed);
-        got.extend(scene.take(A));
+        scenario.flushes(A, flushed);
+        got.extend(scenario.take(A));
     }
     let ids: Vec<&str> = got.iter().filter_map(|m| m.split("<body>").nth(1)?.split('<').next()).collect();
     let expected: Vec<String> = (0..171).map(|n| n.to_string()).collect();
     assert_eq!(ids, expected);
-    scene.acks(A, got.len() as u32);
-    assert_settled(&mut scene);
+    scenario.acks(A, got.len() as u32);
+    assert_settled(&mut scenario);
 }
 
 /// XEP-0160 3, XEP-0334 4: which messages are stored.
@@ -122,12 +122,12 @@ fn type_and_hints_decide_what_is_stored() {
         ("normal", "<received xmlns='urn:xmpp:receipts' id='1'/>".into(), true),
     ];
     for (kind, payload, waits) in rows {
-        let mut scene = Scene::online(&[B]);
-        scene.account("alice@a.example");
-        scene.sends(B, &format!("<message to='alice@a.example' type='{kind}'>{payload}</message>"));
-        scene.connects(A);
-        scene.sends(A, "<presence/>");
-        let got = scene.take(A).iter().any(|stanza| stanza.starts_with("<message "));
+        let mut scenario = Scenario::online(&[B]);
+        scenario.account("alice@a.example");
+        scenario.sends(B, &format!("<message to='alice@a.example' type='{kind}'>{payload}</message>"));
+        scenario.connects(A);
+        scenario.sends(A, "<presence/>");
+        let got = scenario.take(A).iter().any(|stanza| stanza.starts_with("<message "));
         assert_eq!(got, *waits, "{kind} {payload}");
     }
 }
@@ -141,26 +141,29 @@ fn message_beyond_the_quota_is_refused() {
         UserLimits { offline_bytes_max: 500, ..UserLimits::default() },
     ];
     for limits in limits {
-        let mut scene = Scene::with(limits);
-        scene.come_online(&[B]);
-        scene.account("alice@a.example");
+        let mut scenario = Scenario::with_limits(limits);
+        scenario.come_online(&[B]);
+        scenario.account("alice@a.example");
         for id in ["1", "2"] {
-            scene.sends(B, &chat("alice@a.example", id));
+            scenario.sends(B, &chat("alice@a.example", id));
         }
-        scene.gets(B, &[]);
-        let rows = scene.rows("alice@a.example");
+        scenario.assert_received(B, &[]);
+        let rows = scenario.rows("alice@a.example");
         for id in ["3", "4"] {
-            scene.sends(B, &chat("alice@a.example", id));
+            scenario.sends(B, &chat("alice@a.example", id));
             let head =
                 format!("<message to='bob@b.example/x' from='alice@a.example' type='error' id='{id}'>");
-            scene.gets(B, &[&crate::scene::error_saying(&head, "cancel", "service-unavailable", "at most")]);
+            scenario.assert_received(
+                B,
+                &[&crate::scene::error_with_text(&head, "cancel", "service-unavailable", "at most")],
+            );
         }
-        assert_eq!(scene.rows("alice@a.example"), rows, "S113: no row");
-        assert_eq!(scene.log("alice@a.example").len(), 2);
-        scene.come_online(&[A]);
-        scene.sends(B, &chat("alice@a.example", "5"));
-        scene.gets(A, &[&live("alice@a.example", "5")]);
-        assert_settled(&mut scene);
+        assert_eq!(scenario.rows("alice@a.example"), rows, "S113: no row");
+        assert_eq!(scenario.log("alice@a.example").len(), 2);
+        scenario.come_online(&[A]);
+        scenario.sends(B, &chat("alice@a.example", "5"));
+        scenario.assert_received(A, &[&live("alice@a.example", "5")]);
+        assert_settled(&mut scenario);
     }
 }
 
@@ -172,44 +175,51 @@ fn quota_of_zero_does_not_stop_online_users() {
         UserLimits { offline_bytes_max: 0, ..UserLimits::default() },
     ];
     for limits in limits {
-        let mut scene = Scene::with(limits);
-        scene.come_online(&[A, B]);
-        scene.sends(B, &chat("alice@a.example", "1"));
-        scene.gets(A, &[&live("alice@a.example", "1")]);
-        scene.closes(A);
-        scene.sends(B, &chat("alice@a.example", "2"));
+        let mut scenario = Scenario::with_limits(limits);
+        scenario.come_online(&[A, B]);
+        scenario.sends(B, &chat("alice@a.example", "1"));
+        scenario.assert_received(A, &[&live("alice@a.example", "1")]);
+        scenario.closes(A);
+        scenario.sends(B, &chat("alice@a.example", "2"));
         let head = "<message to='bob@b.example/x' from='alice@a.example' type='error' id='2'>";
-        scene.gets(B, &[&crate::scene::error_saying(head, "cancel", "service-unavailable", "at most")]);
-        assert_settled(&mut scene);
+        scenario.assert_received(
+            B,
+            &[&crate::scene::error_with_text(head, "cancel", "service-unavailable", "at most")],
+        );
+        assert_settled(&mut scenario);
     }
 }
 
 /// A message to oneself is one entry of the log. It serves both as outbox and as stored message.
 #[test]
 fn message_to_oneself_is_stored_once() {
-    let mut scene = Scene::online(&[A]);
-    scene.enables(A, true);
-    scene.sends(A, &chat("alice@a.example", "1"));
-    let log = scene.log("alice@a.example");
+    let mut scenario = Scenario::online(&[A]);
+    scenario.enables_sm(A, true);
+    scenario.sends(A, &chat("alice@a.example", "1"));
+    let log = scenario.log("alice@a.example");
     assert_eq!(log.len(), 1, "{log:?}");
     assert!(log[0].contains(" way='own' to='any' stream='") && log[0].contains(" count='1'"), "{log:?}");
-    scene.gets(A, &["<message to='alice@a.example' from='alice@a.example/x' type='chat' id='1'>…"]);
+    scenario
+        .assert_received(A, &["<message to='alice@a.example' from='alice@a.example/x' type='chat' id='1'>…"]);
     // The message waits for an acknowledgement. After a crash, the number of handled stanzas is still known.
-    scene.restarts();
-    scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 1"]);
-    scene.come_online(&[A2]);
-    assert_settled(&mut scene);
+    scenario.restarts();
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["not resumed, handled 1"]);
+    scenario.come_online(&[A2]);
+    assert_settled(&mut scenario);
 
     // A message can name another resource of one's own account. It is refused if that resource is missing.
-    scene.come_online(&[A]);
-    scene.sends(A2, &chat(A, "2"));
-    scene.gets(A2, &[]);
-    scene.gets(A, &["<message to='alice@a.example/x' from='alice@a.example/y' type='chat' id='2'>…"]);
-    scene.sends(A2, "<message to='alice@a.example/none' id='3'><body>b</body></message>");
+    scenario.come_online(&[A]);
+    scenario.sends(A2, &chat(A, "2"));
+    scenario.assert_received(A2, &[]);
+    scenario.assert_received(
+        A,
+        &["<message to='alice@a.example/x' from='alice@a.example/y' type='chat' id='2'>…"],
+    );
+    scenario.sends(A2, "<message to='alice@a.example/none' id='3'><body>b</body></message>");
     let head = "<message to='alice@a.example/y' from='alice@a.example/none' type='error' id='3'>";
-    scene.gets(A2, &[&error(head, "cancel", "service-unavailable")]);
-    assert_settled(&mut scene);
+    scenario.assert_received(A2, &[&error(head, "cancel", "service-unavailable")]);
+    assert_settled(&mut scenario);
 }
 
 /// S104: forged elements that only the server may write are removed, with a namespace prefix or without. Elements of
@@ -235,14 +245,14 @@ fn forged_ids_and_delays_are_removed() {
         ("<body>b</body>", "<stanza-id xmlns='urn:xmpp:sid:0' by='alice@a.example' id='…'/></message>"),
         ("<no-store xmlns='urn:xmpp:hints'/>", "</message>"),
     ] {
-        let mut scene = Scene::online(&[A, B]);
+        let mut scenario = Scenario::online(&[A, B]);
         let declared = "xmlns:p='urn:xmpp:sid:0' xmlns:q='urn:xmpp:delay'";
-        scene
+        scenario
             .sends(B, &format!("<message to='alice@a.example' {declared}>{ours}{payload}{theirs}</message>"));
         let got = format!(
             "<message to='alice@a.example' from='bob@b.example/x' {declared}>{payload}{theirs}{tail}"
         );
-        scene.gets(A, &[&got]);
+        scenario.assert_received(A, &[&got]);
     }
 }
 
@@ -250,47 +260,47 @@ fn forged_ids_and_delays_are_removed() {
 #[test]
 fn extreme_clock_causes_no_panic() {
     for unix in [0, u64::MAX / 2_048, 253_402_300_800_000, i64::MAX as u64] {
-        let mut scene = Scene::new();
-        scene.now.unix = unix.min(u64::MAX >> 11);
-        scene.come_online(&[B]);
-        scene.account("alice@a.example");
-        scene.sends(B, &chat("alice@a.example", "1"));
-        scene.connects(A);
-        scene.sends(A, "<presence/>");
-        let got = scene.take(A).pop().unwrap();
+        let mut scenario = Scenario::new();
+        scenario.now.unix = unix.min(u64::MAX >> 11);
+        scenario.come_online(&[B]);
+        scenario.account("alice@a.example");
+        scenario.sends(B, &chat("alice@a.example", "1"));
+        scenario.connects(A);
+        scenario.sends(A, "<presence/>");
+        let got = scenario.take(A).pop().unwrap();
         assert!(got.contains("<delay xmlns='urn:xmpp:delay' from='a.example' stamp='"), "{got}");
-        scene.sends(A, "<presence type='unavailable'/>");
-        scene.sends(A, "<iq type='get' id='1'><query xmlns='jabber:iq:last'/></iq>");
-        scene.sends(A, "<iq type='get' to='a.example' id='1'><time xmlns='urn:xmpp:time'/></iq>");
-        assert_eq!(scene.take(A).len(), 3);
+        scenario.sends(A, "<presence type='unavailable'/>");
+        scenario.sends(A, "<iq type='get' id='1'><query xmlns='jabber:iq:last'/></iq>");
+        scenario.sends(A, "<iq type='get' to='a.example' id='1'><time xmlns='urn:xmpp:time'/></iq>");
+        assert_eq!(scenario.take(A).len(), 3);
     }
 }
 
 /// An account was removed and created again. Its messages do not count as repeats of those from the earlier account.
 #[test]
 fn recreated_account_can_send_messages() {
-    let mut scene = Scene::online(&[A, B]);
+    let mut scenario = Scenario::online(&[A, B]);
     for id in ["1", "2", "3"] {
-        scene.sends(B, &chat("alice@a.example", id));
+        scenario.sends(B, &chat("alice@a.example", id));
     }
-    scene.command("bob@b.example", Command::RemoveAccount);
-    scene.passes(60);
-    scene.come_online(&[B]);
-    scene.sends(B, &chat("alice@a.example", "4"));
-    scene.gets(A, &[&live("alice@a.example", "4")]);
+    scenario.command("bob@b.example", EntityCommand::RemoveAccount);
+    scenario.advance_time(60);
+    scenario.come_online(&[B]);
+    scenario.sends(B, &chat("alice@a.example", "4"));
+    scenario.assert_received(A, &[&live("alice@a.example", "4")]);
 }
 
 /// Nothing is stored for an account that does not exist.
 #[test]
 fn missing_account_stores_nothing() {
-    let mut scene = Scene::online(&[B]);
+    let mut scenario = Scenario::online(&[B]);
     for id in ["1", "2", "3"] {
-        scene.sends(B, &chat("nobody@a.example", id));
-        scene.gets(B, &["<message …type='error'…"]);
+        scenario.sends(B, &chat("nobody@a.example", id));
+        scenario.assert_received(B, &["<message …type='error'…"]);
     }
-    scene.sends(B, "<presence to='nobody@a.example' type='subscribe'/>");
-    assert_eq!(scene.rows("nobody@a.example"), 0);
-    assert_settled(&mut scene);
+    scenario.sends(B, "<presence to='nobody@a.example' type='subscribe'/>");
+    assert_eq!(scenario.rows("nobody@a.example"), 0);
+    assert_settled(&mut scenario);
 }
 
 /// A client that does not know whether its message arrived sends it again on a new stream, perhaps with `<delay/>`.
@@ -305,65 +315,65 @@ fn repeated_message_is_delivered_once() {
     let delay = "<delay xmlns='urn:xmpp:delay' stamp='2023-11-14T22:13:20Z'/>";
     let alice = "alice@a.example";
     for way in ["closed", "dropped and restarted", "restarted before it was settled"] {
-        let mut scene = Scene::online(&[A, B]);
-        scene.sends(B, &message(alice, "1", "b", ""));
-        assert_eq!(scene.take(A).len(), 1);
+        let mut scenario = Scenario::online(&[A, B]);
+        scenario.sends(B, &message(alice, "1", "b", ""));
+        assert_eq!(scenario.take(A).len(), 1);
         match way {
-            "closed" => scene.closes(B),
-            "restarted before it was settled" => scene.restarts(),
+            "closed" => scenario.closes(B),
+            "restarted before it was settled" => scenario.restarts(),
             _ => {
-                scene.drops(B);
-                scene.passes(400);
-                scene.restarts();
+                scenario.loses_connection(B);
+                scenario.advance_time(400);
+                scenario.restarts();
             }
         }
-        scene.come_online(&[A, B]);
-        scene.sends(B, &message(alice, "1", "b", delay));
-        scene.sends(B, &message(alice, "1", "b", ""));
-        assert_eq!(scene.take(A).len(), 0, "{way}");
+        scenario.come_online(&[A, B]);
+        scenario.sends(B, &message(alice, "1", "b", delay));
+        scenario.sends(B, &message(alice, "1", "b", ""));
+        assert_eq!(scenario.take(A).len(), 0, "{way}");
         for other in [message(alice, "2", "b", ""), message(alice, "1", "c", ""), message(A, "1", "b", "")] {
-            scene.sends(B, &other);
-            assert_eq!(scene.take(A).len(), 1, "{way}: {other}");
+            scenario.sends(B, &other);
+            assert_eq!(scenario.take(A).len(), 1, "{way}: {other}");
         }
-        scene.passes(25 * 3_600);
-        scene.sends(B, &message(alice, "1", "b", delay));
-        assert_eq!(scene.take(A).len(), 1, "{way}, a day later");
+        scenario.advance_time(25 * 3_600);
+        scenario.sends(B, &message(alice, "1", "b", delay));
+        assert_eq!(scenario.take(A).len(), 1, "{way}, a day later");
     }
-    let mut scene = Scene::online(&[B]);
+    let mut scenario = Scenario::online(&[B]);
     for _ in 0..2 {
-        scene.sends(B, &message("nobody@a.example", "1", "b", ""));
-        scene.gets(B, &["<message …type='error'…"]);
+        scenario.sends(B, &message("nobody@a.example", "1", "b", ""));
+        scenario.assert_received(B, &["<message …type='error'…"]);
     }
     // Without an origin-id, no message counts as a repeat.
-    scene.come_online(&[A]);
+    scenario.come_online(&[A]);
     for _ in 0..2 {
-        scene.sends(B, &chat(alice, "1"));
-        assert_eq!(scene.take(A).len(), 1);
+        scenario.sends(B, &chat(alice, "1"));
+        assert_eq!(scenario.take(A).len(), 1);
     }
     // Many messages are remembered, and a crash loses none of them.
     for n in 0..300 {
-        scene.sends(B, &message(alice, &n.to_string(), "b", ""));
+        scenario.sends(B, &message(alice, &n.to_string(), "b", ""));
     }
-    scene.restarts();
-    scene.come_online(&[A, B]);
-    scene.passes(60);
-    scene.clear();
+    scenario.restarts();
+    scenario.come_online(&[A, B]);
+    scenario.advance_time(60);
+    scenario.clear();
     for n in 0..300 {
-        scene.sends(B, &message(alice, &n.to_string(), "b", delay));
+        scenario.sends(B, &message(alice, &n.to_string(), "b", delay));
     }
-    scene.gets(A, &[]);
+    scenario.assert_received(A, &[]);
     // The same holds for messages to oneself, even if a client took them long ago.
-    scene.sends(A, &message(alice, "own", "b", ""));
-    assert_eq!(scene.take(A).len(), 1);
-    scene.passes(60);
-    scene.restarts();
-    scene.come_online(&[A, B]);
-    scene.sends(A, &message(alice, "own", "b", delay));
-    scene.gets(A, &[]);
+    scenario.sends(A, &message(alice, "own", "b", ""));
+    assert_eq!(scenario.take(A).len(), 1);
+    scenario.advance_time(60);
+    scenario.restarts();
+    scenario.come_online(&[A, B]);
+    scenario.sends(A, &message(alice, "own", "b", delay));
+    scenario.assert_received(A, &[]);
     // Records older than a day are deleted together with the next write.
-    let rows = scene.rows("bob@b.example");
-    scene.passes(26 * 3_600);
-    scene.sends(B, &message(alice, "new", "b", ""));
-    scene.passes(60);
-    assert!(scene.rows("bob@b.example") <= rows - 4, "{} after {rows}", scene.rows("bob@b.example"));
+    let rows = scenario.rows("bob@b.example");
+    scenario.advance_time(26 * 3_600);
+    scenario.sends(B, &message(alice, "new", "b", ""));
+    scenario.advance_time(60);
+    assert!(scenario.rows("bob@b.example") <= rows - 4, "{} after {rows}", scenario.rows("bob@b.example"));
 }

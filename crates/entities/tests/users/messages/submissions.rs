@@ -1,8 +1,8 @@
 //! Stanzas that a backend submits with an idempotency key.
 
-use crate::scene::Scene;
-use stentor_engine::Reply;
-use stentor_entities::submission::Submission;
+use crate::scene::Scenario;
+use stentor_engine::CommandReply;
+use stentor_entities::submission::StanzaSubmission;
 
 const A: &str = "alice@a.example";
 const B: &str = "bob@a.example/x";
@@ -10,15 +10,15 @@ const B: &str = "bob@a.example/x";
 /// Two members have both found no receipt.
 #[test]
 fn simultaneous_repeat_is_answered_without_a_write() {
-    let mut scene = Scene::online(&[B]);
-    scene.account(A);
-    let submit = |scene: &mut Scene, key: &str| {
+    let mut scenario = Scenario::online(&[B]);
+    scenario.account(A);
+    let submit = |scenario: &mut Scenario, key: &str| {
         let stanza = format!("<message type='chat' id='{key}' to='{B}'><body>once</body></message>");
         let receipt = Some((key.to_owned(), "digest".to_owned()));
-        scene.command(A, Submission { stanza, receipt, expired: Vec::new() }.command())
+        scenario.command(A, StanzaSubmission { stanza, receipt, expired: Vec::new() }.command())
     };
-    assert!(matches!(submit(&mut scene, "k"), Reply::Answer(_)));
-    assert!(matches!(submit(&mut scene, "k"), Reply::Exists));
-    assert!(matches!(submit(&mut scene, "other"), Reply::Answer(_)));
-    assert_eq!(scene.take(B).len(), 2);
+    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Response(_)));
+    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Exists));
+    assert!(matches!(submit(&mut scenario, "other"), CommandReply::Response(_)));
+    assert_eq!(scenario.take(B).len(), 2);
 }

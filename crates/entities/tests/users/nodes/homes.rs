@@ -1,6 +1,6 @@
 //! An account's nodes answer as those of the service do.
 
-use super::{HAMLET, HOMES, NODE, asks_at, court, creates_at};
+use super::{HAMLET, HOMES, NODE, creates_at, online_scenario, requests_at};
 
 /// 8.9.2.4
 #[test]
@@ -9,10 +9,11 @@ fn refused_affiliation_is_returned() {
     let list =
         |entries: &[String]| format!("<affiliations node='{NODE}'>{}</affiliations>", entries.concat());
     for (home, what) in HOMES.into_iter().flat_map(|home| [(home, "none"), (home, "outcast")]) {
-        let mut scene = court();
-        creates_at(&mut scene, home, &[]);
-        let mut asks =
-            |kind, entries: &[String]| asks_at(&mut scene, (HAMLET, home), kind, "#owner", &list(entries));
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[]);
+        let mut asks = |kind, entries: &[String]| {
+            requests_at(&mut scenario, (HAMLET, home), kind, "#owner", &list(entries))
+        };
         let got = asks("set", &[entry("horatio", "member"), entry("hamlet", what)]);
         assert!(
             got.contains("<not-acceptable ") && got.contains(&list(&[entry("hamlet", "owner")])),
@@ -29,11 +30,11 @@ fn refused_affiliation_is_returned() {
 #[test]
 fn two_items_are_refused_with_the_limit() {
     for home in HOMES {
-        let mut scene = court();
-        creates_at(&mut scene, home, &[]);
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[]);
         let publish =
             format!("<publish node='{NODE}'>{}</publish>", "<item><a xmlns='x:y'/></item>".repeat(2));
-        let got = asks_at(&mut scene, (HAMLET, home), "set", "", &publish);
+        let got = requests_at(&mut scenario, (HAMLET, home), "set", "", &publish);
         assert!(
             got.contains("<bad-request ") && got.contains("one item") && !got.contains("item-required"),
             "{got}"

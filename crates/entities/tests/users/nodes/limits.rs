@@ -6,17 +6,23 @@ use stentor_entities::UserLimits;
 #[test]
 fn refusal_names_its_limit() {
     for home in HOMES {
-        let mut scene = court();
+        let mut scenario = online_scenario();
         let check = |got: String, text: &str| {
             assert!(got.contains("type='error'") && got.contains(text), "{home}: {got}")
         };
         check(
-            creates_at(&mut scene, home, &[("title", &"я".repeat(1_025))]),
+            creates_at(&mut scenario, home, &[("title", &"я".repeat(1_025))]),
             "pubsub#title must be a text of at most 1024 characters.",
         );
-        check(creates_at(&mut scene, home, &[("purge_offline", "1")]), "pubsub#purge_offline must be false.");
+        check(
+            creates_at(&mut scenario, home, &[("purge_offline", "1")]),
+            "pubsub#purge_offline must be false.",
+        );
         let long = format!("<create node='{}'/>", "N".repeat(600));
-        check(asks_at(&mut scene, (HAMLET, home), "set", "", &long), "The name of a node can have at most ");
+        check(
+            requests_at(&mut scenario, (HAMLET, home), "set", "", &long),
+            "The name of a node can have at most ",
+        );
         let title = "я".repeat(1_024);
         let config = [
             ("title", &*title),
@@ -24,48 +30,48 @@ fn refusal_names_its_limit() {
             ("publish_node_full", "reject"),
             ("max_payload_size", "100"),
         ];
-        assert!(creates_at(&mut scene, home, &config).contains("type='result'"), "{home}");
+        assert!(creates_at(&mut scenario, home, &config).contains("type='result'"), "{home}");
         check(
-            publishes_at(&mut scene, home, &"i".repeat(513), "a", &[]),
+            publishes_at(&mut scenario, home, &"i".repeat(513), "a", &[]),
             "The id of an item can have at most 512 bytes.",
         );
-        check(publishes_at(&mut scene, home, "a", &"a".repeat(100), &[]), "can have at most 100 bytes.");
-        publishes_at(&mut scene, home, "a", "a", &[]);
-        check(publishes_at(&mut scene, home, "b", "b", &[]), "This node can hold 1 items.");
+        check(publishes_at(&mut scenario, home, "a", &"a".repeat(100), &[]), "can have at most 100 bytes.");
+        publishes_at(&mut scenario, home, "a", "a", &[]);
+        check(publishes_at(&mut scenario, home, "b", "b", &[]), "This node can hold 1 items.");
     }
 }
 
 #[test]
 fn notification_behind_a_gap_says_so() {
-    let mut scene = Scene::with(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
-    scene.come_online(&[HAMLET, FRANCISCO]);
-    creates_at(&mut scene, SERVICE, &[("notification_type", "normal")]);
-    subscribes(&mut scene, FRANCISCO);
-    scene.closes(FRANCISCO);
+    let mut scenario = Scenario::with_limits(UserLimits { offline_messages_max: 2, ..UserLimits::default() });
+    scenario.come_online(&[HAMLET, FRANCISCO]);
+    creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
+    subscribes(&mut scenario, FRANCISCO);
+    scenario.closes(FRANCISCO);
     for id in ["a", "b", "c"] {
-        publishes(&mut scene, HAMLET, id, id);
+        publishes(&mut scenario, HAMLET, id, id);
     }
-    scene.restarts();
-    scene.come_online(&[HAMLET, FRANCISCO]);
-    scene.sends(FRANCISCO, "<presence/>");
-    learns_of_a_gap_once(&mut scene);
+    scenario.restarts();
+    scenario.come_online(&[HAMLET, FRANCISCO]);
+    scenario.sends(FRANCISCO, "<presence/>");
+    learns_of_a_gap_once(&mut scenario);
 }
 
 #[test]
 fn subscriber_abroad_learns_of_a_gap() {
-    let mut scene = Scene::federated(&[HAMLET]);
-    creates_at(&mut scene, SERVICE, &[("notification_type", "normal")]);
+    let mut scenario = Scenario::federated(&[HAMLET]);
+    creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
     let subscribe =
         format!("<pubsub xmlns='{NS}'><subscribe node='{NODE}' jid='bob@there.example'/></pubsub>");
-    scene.arrives(&format!(
+    scenario.arrives(&format!(
         "<iq type='set' id='1' from='bob@there.example/x' to='{SERVICE}'>{subscribe}</iq>"
     ));
-    (0..550).for_each(|number| drop(publishes(&mut scene, HAMLET, &number.to_string(), "a")));
-    scene.reaches("there.example");
-    while !scene.sent_away().is_empty() {}
+    (0..550).for_each(|number| drop(publishes(&mut scenario, HAMLET, &number.to_string(), "a")));
+    scenario.reaches("there.example");
+    while !scenario.sent_to_remote().is_empty() {}
     for (id, is_told) in [("x", true), ("y", false)] {
-        publishes(&mut scene, HAMLET, id, id);
-        let got = scene.sent_away().concat();
+        publishes(&mut scenario, HAMLET, id, id);
+        let got = scenario.sent_to_remote().concat();
         assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
     }
 }

@@ -13,7 +13,7 @@ mod removal;
 mod sessions;
 mod verbs;
 
-use crate::Scene;
+use crate::Scenario;
 
 const HAMLET: &str = "hamlet@a.example/elsinore";
 const FRANCISCO: &str = "francisco@b.example/barracks";
@@ -25,18 +25,18 @@ const NODE: &str = "princely_musings";
 const NS: &str = "http://jabber.org/protocol/pubsub";
 
 /// Three people are online. No node exists yet.
-fn court() -> Scene {
-    Scene::online(&[HAMLET, FRANCISCO, HORATIO])
+fn online_scenario() -> Scenario {
+    Scenario::online(&[HAMLET, FRANCISCO, HORATIO])
 }
 
 /// Hamlet has created a node with this configuration.
-fn with_node(config: &[(&str, &str)]) -> Scene {
-    let mut scene = court();
+fn with_node(config: &[(&str, &str)]) -> Scenario {
+    let mut scenario = online_scenario();
     let form = form("node_config", config);
     let created =
-        set(&mut scene, HAMLET, "", &format!("<create node='{NODE}'/><configure>{form}</configure>"));
-    assert_eq!(created, [done(HAMLET)]);
-    scene
+        set(&mut scenario, HAMLET, "", &format!("<create node='{NODE}'/><configure>{form}</configure>"));
+    assert_eq!(created, [empty_result(HAMLET)]);
+    scenario
 }
 
 fn form(about: &str, fields: &[(&str, &str)]) -> String {
@@ -52,51 +52,63 @@ fn form(about: &str, fields: &[(&str, &str)]) -> String {
 }
 
 /// Sends a request to the service. Returns all stanzas that have arrived.
-fn asks(scene: &mut Scene, client: &str, kind: &str, of: &str, content: &str) -> Vec<String> {
+fn requests(scenario: &mut Scenario, client: &str, kind: &str, of: &str, content: &str) -> Vec<String> {
     let pubsub = format!("<pubsub xmlns='{NS}{of}'>{content}</pubsub>");
-    scene.sends(client, &format!("<iq type='{kind}' id='1' to='{SERVICE}'>{pubsub}</iq>"));
-    scene.take(client)
+    scenario.sends(client, &format!("<iq type='{kind}' id='1' to='{SERVICE}'>{pubsub}</iq>"));
+    scenario.take(client)
 }
 
 /// Sends a request to this address. Returns all stanzas that have arrived, as one text.
-fn asks_at(scene: &mut Scene, (client, to): (&str, &str), kind: &str, of: &str, content: &str) -> String {
+fn requests_at(
+    scenario: &mut Scenario,
+    (client, to): (&str, &str),
+    kind: &str,
+    of: &str,
+    content: &str,
+) -> String {
     let pubsub = format!("<pubsub xmlns='{NS}{of}'>{content}</pubsub>");
-    scene.sends(client, &format!("<iq type='{kind}' id='1' to='{to}'>{pubsub}</iq>"));
-    scene.take(client).concat()
+    scenario.sends(client, &format!("<iq type='{kind}' id='1' to='{to}'>{pubsub}</iq>"));
+    scenario.take(client).concat()
 }
 
 /// Hamlet creates the node in this place. Returns the answer.
-fn creates_at(scene: &mut Scene, home: &str, config: &[(&str, &str)]) -> String {
+fn creates_at(scenario: &mut Scenario, home: &str, config: &[(&str, &str)]) -> String {
     let create = format!("<create node='{NODE}'/><configure>{}</configure>", form("node_config", config));
-    asks_at(scene, (HAMLET, home), "set", "", &create)
+    requests_at(scenario, (HAMLET, home), "set", "", &create)
 }
 
 /// Hamlet publishes in this place, with these options. Returns the answer.
-fn publishes_at(scene: &mut Scene, home: &str, id: &str, text: &str, options: &[(&str, &str)]) -> String {
+fn publishes_at(
+    scenario: &mut Scenario,
+    home: &str,
+    id: &str,
+    text: &str,
+    options: &[(&str, &str)],
+) -> String {
     let options = format!("<publish-options>{}</publish-options>", form("publish-options", options));
     let publish = format!("<publish node='{NODE}'><item id='{id}'>{}</item></publish>{options}", entry(text));
-    asks_at(scene, (HAMLET, home), "set", "", &publish)
+    requests_at(scenario, (HAMLET, home), "set", "", &publish)
 }
 
-fn get(scene: &mut Scene, client: &str, of: &str, content: &str) -> Vec<String> {
-    asks(scene, client, "get", of, content)
+fn get(scenario: &mut Scenario, client: &str, of: &str, content: &str) -> Vec<String> {
+    requests(scenario, client, "get", of, content)
 }
 
-fn set(scene: &mut Scene, client: &str, of: &str, content: &str) -> Vec<String> {
-    asks(scene, client, "set", of, content)
+fn set(scenario: &mut Scenario, client: &str, of: &str, content: &str) -> Vec<String> {
+    requests(scenario, client, "set", of, content)
 }
 
-fn publishes(scene: &mut Scene, client: &str, id: &str, text: &str) -> Vec<String> {
+fn publishes(scenario: &mut Scenario, client: &str, id: &str, text: &str) -> Vec<String> {
     let item = format!("<item id='{id}'>{}</item>", entry(text));
-    set(scene, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
+    set(scenario, client, "", &format!("<publish node='{NODE}'>{item}</publish>"))
 }
 
 /// Publishes two items. The first notification must tell Francisco of the gap. The second must not.
-fn learns_of_a_gap_once(scene: &mut Scene) {
+fn learns_of_a_gap_once(scenario: &mut Scenario) {
     for (id, is_told) in [("d", true), ("e", false)] {
-        scene.clear();
-        publishes(scene, HAMLET, id, id);
-        let got = scene.take(FRANCISCO).concat();
+        scenario.clear();
+        publishes(scenario, HAMLET, id, id);
+        let got = scenario.take(FRANCISCO).concat();
         assert_eq!((got.contains(&entry(id)), got.contains("were left out")), (true, is_told), "{got}");
     }
 }
@@ -105,18 +117,18 @@ fn entry(text: &str) -> String {
     format!("<entry xmlns='http://www.w3.org/2005/Atom'><title>{text}</title></entry>")
 }
 
-fn subscribes(scene: &mut Scene, client: &str) -> Vec<String> {
+fn subscribes(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let bare = crate::scene::bare(client);
-    set(scene, client, "", &format!("<subscribe node='{NODE}' jid='{bare}'/>"))
+    set(scenario, client, "", &format!("<subscribe node='{NODE}' jid='{bare}'/>"))
 }
 
 /// An empty result.
-fn done(to: &str) -> String {
+fn empty_result(to: &str) -> String {
     format!("<iq to='{to}' from='{SERVICE}' type='result' id='1'/>")
 }
 
 /// A result with this content in `<pubsub/>`.
-fn answer(to: &str, of: &str, content: &str) -> String {
+fn result_iq(to: &str, of: &str, content: &str) -> String {
     format!(
         "<iq to='{to}' from='{SERVICE}' type='result' id='1'><pubsub xmlns='{NS}{of}'>{content}</pubsub></iq>"
     )
@@ -134,7 +146,7 @@ fn published(to: &str, id: &str, text: &str) -> String {
 
 /// Checks the conditions of an error: the general one, and the one of XEP-0060.
 #[track_caller]
-fn refused(got: &[String], condition: &str, own: &str) {
+fn assert_rejected(got: &[String], condition: &str, own: &str) {
     let [error] = got else { panic!("{got:?}") };
     let own = if own.is_empty() { String::new() } else { format!("<{own} xmlns='{NS}#errors'") };
     let is_so = error.contains("type='error'") && error.contains(&format!("<{condition} "));
@@ -143,7 +155,7 @@ fn refused(got: &[String], condition: &str, own: &str) {
 
 /// Checks the stanzas that have arrived. `…` stands for any text.
 #[track_caller]
-fn are(got: &[String], expected: &[String]) {
+fn assert_stanzas(got: &[String], expected: &[String]) {
     let is_met = got.len() == expected.len()
         && got.iter().zip(expected).all(|(got, expected)| crate::client::matches(got, expected));
     assert!(is_met, "got\n  {}\nexpected\n  {}", got.join("\n  "), expected.join("\n  "));

@@ -19,28 +19,28 @@ fn ids(answer: &str) -> String {
     answer.split("<item id='").skip(1).filter_map(|item| item.split('\'').next()).collect()
 }
 
-fn reads(scene: &mut Scene, home: &str) -> String {
-    asks_at(scene, (HAMLET, home), "get", "", &format!("<items node='{NODE}'/>"))
+fn reads(scenario: &mut Scenario, home: &str) -> String {
+    requests_at(scenario, (HAMLET, home), "get", "", &format!("<items node='{NODE}'/>"))
 }
 
 #[test]
 fn blog_options_name_publishers_and_report_subscribers() {
     for home in HOMES {
-        let mut scene = court();
+        let mut scenario = online_scenario();
         if home == SERVICE {
-            creates_at(&mut scene, home, POST);
+            creates_at(&mut scenario, home, POST);
         }
-        let got = publishes_at(&mut scene, home, "a", "a", POST);
+        let got = publishes_at(&mut scenario, home, "a", "a", POST);
         assert!(got.contains("type='result'"), "{home}: {got}");
         let item = "<item id='a' publisher='hamlet@a.example'>";
-        assert!(reads(&mut scene, home).contains(item), "{home}");
+        assert!(reads(&mut scenario, home).contains(item), "{home}");
         for (verb, state) in [("subscribe", "subscribed"), ("unsubscribe", "none")] {
             let request = format!("<{verb} node='{NODE}' jid='francisco@b.example'/>");
-            let got = asks_at(&mut scene, (FRANCISCO, home), "set", "", &request);
+            let got = requests_at(&mut scenario, (FRANCISCO, home), "set", "", &request);
             assert_eq!(got.contains(item), verb == "subscribe", "{home}: {got}");
             let event =
                 format!("<subscription node='{NODE}' jid='francisco@b.example' subscription='{state}'/>");
-            scene.gets(HAMLET, &[&format!("<message …{event}…")]);
+            scenario.assert_received(HAMLET, &[&format!("<message …{event}…")]);
         }
     }
 }
@@ -48,40 +48,40 @@ fn blog_options_name_publishers_and_report_subscribers() {
 /// 7.1.5: clients try again without options after this error.
 #[test]
 fn unknown_publish_option_is_a_conflict() {
-    let got = publishes_at(&mut court(), HOMES[1], "a", "a", &[("no_such_option", "1")]);
-    refused(&[got], "conflict", "precondition-not-met");
+    let got = publishes_at(&mut online_scenario(), HOMES[1], "a", "a", &[("no_such_option", "1")]);
+    assert_rejected(&[got], "conflict", "precondition-not-met");
 }
 
 #[test]
 fn expired_items_of_an_account_are_deleted() {
-    let (mut scene, home) = (court(), HOMES[1]);
+    let (mut scenario, home) = (online_scenario(), HOMES[1]);
     let story = [("max_items", "max"), ("item_expire", "86400")];
-    let stored = |scene: &Scene| scene.records(home, Collection("items"));
+    let stored = |scenario: &Scenario| scenario.records(home, Collection("items"));
     for id in ["a", "b"] {
-        publishes_at(&mut scene, home, id, id, &story);
-        scene.passes(50_000);
+        publishes_at(&mut scenario, home, id, id, &story);
+        scenario.advance_time(50_000);
     }
-    assert_eq!((stored(&scene), ids(&reads(&mut scene, home)).as_str()), (1, "b"));
+    assert_eq!((stored(&scenario), ids(&reads(&mut scenario, home)).as_str()), (1, "b"));
     // The timer is lost with the server.
-    scene.restarts();
-    scene.passes(50_000);
-    scene.connects(HAMLET);
-    assert_eq!((ids(&reads(&mut scene, home)).as_str(), stored(&scene)), ("", 0));
+    scenario.restarts();
+    scenario.advance_time(50_000);
+    scenario.connects(HAMLET);
+    assert_eq!((ids(&reads(&mut scenario, home)).as_str(), stored(&scenario)), ("", 0));
 }
 
 #[test]
 fn page_is_found_in_both_orders() {
     for home in HOMES {
-        let mut scene = court();
-        creates_at(&mut scene, home, &[("max_items", "max")]);
-        "abcdef".chars().for_each(|id| drop(publishes_at(&mut scene, home, &id.to_string(), "a", &[])));
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[("max_items", "max")]);
+        "abcdef".chars().for_each(|id| drop(publishes_at(&mut scenario, home, &id.to_string(), "a", &[])));
         for (page, expected) in
             [("<before>e</before>", "cd"), ("<before/>", "ef"), ("<after>a</after>", "bc"), ("", "ab")]
         {
             let set = format!("<set xmlns='http://jabber.org/protocol/rsm'><max>2</max>{page}</set>");
             let items = format!("<items node='{NODE}'/>");
             for request in [format!("{set}{items}"), format!("{items}{set}")] {
-                let got = asks_at(&mut scene, (HAMLET, home), "get", "", &request);
+                let got = requests_at(&mut scenario, (HAMLET, home), "get", "", &request);
                 assert_eq!(
                     (ids(&got).as_str(), got.contains("<count>6</count>")),
                     (expected, true),
@@ -96,12 +96,12 @@ fn page_is_found_in_both_orders() {
 #[test]
 fn answer_that_lacks_items_says_so() {
     for home in HOMES {
-        let mut scene = court();
-        creates_at(&mut scene, home, &[("max_items", "max")]);
-        "abcd"
-            .chars()
-            .for_each(|id| drop(publishes_at(&mut scene, home, &id.to_string(), &"a".repeat(150_000), &[])));
-        let got = reads(&mut scene, home);
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[("max_items", "max")]);
+        "abcd".chars().for_each(|id| {
+            drop(publishes_at(&mut scenario, home, &id.to_string(), &"a".repeat(150_000), &[]))
+        });
+        let got = reads(&mut scenario, home);
         assert_eq!(ids(&got), "bcd", "{home}");
         assert!(got.contains("<first>b</first><last>d</last><count>4</count>"), "{home}");
     }
@@ -133,15 +133,20 @@ fn registered(name: &str) -> Option<&'static str> {
 #[test]
 fn fields_have_their_registered_types() {
     for home in HOMES {
-        let mut scene = court();
+        let mut scenario = online_scenario();
         let item = "<item jid='horatio@a.example'><group>Friends</group></item>";
-        scene.sends(
+        scenario.sends(
             HAMLET,
             &format!("<iq type='set' id='g'><query xmlns='jabber:iq:roster'>{item}</query></iq>"),
         );
-        creates_at(&mut scene, home, &[("language", "da"), ("contact", "horatio@a.example")]);
-        let config =
-            asks_at(&mut scene, (HAMLET, home), "get", "#owner", &format!("<configure node='{NODE}'/>"));
+        creates_at(&mut scenario, home, &[("language", "da"), ("contact", "horatio@a.example")]);
+        let config = requests_at(
+            &mut scenario,
+            (HAMLET, home),
+            "get",
+            "#owner",
+            &format!("<configure node='{NODE}'/>"),
+        );
         for choice in ["Friends", "da"] {
             assert!(
                 config.contains(&format!("<option><value>{choice}</value></option>")),
@@ -149,8 +154,8 @@ fn fields_have_their_registered_types() {
             );
         }
         let info = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{NODE}'/>");
-        scene.sends(HAMLET, &format!("<iq type='get' id='1' to='{home}'>{info}</iq>"));
-        let both = config + &scene.take(HAMLET).concat();
+        scenario.sends(HAMLET, &format!("<iq type='get' id='1' to='{home}'>{info}</iq>"));
+        let both = config + &scenario.take(HAMLET).concat();
         assert_eq!(both.matches("'pubsub#language'").count(), 2, "{home}");
         for field in both.split("<field var='pubsub#").skip(1) {
             let parts: Vec<&str> = field.split('\'').collect();

@@ -4,31 +4,31 @@
 use super::*;
 
 /// Hamlet publishes a reading. The id of the request, and the reading, are always the same.
-fn publishes_reading(scene: &mut Scene, item: &str) -> String {
+fn publishes_reading(scenario: &mut Scenario, item: &str) -> String {
     let item = if item.is_empty() { String::new() } else { format!(" id='{item}'") };
     let publish = format!("<publish node='{NODE}'><item{item}>{}</item></publish>", entry("20.5"));
-    set(scene, HAMLET, "", &publish).remove(0)
+    set(scenario, HAMLET, "", &publish).remove(0)
 }
 
-fn heard(scene: &mut Scene) -> usize {
-    scene.take(FRANCISCO).iter().filter(|got| got.contains("<event ")).count()
+fn received(scenario: &mut Scenario) -> usize {
+    scenario.take(FRANCISCO).iter().filter(|got| got.contains("<event ")).count()
 }
 
 #[test]
 fn equal_readings_of_later_sessions_are_new() {
     for (item, stored) in [("", 3), ("current", 1)] {
-        let mut scene = with_node(&[]);
-        subscribes(&mut scene, FRANCISCO);
-        scene.closes(HAMLET);
-        scene.clear();
+        let mut scenario = with_node(&[]);
+        subscribes(&mut scenario, FRANCISCO);
+        scenario.closes(HAMLET);
+        scenario.clear();
         for _ in 0..3 {
-            scene.passes(30);
-            scene.connects(HAMLET);
-            publishes_reading(&mut scene, item);
-            scene.closes(HAMLET);
+            scenario.advance_time(30);
+            scenario.connects(HAMLET);
+            publishes_reading(&mut scenario, item);
+            scenario.closes(HAMLET);
         }
-        assert_eq!(heard(&mut scene), 3, "{item:?}");
-        let items = get(&mut scene, HORATIO, "", &format!("<items node='{NODE}'/>")).remove(0);
+        assert_eq!(received(&mut scenario), 3, "{item:?}");
+        let items = get(&mut scenario, HORATIO, "", &format!("<items node='{NODE}'/>")).remove(0);
         assert_eq!(items.matches("<item ").count(), stored, "{item:?}");
     }
 }
@@ -36,37 +36,37 @@ fn equal_readings_of_later_sessions_are_new() {
 /// The account moves to another member between two readings.
 #[test]
 fn next_owner_knows_that_answers_arrived() {
-    let mut scene = Scene::clustered(&[HAMLET, FRANCISCO]);
-    set(&mut scene, HAMLET, "", &format!("<create node='{NODE}'/>"));
-    subscribes(&mut scene, FRANCISCO);
-    scene.clear();
-    publishes_reading(&mut scene, "");
-    scene.closes(HAMLET);
-    scene.passes(2);
-    scene.is_given_away("hamlet@a.example");
-    scene.connects(HAMLET);
-    publishes_reading(&mut scene, "");
-    assert_eq!(heard(&mut scene), 2);
+    let mut scenario = Scenario::clustered(&[HAMLET, FRANCISCO]);
+    set(&mut scenario, HAMLET, "", &format!("<create node='{NODE}'/>"));
+    subscribes(&mut scenario, FRANCISCO);
+    scenario.clear();
+    publishes_reading(&mut scenario, "");
+    scenario.closes(HAMLET);
+    scenario.advance_time(2);
+    scenario.hands_over_and_attaches("hamlet@a.example");
+    scenario.connects(HAMLET);
+    publishes_reading(&mut scenario, "");
+    assert_eq!(received(&mut scenario), 2);
 }
 
 /// The connection breaks before the program can know that it has the answer.
 #[test]
 fn repetition_after_a_lost_connection_is_one_item() {
     for item in ["", "current"] {
-        let mut scene = with_node(&[]);
-        subscribes(&mut scene, FRANCISCO);
+        let mut scenario = with_node(&[]);
+        subscribes(&mut scenario, FRANCISCO);
         // An earlier stream was closed in order.
-        publishes_reading(&mut scene, item);
-        scene.closes(HAMLET);
-        scene.passes(2);
-        scene.connects(HAMLET);
-        scene.clear();
-        let first = publishes_reading(&mut scene, item);
-        scene.drops(HAMLET);
-        scene.passes(1);
-        scene.connects(HAMLET);
-        assert_eq!(publishes_reading(&mut scene, item), first);
-        assert_eq!(heard(&mut scene), 1, "{item:?}");
+        publishes_reading(&mut scenario, item);
+        scenario.closes(HAMLET);
+        scenario.advance_time(2);
+        scenario.connects(HAMLET);
+        scenario.clear();
+        let first = publishes_reading(&mut scenario, item);
+        scenario.loses_connection(HAMLET);
+        scenario.advance_time(1);
+        scenario.connects(HAMLET);
+        assert_eq!(publishes_reading(&mut scenario, item), first);
+        assert_eq!(received(&mut scenario), 1, "{item:?}");
     }
 }
 
@@ -74,17 +74,17 @@ fn repetition_after_a_lost_connection_is_one_item() {
 #[test]
 fn acknowledged_answer_ends_the_publication() {
     for (h, count) in [(0, 1), (1, 2)] {
-        let mut scene = with_node(&[]);
-        subscribes(&mut scene, FRANCISCO);
-        scene.clear();
-        scene.enables(HAMLET, true);
-        publishes_reading(&mut scene, "");
-        scene.acks(HAMLET, h);
-        scene.drops(HAMLET);
-        scene.passes(1);
-        scene.connects(HAMLET);
-        publishes_reading(&mut scene, "");
-        assert_eq!(heard(&mut scene), count, "{h} acknowledged");
+        let mut scenario = with_node(&[]);
+        subscribes(&mut scenario, FRANCISCO);
+        scenario.clear();
+        scenario.enables_sm(HAMLET, true);
+        publishes_reading(&mut scenario, "");
+        scenario.acks(HAMLET, h);
+        scenario.loses_connection(HAMLET);
+        scenario.advance_time(1);
+        scenario.connects(HAMLET);
+        publishes_reading(&mut scenario, "");
+        assert_eq!(received(&mut scenario), count, "{h} acknowledged");
     }
 }
 
@@ -92,102 +92,102 @@ fn acknowledged_answer_ends_the_publication() {
 #[test]
 fn repeat_is_recognised_after_any_delay() {
     for (seconds, skew) in [(6, 0), (3_600, 0), (0, 3_600_000), (0, -3_600_000)] {
-        let mut scene = with_node(&[]);
-        subscribes(&mut scene, FRANCISCO);
-        publishes_reading(&mut scene, "");
-        scene.closes(HAMLET);
-        scene.connects(HAMLET);
-        scene.clear();
-        scene.delayed = Some(Vec::new());
+        let mut scenario = with_node(&[]);
+        subscribes(&mut scenario, FRANCISCO);
+        publishes_reading(&mut scenario, "");
+        scenario.closes(HAMLET);
+        scenario.connects(HAMLET);
+        scenario.clear();
+        scenario.delayed = Some(Vec::new());
         for _ in 0..2 {
             let publish = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("20.5"));
-            assert_eq!(set(&mut scene, HAMLET, "", &publish), [""; 0]);
-            scene.passes(seconds);
+            assert_eq!(set(&mut scenario, HAMLET, "", &publish), [""; 0]);
+            scenario.advance_time(seconds);
         }
-        for (node, request) in scene.delayed.take().unwrap() {
-            scene.give(node, request);
-            scene.now.unix = scene.now.unix.saturating_add_signed(skew);
+        for (node, request) in scenario.delayed.take().unwrap() {
+            scenario.dispatch(node, request);
+            scenario.now.unix = scenario.now.unix.saturating_add_signed(skew);
         }
-        let [first, second] = scene.take(HAMLET).try_into().unwrap();
-        assert_eq!((heard(&mut scene), first), (1, second), "{seconds} s, {skew} ms");
+        let [first, second] = scenario.take(HAMLET).try_into().unwrap();
+        assert_eq!((received(&mut scenario), first), (1, second), "{seconds} s, {skew} ms");
     }
 }
 
 /// The server dies while the answer is under way, and stays away for an hour.
 #[test]
 fn repeat_is_recognised_after_a_long_outage() {
-    let mut scene = with_node(&[]);
-    let first = publishes_reading(&mut scene, "");
-    scene.restarts();
-    scene.passes(3_600);
-    scene.connects(HAMLET);
-    assert_eq!(publishes_reading(&mut scene, ""), first);
+    let mut scenario = with_node(&[]);
+    let first = publishes_reading(&mut scenario, "");
+    scenario.restarts();
+    scenario.advance_time(3_600);
+    scenario.connects(HAMLET);
+    assert_eq!(publishes_reading(&mut scenario, ""), first);
 }
 
 #[test]
 fn closed_stream_is_remembered_after_a_crash() {
-    let mut scene = with_node(&[]);
-    let first = publishes_reading(&mut scene, "");
-    scene.closes(HAMLET);
-    scene.restarts();
-    scene.connects(HAMLET);
-    assert_ne!(publishes_reading(&mut scene, ""), first);
+    let mut scenario = with_node(&[]);
+    let first = publishes_reading(&mut scenario, "");
+    scenario.closes(HAMLET);
+    scenario.restarts();
+    scenario.connects(HAMLET);
+    assert_ne!(publishes_reading(&mut scenario, ""), first);
 }
 
 #[test]
 fn other_device_does_not_finish_a_publication() {
     const OTHER: &str = "hamlet@a.example/other";
-    let mut scene = with_node(&[]);
-    let first = publishes_reading(&mut scene, "");
-    scene.drops(HAMLET);
-    scene.connects(OTHER);
+    let mut scenario = with_node(&[]);
+    let first = publishes_reading(&mut scenario, "");
+    scenario.loses_connection(HAMLET);
+    scenario.connects(OTHER);
     let publish = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("other"));
-    scene.sends(
+    scenario.sends(
         OTHER,
         &format!("<iq type='set' id='2' to='{SERVICE}'><pubsub xmlns='{NS}'>{publish}</pubsub></iq>"),
     );
-    scene.closes(OTHER);
-    scene.restarts();
-    scene.connects(HAMLET);
-    assert_eq!(publishes_reading(&mut scene, ""), first);
+    scenario.closes(OTHER);
+    scenario.restarts();
+    scenario.connects(HAMLET);
+    assert_eq!(publishes_reading(&mut scenario, ""), first);
 }
 
 /// After a crash, the account does not know which of its clients has sent which publication.
 #[test]
 fn reading_device_finishes_nothing_after_a_crash() {
     const OTHER: &str = "hamlet@a.example/other";
-    let mut scene = with_node(&[]);
-    scene.connects(OTHER);
-    let first = publishes_reading(&mut scene, "");
-    scene.reloads(HAMLET);
-    scene.closes(OTHER);
-    assert_eq!(publishes_reading(&mut scene, ""), first);
-    scene.reloads(HAMLET);
-    scene.closes(HAMLET);
-    scene.connects(HAMLET);
-    assert_ne!(publishes_reading(&mut scene, ""), first);
+    let mut scenario = with_node(&[]);
+    scenario.connects(OTHER);
+    let first = publishes_reading(&mut scenario, "");
+    scenario.reloads(HAMLET);
+    scenario.closes(OTHER);
+    assert_eq!(publishes_reading(&mut scenario, ""), first);
+    scenario.reloads(HAMLET);
+    scenario.closes(HAMLET);
+    scenario.connects(HAMLET);
+    assert_ne!(publishes_reading(&mut scenario, ""), first);
 }
 
 /// The device has one id for all requests, and neither closes its stream nor acknowledges anything.
 #[test]
 fn device_without_acknowledgements_keeps_its_readings() {
-    let mut scene = with_node(&[]);
-    subscribes(&mut scene, FRANCISCO);
+    let mut scenario = with_node(&[]);
+    subscribes(&mut scenario, FRANCISCO);
     for value in ["on", "off", "on"] {
         set(
-            &mut scene,
+            &mut scenario,
             HAMLET,
             "",
             &format!("<publish node='{NODE}'><item>{}</item></publish>", entry(value)),
         );
     }
-    assert_eq!(heard(&mut scene), 3);
+    assert_eq!(received(&mut scenario), 3);
     for _ in 0..3 {
-        publishes_reading(&mut scene, "");
-        scene.drops(HAMLET);
-        scene.passes(150);
-        scene.drops_idle();
-        scene.connects(HAMLET);
+        publishes_reading(&mut scenario, "");
+        scenario.loses_connection(HAMLET);
+        scenario.advance_time(150);
+        scenario.drops_idle();
+        scenario.connects(HAMLET);
     }
-    assert_eq!(heard(&mut scene), 3);
+    assert_eq!(received(&mut scenario), 3);
 }

@@ -4,36 +4,51 @@ use super::*;
 
 #[test]
 fn subscriber_is_notified_until_node_is_deleted() {
-    let mut scene = court();
+    let mut scenario = online_scenario();
     // 8.1.2, 6.1.1, 7.1.1, 7.1.2.1.
-    assert_eq!(set(&mut scene, HAMLET, "", &format!("<create node='{NODE}'/>")), [done(HAMLET)]);
-    refused(&set(&mut scene, HORATIO, "", &format!("<create node='{NODE}'/>")), "conflict", "");
+    assert_eq!(set(&mut scenario, HAMLET, "", &format!("<create node='{NODE}'/>")), [empty_result(HAMLET)]);
+    assert_rejected(&set(&mut scenario, HORATIO, "", &format!("<create node='{NODE}'/>")), "conflict", "");
     let jid = "francisco@b.example";
     let subscribed = format!("<subscription node='{NODE}' jid='{jid}' subscription='subscribed'/>");
-    assert_eq!(subscribes(&mut scene, FRANCISCO), [answer(FRANCISCO, "", &subscribed)]);
+    assert_eq!(subscribes(&mut scenario, FRANCISCO), [result_iq(FRANCISCO, "", &subscribed)]);
     let told = format!("<publish node='{NODE}'><item id='a'/></publish>");
-    assert_eq!(publishes(&mut scene, HAMLET, "a", "Soliloquy"), [answer(HAMLET, "", &told)]);
-    scene.gets(FRANCISCO, &[&published(FRANCISCO, "a", "Soliloquy")]);
+    assert_eq!(publishes(&mut scenario, HAMLET, "a", "Soliloquy"), [result_iq(HAMLET, "", &told)]);
+    scenario.assert_received(FRANCISCO, &[&published(FRANCISCO, "a", "Soliloquy")]);
     // 7.2.2.1: the request says whether subscribers are notified.
     let retract = format!("<retract node='{NODE}' notify='true'><item id='a'/></retract>");
-    assert_eq!(set(&mut scene, HAMLET, "", &retract), [done(HAMLET)]);
+    assert_eq!(set(&mut scenario, HAMLET, "", &retract), [empty_result(HAMLET)]);
     let event = |content: &str| {
         format!(
             "<message to='{jid}' from='{SERVICE}' type='headline' id='…'><event xmlns='{NS}#event'>{content}</event></message>"
         )
     };
-    scene.gets(FRANCISCO, &[&event(&format!("<items node='{NODE}'><retract id='a'/></items>"))]);
-    refused(&set(&mut scene, HAMLET, "", &retract), "item-not-found", "");
+    scenario
+        .assert_received(FRANCISCO, &[&event(&format!("<items node='{NODE}'><retract id='a'/></items>"))]);
+    assert_rejected(&set(&mut scenario, HAMLET, "", &retract), "item-not-found", "");
     // 8.5, 8.4.
-    publishes(&mut scene, HAMLET, "b", "Alone");
-    scene.clear();
-    assert_eq!(set(&mut scene, HAMLET, "#owner", &format!("<purge node='{NODE}'/>")), [done(HAMLET)]);
-    scene.gets(FRANCISCO, &[&event(&format!("<purge node='{NODE}'/>"))]);
-    refused(&set(&mut scene, FRANCISCO, "#owner", &format!("<delete node='{NODE}'/>")), "forbidden", "");
-    assert_eq!(set(&mut scene, HAMLET, "#owner", &format!("<delete node='{NODE}'/>")), [done(HAMLET)]);
-    scene.gets(FRANCISCO, &[&event(&format!("<delete node='{NODE}'/>"))]);
-    refused(&get(&mut scene, HAMLET, "", &format!("<items node='{NODE}'/>")), "item-not-found", "");
-    assert_eq!(get(&mut scene, HAMLET, "", "<affiliations/>"), [answer(HAMLET, "", "<affiliations/>")]);
+    publishes(&mut scenario, HAMLET, "b", "Alone");
+    scenario.clear();
+    assert_eq!(
+        set(&mut scenario, HAMLET, "#owner", &format!("<purge node='{NODE}'/>")),
+        [empty_result(HAMLET)]
+    );
+    scenario.assert_received(FRANCISCO, &[&event(&format!("<purge node='{NODE}'/>"))]);
+    assert_rejected(
+        &set(&mut scenario, FRANCISCO, "#owner", &format!("<delete node='{NODE}'/>")),
+        "forbidden",
+        "",
+    );
+    assert_eq!(
+        set(&mut scenario, HAMLET, "#owner", &format!("<delete node='{NODE}'/>")),
+        [empty_result(HAMLET)]
+    );
+    scenario.assert_received(FRANCISCO, &[&event(&format!("<delete node='{NODE}'/>"))]);
+    assert_rejected(
+        &get(&mut scenario, HAMLET, "", &format!("<items node='{NODE}'/>")),
+        "item-not-found",
+        "",
+    );
+    assert_eq!(get(&mut scenario, HAMLET, "", "<affiliations/>"), [result_iq(HAMLET, "", "<affiliations/>")]);
 }
 
 /// 7.1.3 and others: invalid requests, and their errors.
@@ -80,38 +95,38 @@ fn invalid_request_gets_a_specific_error() {
         ("8.1.3", "", "<create node='b'/><configure node='b'/>".to_owned(), "bad-request", ""),
     ];
     let config = [("type", "http://www.w3.org/2005/Atom"), ("max_payload_size", "1028")];
-    let mut scene = with_node(&config);
+    let mut scenario = with_node(&config);
     for (section, of, request, condition, own) in cases {
         println!("{section}");
-        refused(&set(&mut scene, HAMLET, of, &request), condition, own);
+        assert_rejected(&set(&mut scenario, HAMLET, of, &request), condition, own);
     }
     // 7.2.3.5, 8.5.3.3.
     let transient = form("node_config", &[("persist_items", "0")]);
-    set(&mut scene, HAMLET, "", &format!("<create node='transient'/><configure>{transient}</configure>"));
+    set(&mut scenario, HAMLET, "", &format!("<create node='transient'/><configure>{transient}</configure>"));
     let retract = "<retract node='transient'><item id='a'/></retract>";
-    refused(&set(&mut scene, HAMLET, "", retract), "feature-not-implemented", "unsupported");
-    refused(
-        &set(&mut scene, HAMLET, "#owner", "<purge node='transient'/>"),
+    assert_rejected(&set(&mut scenario, HAMLET, "", retract), "feature-not-implemented", "unsupported");
+    assert_rejected(
+        &set(&mut scenario, HAMLET, "#owner", "<purge node='transient'/>"),
         "feature-not-implemented",
         "unsupported",
     );
     let options = form("publish-options", &[("access_model", "presence")]);
     let publish = format!("{}<publish-options>{options}</publish-options>", item(&entry("a")));
-    refused(&set(&mut scene, HAMLET, "", &publish), "conflict", "precondition-not-met");
+    assert_rejected(&set(&mut scenario, HAMLET, "", &publish), "conflict", "precondition-not-met");
 }
 
 #[test]
 fn service_lists_and_describes_its_nodes() {
-    let mut scene = with_node(&[("title", "Princely Musings (Atom)"), ("max_items", "120")]);
-    let asks = |scene: &mut Scene, what: &str| {
-        scene.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'><query xmlns='http://jabber.org/protocol/disco#{what}/></iq>"));
-        scene.take(FRANCISCO).remove(0)
+    let mut scenario = with_node(&[("title", "Princely Musings (Atom)"), ("max_items", "120")]);
+    let asks = |scenario: &mut Scenario, what: &str| {
+        scenario.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'><query xmlns='http://jabber.org/protocol/disco#{what}/></iq>"));
+        scenario.take(FRANCISCO).remove(0)
     };
-    let info = asks(&mut scene, "info'");
+    let info = asks(&mut scenario, "info'");
     assert!(info.contains("<identity category='pubsub' type='service' "), "{info}");
     let listed = format!("<item jid='{SERVICE}' node='{NODE}' name='Princely Musings (Atom)'/>");
-    assert!(asks(&mut scene, "items'").contains(&listed));
-    let about = asks(&mut scene, &format!("info' node='{NODE}'"));
+    assert!(asks(&mut scenario, "items'").contains(&listed));
+    let about = asks(&mut scenario, &format!("info' node='{NODE}'"));
     let field = |name: &str, value: &str| {
         let start =
             about.split(&format!("var='pubsub#{name}'")).nth(1).unwrap_or_else(|| panic!("{name}: {about}"));
@@ -127,10 +142,10 @@ fn service_lists_and_describes_its_nodes() {
     field("num_subscribers", "0");
     // 8.1.1, 8.1.3: a client can send back the form that it got.
     for create in ["<create/>", "<create node=''/>"] {
-        let instant = set(&mut scene, HAMLET, "", create).remove(0);
+        let instant = set(&mut scenario, HAMLET, "", create).remove(0);
         assert!(instant.contains("<create node='"), "{instant}");
     }
-    let form = get(&mut scene, HAMLET, "#owner", &format!("<configure node='{NODE}'/>")).remove(0);
+    let form = get(&mut scenario, HAMLET, "#owner", &format!("<configure node='{NODE}'/>")).remove(0);
     let form = form
         .split_once("<x ")
         .unwrap()
@@ -140,14 +155,14 @@ fn service_lists_and_describes_its_nodes() {
         .0
         .replacen("'form'", "'submit'", 1);
     let sent = format!("<configure node='{NODE}'><x {form}</configure>");
-    assert_eq!(set(&mut scene, HAMLET, "#owner", &sent), [done(HAMLET)]);
+    assert_eq!(set(&mut scenario, HAMLET, "#owner", &sent), [empty_result(HAMLET)]);
 }
 
 #[test]
 fn items_are_read_in_pages() {
-    let mut scene = with_node(&[]);
+    let mut scenario = with_node(&[]);
     for id in ["a", "b", "c", "d", "e"] {
-        publishes(&mut scene, HAMLET, id, id);
+        publishes(&mut scenario, HAMLET, id, id);
     }
     let ids = |got: Vec<String>| {
         let items =
@@ -165,27 +180,27 @@ fn items_are_read_in_pages() {
         ("", rsm("<max>0</max>"), "", true),
     ];
     for (max, set, expected, has_count) in cases {
-        let got = get(&mut scene, FRANCISCO, "", &format!("<items node='{NODE}'{max}/>{set}"));
+        let got = get(&mut scenario, FRANCISCO, "", &format!("<items node='{NODE}'{max}/>{set}"));
         assert_eq!(ids(got), (expected.to_owned(), has_count), "{max} {set}");
     }
     let named = format!("<items node='{NODE}'><item id='d'/><item id='x'/><item id='a'/></items>");
-    assert_eq!(ids(get(&mut scene, FRANCISCO, "", &named)).0, "da");
+    assert_eq!(ids(get(&mut scenario, FRANCISCO, "", &named)).0, "da");
     let unknown = format!("<items node='{NODE}'/>{}", rsm("<after>x</after>"));
-    refused(&get(&mut scene, FRANCISCO, "", &unknown), "item-not-found", "");
+    assert_rejected(&get(&mut scenario, FRANCISCO, "", &unknown), "item-not-found", "");
 }
 
 /// 5.5, XEP-0059: service discovery lists the items in pages, and says so.
 #[test]
 fn items_are_discovered_in_pages() {
-    let mut scene = with_node(&[("max_items", "1100")]);
+    let mut scenario = with_node(&[("max_items", "1100")]);
     for number in 0..1_001 {
-        publishes(&mut scene, HAMLET, &number.to_string(), "a");
+        publishes(&mut scenario, HAMLET, &number.to_string(), "a");
     }
     let mut asks = |set: &str| {
         let query =
             format!("<query xmlns='http://jabber.org/protocol/disco#items' node='{NODE}'>{set}</query>");
-        scene.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'>{query}</iq>"));
-        let got = scene.take(FRANCISCO).remove(0);
+        scenario.sends(FRANCISCO, &format!("<iq type='get' id='1' to='{SERVICE}'>{query}</iq>"));
+        let got = scenario.take(FRANCISCO).remove(0);
         let last = got.split_once("<last>").map(|(_, last)| last.split_once('<').unwrap().0.to_owned());
         (got.matches("<item ").count(), last, got.contains("<count>1001</count>"))
     };
@@ -198,7 +213,7 @@ fn items_are_discovered_in_pages() {
 /// XEP-0248 7.1.3.1.
 #[test]
 fn collections_are_refused() {
-    let mut scene = with_node(&[]);
+    let mut scenario = with_node(&[]);
     for field in [("node_type", "collection"), ("collection", "parent")] {
         let form = form("node_config", &[field]);
         for (to, of, verb) in [
@@ -207,9 +222,9 @@ fn collections_are_refused() {
             ("hamlet@a.example", "", format!("<create node='all'/><configure>{form}</configure>")),
         ] {
             let pubsub = format!("<pubsub xmlns='{NS}{of}'>{verb}</pubsub>");
-            scene.sends(HAMLET, &format!("<iq type='set' id='1' to='{to}'>{pubsub}</iq>"));
-            let got = scene.take(HAMLET);
-            refused(&got, "feature-not-implemented", "unsupported");
+            scenario.sends(HAMLET, &format!("<iq type='set' id='1' to='{to}'>{pubsub}</iq>"));
+            let got = scenario.take(HAMLET);
+            assert_rejected(&got, "feature-not-implemented", "unsupported");
             assert!(got[0].contains("feature='collections'"), "{got:?}");
         }
     }
@@ -218,26 +233,26 @@ fn collections_are_refused() {
 /// 8.4.1: the notification names the place that replaces a deleted node.
 #[test]
 fn deleted_node_names_its_replacement() {
-    let mut scene = with_node(&[]);
-    subscribes(&mut scene, FRANCISCO);
+    let mut scenario = with_node(&[]);
+    subscribes(&mut scenario, FRANCISCO);
     let redirect = "<redirect uri='xmpp:hamlet@a.example?;node=blog'/>";
     let delete = format!("<delete node='{NODE}'>{redirect}</delete>");
-    assert_eq!(set(&mut scene, HAMLET, "#owner", &delete), [done(HAMLET)]);
-    scene.gets(FRANCISCO, &[&format!("<message …<event …>{delete}</event></message>")]);
+    assert_eq!(set(&mut scenario, HAMLET, "#owner", &delete), [empty_result(HAMLET)]);
+    scenario.assert_received(FRANCISCO, &[&format!("<message …<event …>{delete}</event></message>")]);
 }
 
 /// 7.1.3.4: the default limit is below the limit of a stanza, and the metadata has it as a number.
 #[test]
 fn long_payload_gets_an_error() {
-    let mut scene = with_node(&[]);
+    let mut scenario = with_node(&[]);
     let info = format!("<query xmlns='http://jabber.org/protocol/disco#info' node='{NODE}'/>");
-    scene.sends(HAMLET, &format!("<iq type='get' id='1' to='{SERVICE}'>{info}</iq>"));
-    let info = scene.take(HAMLET).remove(0);
+    scenario.sends(HAMLET, &format!("<iq type='get' id='1' to='{SERVICE}'>{info}</iq>"));
+    let info = scenario.take(HAMLET).remove(0);
     let most = info.split_once("pubsub#max_payload_size").unwrap().1.split_once("<value>").unwrap().1;
     let most: usize = most.split_once('<').unwrap().0.parse().unwrap();
     let empty = entry("").len();
-    assert!(publishes(&mut scene, HAMLET, "a", &"a".repeat(most - empty))[0].contains("type='result'"));
+    assert!(publishes(&mut scenario, HAMLET, "a", &"a".repeat(most - empty))[0].contains("type='result'"));
     let longer = "a".repeat(most + 1 - empty);
-    refused(&publishes(&mut scene, HAMLET, "b", &longer), "not-acceptable", "payload-too-big");
+    assert_rejected(&publishes(&mut scenario, HAMLET, "b", &longer), "not-acceptable", "payload-too-big");
     assert!(longer.len() + 10_000 < 256 * 1_024, "a stanza has room for it");
 }

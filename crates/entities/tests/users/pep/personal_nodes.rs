@@ -1,6 +1,6 @@
 //! XEP-0163 with the requests of XEP-0060: publishing, notifications, and permission to read.
 
-use crate::{Scene, error};
+use crate::{Scenario, error};
 
 pub(crate) const JULIET: &str = "juliet@a.example/balcony";
 const CHAMBER: &str = "juliet@a.example/chamber";
@@ -41,126 +41,126 @@ fn by_owner(verb: &str) -> String {
 }
 
 /// The events that the client got, without answers and presence.
-pub(crate) fn events(scene: &mut Scene, client: &str) -> Vec<String> {
+pub(crate) fn events(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let event = |stanza: String| {
         let (_, event) = stanza.split_once("#event'>")?;
         Some(event.split_once("</event>")?.0.to_owned())
     };
-    scene.take(client).into_iter().filter_map(event).collect()
+    scenario.take(client).into_iter().filter_map(event).collect()
 }
 
-pub(crate) fn is_result(scene: &mut Scene, client: &str) -> bool {
-    scene.take(client).iter().any(|stanza| stanza.starts_with("<iq ") && stanza.contains("type='result'"))
+pub(crate) fn is_result(scenario: &mut Scenario, client: &str) -> bool {
+    scenario.take(client).iter().any(|stanza| stanza.starts_with("<iq ") && stanza.contains("type='result'"))
 }
 
 /// The client comes online again, and asks for notifications of these nodes.
-pub(crate) fn comes_for(scene: &mut Scene, client: &str, nodes: &[&str]) {
-    scene.come_online(&[client]);
+pub(crate) fn comes_for(scenario: &mut Scenario, client: &str, nodes: &[&str]) {
+    scenario.come_online(&[client]);
     let hash = format!("hash of {nodes:?}");
-    scene.sends(client, "<presence type='unavailable'/>");
-    scene.clear();
-    scene.sends(
+    scenario.sends(client, "<presence type='unavailable'/>");
+    scenario.clear();
+    scenario.sends(
         client,
         &format!("<presence><c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='n' ver='{hash}'/></presence>"),
     );
-    let question = scene.take(client).into_iter().find(|stanza| stanza.contains("disco#info"));
-    let question = question.expect("the client is asked what it can do");
-    let id = question.split_once("id='").unwrap().1.split('\'').next().unwrap();
+    let request = scenario.take(client).into_iter().find(|stanza| stanza.contains("disco#info"));
+    let request = request.expect("the client is asked what it can do");
+    let id = request.split_once("id='").unwrap().1.split('\'').next().unwrap();
     let features: String = nodes.iter().map(|node| format!("<feature var='{node}+notify'/>")).collect();
     let info = format!("<query xmlns='http://jabber.org/protocol/disco#info'>{features}</query>");
-    scene.sends(client, &format!("<iq type='result' id='{id}'>{info}</iq>"));
+    scenario.sends(client, &format!("<iq type='result' id='{id}'>{info}</iq>"));
 }
 
-pub(crate) fn lovers() -> Scene {
-    let mut scene = Scene::online(&[JULIET, ROMEO, PARIS]);
-    scene.befriends("juliet@a.example", "romeo@b.example");
-    scene
+pub(crate) fn contacts_scenario() -> Scenario {
+    let mut scenario = Scenario::online(&[JULIET, ROMEO, PARIS]);
+    scenario.befriends("juliet@a.example", "romeo@b.example");
+    scenario
 }
 
 /// XEP-0163 1.2: notifications go to every client that may read the node and has asked for them, and to no other.
 #[test]
 fn interested_clients_are_notified_of_items() {
-    let mut scene = lovers();
-    comes_for(&mut scene, JULIET, &[TUNE]);
-    comes_for(&mut scene, CHAMBER, &["other"]);
-    comes_for(&mut scene, ROMEO, &[TUNE, "other"]);
-    comes_for(&mut scene, PARIS, &[TUNE]);
-    scene.clear();
-    scene.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
+    let mut scenario = contacts_scenario();
+    comes_for(&mut scenario, JULIET, &[TUNE]);
+    comes_for(&mut scenario, CHAMBER, &["other"]);
+    comes_for(&mut scenario, ROMEO, &[TUNE, "other"]);
+    comes_for(&mut scenario, PARIS, &[TUNE]);
+    scenario.clear();
+    scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
     let expected = format!("<items node='{TUNE}'><item id='1'>{}</item></items>", tune("Allegro"));
-    scene.gets(
+    scenario.assert_received(
         JULIET,
         &[
             &format!("<message to='{JULIET}' from='juliet@a.example' type='headline' id='…'><event xmlns='{PUBSUB}#event'>{expected}</event></message>"),
             &format!("<iq to='{JULIET}' type='result' id='p'><pubsub xmlns='{PUBSUB}'><publish node='{TUNE}'><item id='1'/></publish></pubsub></iq>"),
         ],
     );
-    assert_eq!(events(&mut scene, ROMEO), [expected]);
-    scene.gets(CHAMBER, &[]);
-    scene.gets(PARIS, &[]);
+    assert_eq!(events(&mut scenario, ROMEO), [expected]);
+    scenario.assert_received(CHAMBER, &[]);
+    scenario.assert_received(PARIS, &[]);
 }
 
 /// XEP-0163 4.3.4.
 #[test]
 fn last_item_comes_with_presence() {
-    let mut scene = lovers();
-    scene.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
-    scene.sends(JULIET, &publish(TUNE, "2", &tune("Largo"), &[]));
-    scene.sends(JULIET, &publish("private", "1", "<p xmlns='p'/>", &[("access_model", "whitelist")]));
+    let mut scenario = contacts_scenario();
+    scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
+    scenario.sends(JULIET, &publish(TUNE, "2", &tune("Largo"), &[]));
+    scenario.sends(JULIET, &publish("private", "1", "<p xmlns='p'/>", &[("access_model", "whitelist")]));
     let last = format!("<items node='{TUNE}'><item id='2'>{}</item></items>", tune("Largo"));
     // The item is sent even when no client of the owner is connected.
-    scene.closes(JULIET);
-    comes_for(&mut scene, ROMEO, &[TUNE, "private"]);
-    assert_eq!(events(&mut scene, ROMEO), std::slice::from_ref(&last));
-    comes_for(&mut scene, CHAMBER, &[TUNE, "private"]);
-    assert_eq!(events(&mut scene, CHAMBER).len(), 2, "the owner sees all");
+    scenario.closes(JULIET);
+    comes_for(&mut scenario, ROMEO, &[TUNE, "private"]);
+    assert_eq!(events(&mut scenario, ROMEO), std::slice::from_ref(&last));
+    comes_for(&mut scenario, CHAMBER, &[TUNE, "private"]);
+    assert_eq!(events(&mut scenario, CHAMBER).len(), 2, "the owner sees all");
     // Later presence brings no further item.
-    scene.sends(ROMEO, "<presence><show>away</show></presence>");
-    assert_eq!(events(&mut scene, ROMEO), Vec::<String>::new());
+    scenario.sends(ROMEO, "<presence><show>away</show></presence>");
+    assert_eq!(events(&mut scenario, ROMEO), Vec::<String>::new());
     // A new contact gets the item as soon as it is subscribed.
-    comes_for(&mut scene, PARIS, &[TUNE]);
-    assert_eq!(events(&mut scene, PARIS), Vec::<String>::new());
-    scene.sends(PARIS, "<presence type='subscribe' to='juliet@a.example'/>");
-    scene.sends(CHAMBER, "<presence type='subscribed' to='paris@b.example'/>");
-    assert_eq!(events(&mut scene, PARIS), [last]);
+    comes_for(&mut scenario, PARIS, &[TUNE]);
+    assert_eq!(events(&mut scenario, PARIS), Vec::<String>::new());
+    scenario.sends(PARIS, "<presence type='subscribe' to='juliet@a.example'/>");
+    scenario.sends(CHAMBER, "<presence type='subscribed' to='paris@b.example'/>");
+    assert_eq!(events(&mut scenario, PARIS), [last]);
 }
 
 /// XEP-0060 7.1.5: options are compared by their meaning, not by their text.
 #[test]
 fn publish_options_create_or_must_fit() {
-    let mut scene = Scene::online(&[JULIET]);
+    let mut scenario = Scenario::online(&[JULIET]);
     let node = "eu.siacs.conversations.axolotl.devicelist";
     let list = "<list xmlns='eu.siacs.conversations.axolotl'/>";
     for options in
         [&[("access_model", "open"), ("persist_items", "true")][..], &[("persist_items", "1")], &[]]
     {
-        scene.sends(JULIET, &publish(node, "current", list, options));
-        assert!(is_result(&mut scene, JULIET), "{options:?}");
+        scenario.sends(JULIET, &publish(node, "current", list, options));
+        assert!(is_result(&mut scenario, JULIET), "{options:?}");
     }
-    scene.sends(JULIET, &publish(node, "current", list, &[("access_model", "presence")]));
+    scenario.sends(JULIET, &publish(node, "current", list, &[("access_model", "presence")]));
     let refused = format!(
         "<iq to='{JULIET}' type='error' id='p'><error type='cancel'><conflict xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/>\
         <precondition-not-met xmlns='{PUBSUB}#errors'/></error></iq>"
     );
-    scene.gets(JULIET, &[&refused]);
+    scenario.assert_received(JULIET, &[&refused]);
     // The client then configures the node, and publishes again.
     let form = "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#access_model'><value>presence</value></field></x>";
-    scene.sends(JULIET, &by_owner(&format!("<configure node='{node}'>{form}</configure>")));
-    assert!(is_result(&mut scene, JULIET));
-    scene.sends(JULIET, &publish(node, "current", list, &[("access_model", "presence")]));
-    assert!(is_result(&mut scene, JULIET));
+    scenario.sends(JULIET, &by_owner(&format!("<configure node='{node}'>{form}</configure>")));
+    assert!(is_result(&mut scenario, JULIET));
+    scenario.sends(JULIET, &publish(node, "current", list, &[("access_model", "presence")]));
+    assert!(is_result(&mut scenario, JULIET));
 }
 
 #[test]
 fn access_model_decides_who_reads_a_node() {
-    let mut scene = lovers();
+    let mut scenario = contacts_scenario();
     for model in ["open", "presence", "whitelist"] {
-        scene.sends(JULIET, &publish(model, "1", "<e xmlns='e'/>", &[("access_model", model)]));
+        scenario.sends(JULIET, &publish(model, "1", "<e xmlns='e'/>", &[("access_model", model)]));
     }
-    scene.clear();
+    scenario.clear();
     let mut check = |who: &str, node: &str, expected: Result<(), (&str, &str)>| {
-        scene.sends(who, &items("juliet@a.example", node));
-        let got = scene.take(who).join("");
+        scenario.sends(who, &items("juliet@a.example", node));
+        let got = scenario.take(who).join("");
         match expected {
             Ok(()) => assert!(got.contains("<item id='1'><e xmlns='e'/></item>"), "{who} {node}: {got}"),
             Err((kind, condition)) => {
@@ -182,39 +182,39 @@ fn access_model_decides_who_reads_a_node() {
     check(PARIS, "open", Ok(()));
     check(PARIS, "presence", unknown);
     check(PARIS, "none", unknown);
-    scene.sends(PARIS, &items("nobody@a.example", "open"));
-    assert!(scene.take(PARIS).join("").contains("service-unavailable"));
+    scenario.sends(PARIS, &items("nobody@a.example", "open"));
+    assert!(scenario.take(PARIS).join("").contains("service-unavailable"));
 }
 
 /// XEP-0402 5.2: all bookmarks are stored, even if the client does not set the options for that. Only the owner can
 /// read them.
 #[test]
 fn all_bookmarks_are_stored() {
-    let mut scene = lovers();
+    let mut scenario = contacts_scenario();
     let node = "urn:xmpp:bookmarks:1";
     for number in 0..300 {
         let payload = "<conference xmlns='urn:xmpp:bookmarks:1' autojoin='true'/>";
-        scene.sends(JULIET, &publish(node, &format!("room{number}@conference.a.example"), payload, &[]));
+        scenario.sends(JULIET, &publish(node, &format!("room{number}@conference.a.example"), payload, &[]));
     }
-    scene.clear();
-    scene.restarts();
-    scene.come_online(&[JULIET, ROMEO]);
-    scene.sends(JULIET, &items("juliet@a.example", node));
-    assert_eq!(scene.take(JULIET).join("").matches("<item ").count(), 300);
-    scene.sends(ROMEO, &items("juliet@a.example", node));
-    assert!(scene.take(ROMEO).join("").contains("closed-node"));
+    scenario.clear();
+    scenario.restarts();
+    scenario.come_online(&[JULIET, ROMEO]);
+    scenario.sends(JULIET, &items("juliet@a.example", node));
+    assert_eq!(scenario.take(JULIET).join("").matches("<item ").count(), 300);
+    scenario.sends(ROMEO, &items("juliet@a.example", node));
+    assert!(scenario.take(ROMEO).join("").contains("closed-node"));
 }
 
 #[test]
 fn simultaneous_publications_respect_the_item_limit() {
-    let mut scene = Scene::online(&[JULIET]);
+    let mut scenario = Scenario::online(&[JULIET]);
     let options = [("max_items", "3")];
     let together: Vec<String> =
         (0..8).map(|number| publish("n", &number.to_string(), "<e xmlns='e'/>", &options)).collect();
-    scene.sends_together(JULIET, &together);
-    assert_eq!(scene.take(JULIET).len(), 8);
-    scene.sends(JULIET, &items("juliet@a.example", "n"));
-    let got = scene.take(JULIET).join("");
+    scenario.sends_together(JULIET, &together);
+    assert_eq!(scenario.take(JULIET).len(), 8);
+    scenario.sends(JULIET, &items("juliet@a.example", "n"));
+    let got = scenario.take(JULIET).join("");
     let expected = "<item id='5'><e xmlns='e'/></item><item id='6'><e xmlns='e'/></item><item id='7'><e xmlns='e'/></item>";
     assert!(got.contains(&format!("<items node='n'>{expected}</items>")), "{got}");
 }
@@ -222,59 +222,59 @@ fn simultaneous_publications_respect_the_item_limit() {
 /// XEP-0060 7.2, 8.4 and 8.5.
 #[test]
 fn removal_of_items_is_notified() {
-    let mut scene = lovers();
-    comes_for(&mut scene, ROMEO, &["n"]);
+    let mut scenario = contacts_scenario();
+    comes_for(&mut scenario, ROMEO, &["n"]);
     let many = [("max_items", "max")];
     for id in ["1", "2", "3"] {
-        scene.sends(JULIET, &publish("n", id, "<e xmlns='e'/>", &many));
+        scenario.sends(JULIET, &publish("n", id, "<e xmlns='e'/>", &many));
     }
-    scene.clear();
+    scenario.clear();
     let retract = |id: &str| {
         format!(
             "<iq type='set' id='o'><pubsub xmlns='{PUBSUB}'><retract node='n' notify='1'><item id='{id}'/></retract></pubsub></iq>"
         )
     };
-    scene.sends(JULIET, &retract("3"));
-    scene.gets(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='o'/>")]);
-    assert_eq!(events(&mut scene, ROMEO), ["<items node='n'><retract id='3'/></items>"]);
-    scene.sends(JULIET, &retract("3"));
-    assert!(scene.take(JULIET).join("").contains("item-not-found"));
+    scenario.sends(JULIET, &retract("3"));
+    scenario.assert_received(JULIET, &[&format!("<iq to='{JULIET}' type='result' id='o'/>")]);
+    assert_eq!(events(&mut scenario, ROMEO), ["<items node='n'><retract id='3'/></items>"]);
+    scenario.sends(JULIET, &retract("3"));
+    assert!(scenario.take(JULIET).join("").contains("item-not-found"));
     // The last of the remaining items.
-    comes_for(&mut scene, ROMEO, &["n"]);
-    assert_eq!(events(&mut scene, ROMEO), ["<items node='n'><item id='2'><e xmlns='e'/></item></items>"]);
-    scene.sends(JULIET, &by_owner("<purge node='n'/>"));
-    assert_eq!(events(&mut scene, ROMEO), ["<purge node='n'/>"]);
-    scene.clear();
-    scene.sends(JULIET, &items("juliet@a.example", "n"));
-    assert!(scene.take(JULIET).join("").contains("<items node='n'/>"));
-    scene.sends(JULIET, &by_owner("<delete node='n'/>"));
-    assert_eq!(events(&mut scene, ROMEO), ["<delete node='n'/>"]);
-    scene.clear();
-    scene.sends(JULIET, &items("juliet@a.example", "n"));
-    assert!(scene.take(JULIET).join("").contains("item-not-found"));
+    comes_for(&mut scenario, ROMEO, &["n"]);
+    assert_eq!(events(&mut scenario, ROMEO), ["<items node='n'><item id='2'><e xmlns='e'/></item></items>"]);
+    scenario.sends(JULIET, &by_owner("<purge node='n'/>"));
+    assert_eq!(events(&mut scenario, ROMEO), ["<purge node='n'/>"]);
+    scenario.clear();
+    scenario.sends(JULIET, &items("juliet@a.example", "n"));
+    assert!(scenario.take(JULIET).join("").contains("<items node='n'/>"));
+    scenario.sends(JULIET, &by_owner("<delete node='n'/>"));
+    assert_eq!(events(&mut scenario, ROMEO), ["<delete node='n'/>"]);
+    scenario.clear();
+    scenario.sends(JULIET, &items("juliet@a.example", "n"));
+    assert!(scenario.take(JULIET).join("").contains("item-not-found"));
 }
 
 /// XEP-0163 6.1 and 6.2.
 #[test]
 fn discovery_lists_only_readable_nodes() {
-    let mut scene = lovers();
-    scene.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
-    scene.sends(JULIET, &publish("private", "1", "<p xmlns='p'/>", &[("access_model", "whitelist")]));
-    scene.clear();
+    let mut scenario = contacts_scenario();
+    scenario.sends(JULIET, &publish(TUNE, "1", &tune("Allegro"), &[]));
+    scenario.sends(JULIET, &publish("private", "1", "<p xmlns='p'/>", &[("access_model", "whitelist")]));
+    scenario.clear();
     let ask = |what: &str| {
         format!(
             "<iq type='get' id='d' to='juliet@a.example'><query xmlns='http://jabber.org/protocol/disco#{what}'/></iq>"
         )
     };
-    scene.sends(ROMEO, &ask("info"));
-    let info = scene.take(ROMEO).join("");
+    scenario.sends(ROMEO, &ask("info"));
+    let info = scenario.take(ROMEO).join("");
     assert!(info.contains("<identity category='pubsub' type='pep'/>"), "{info}");
     assert!(info.contains("<feature var='http://jabber.org/protocol/pubsub#publish-options'/>"), "{info}");
     let item = |node: &str| format!("<item jid='juliet@a.example' node='{node}'/>");
-    scene.sends(ROMEO, &ask("items"));
-    assert!(scene.take(ROMEO).join("").contains(&format!("#items'>{}</query>", item(TUNE))));
-    scene.sends(JULIET, &ask("items"));
-    assert!(scene.take(JULIET).join("").contains(&format!(
+    scenario.sends(ROMEO, &ask("items"));
+    assert!(scenario.take(ROMEO).join("").contains(&format!("#items'>{}</query>", item(TUNE))));
+    scenario.sends(JULIET, &ask("items"));
+    assert!(scenario.take(JULIET).join("").contains(&format!(
         "#items'>{}{}</query>",
         item(TUNE),
         item("private")
@@ -284,50 +284,50 @@ fn discovery_lists_only_readable_nodes() {
 /// XEP-0402 5.3: clients see the same rooms in the new form and in both old ones.
 #[test]
 fn bookmarks_appear_in_three_forms() {
-    let mut scene = Scene::online(&[JULIET]);
-    comes_for(&mut scene, JULIET, &["urn:xmpp:bookmarks:1"]);
-    comes_for(&mut scene, CHAMBER, &["storage:bookmarks"]);
+    let mut scenario = Scenario::online(&[JULIET]);
+    comes_for(&mut scenario, JULIET, &["urn:xmpp:bookmarks:1"]);
+    comes_for(&mut scenario, CHAMBER, &["storage:bookmarks"]);
     let room =
         "<conference xmlns='urn:xmpp:bookmarks:1' name='Play' autojoin='1'><nick>JC</nick></conference>";
     let list = "<storage xmlns='storage:bookmarks'>\
         <conference jid='play@c.example' name='Play' autojoin='1'><nick>JC</nick></conference></storage>";
-    scene.clear();
-    scene.sends(JULIET, &publish("urn:xmpp:bookmarks:1", "play@c.example", room, &[]));
-    assert!(is_result(&mut scene, JULIET));
+    scenario.clear();
+    scenario.sends(JULIET, &publish("urn:xmpp:bookmarks:1", "play@c.example", room, &[]));
+    assert!(is_result(&mut scenario, JULIET));
     let event = format!("<items node='storage:bookmarks'><item id='current'>{list}</item></items>");
-    assert_eq!(events(&mut scene, CHAMBER), [event]);
+    assert_eq!(events(&mut scenario, CHAMBER), [event]);
     let private = |kind, content| {
         format!("<iq type='{kind}' id='s'><query xmlns='jabber:iq:private'>{content}</query></iq>")
     };
-    scene.sends(CHAMBER, &private("get", "<storage xmlns='storage:bookmarks'/>"));
-    let got = scene.take(CHAMBER).join("");
+    scenario.sends(CHAMBER, &private("get", "<storage xmlns='storage:bookmarks'/>"));
+    let got = scenario.take(CHAMBER).join("");
     assert!(got.contains(&format!("<query xmlns='jabber:iq:private'>{list}</query>")), "{got}");
     // A client that only knows the old list removes the room. It adds another one, and a web address.
     let other = "<storage xmlns='storage:bookmarks'><conference jid='new@c.example'/><url url='https://a.example/'/></storage>";
-    scene.sends(CHAMBER, &private("set", other));
+    scenario.sends(CHAMBER, &private("set", other));
     let node = "urn:xmpp:bookmarks:1";
     let expected = [
         format!("<items node='{node}'><item id='new@c.example'><conference xmlns='{node}'/></item></items>"),
         format!("<items node='{node}'><retract id='play@c.example'/></items>"),
     ];
-    assert_eq!(events(&mut scene, JULIET), expected);
-    scene.sends(JULIET, &items("juliet@a.example", "storage:bookmarks"));
-    let got = scene.take(JULIET).join("");
+    assert_eq!(events(&mut scenario, JULIET), expected);
+    scenario.sends(JULIET, &items("juliet@a.example", "storage:bookmarks"));
+    let got = scenario.take(JULIET).join("");
     assert!(got.contains(&format!("<item id='current'>{other}</item>")), "{got}");
 }
 
 /// XEP-0490 3.5: the user's own clients get the displayed marker. It is removed from the message.
 #[test]
 fn displayed_marker_is_removed_from_the_message() {
-    let mut scene = lovers();
-    comes_for(&mut scene, CHAMBER, &["urn:xmpp:mds:displayed:0"]);
-    scene.clear();
+    let mut scenario = contacts_scenario();
+    comes_for(&mut scenario, CHAMBER, &["urn:xmpp:mds:displayed:0"]);
+    scenario.clear();
     let mark = "<displayed xmlns='urn:xmpp:mds:displayed:0'><stanza-id xmlns='urn:xmpp:sid:0' by='juliet@a.example' id='7'/></displayed>";
-    scene.sends(JULIET, &format!("<message to='romeo@b.example' id='m'><body>Aye</body>{mark}</message>"));
+    scenario.sends(JULIET, &format!("<message to='romeo@b.example' id='m'><body>Aye</body>{mark}</message>"));
     let event =
         format!("<items node='urn:xmpp:mds:displayed:0'><item id='romeo@b.example'>{mark}</item></items>");
-    assert_eq!(events(&mut scene, CHAMBER), [event]);
-    let got = scene.take(ROMEO).join("");
+    assert_eq!(events(&mut scenario, CHAMBER), [event]);
+    let got = scenario.take(ROMEO).join("");
     assert!(got.contains("<body>Aye</body>") && !got.contains("displayed"), "{got}");
-    scene.gets(JULIET, &[]);
+    scenario.assert_received(JULIET, &[]);
 }

@@ -1,9 +1,9 @@
 //! XEP-0163 4.3: notifications for contacts on other servers. Their clients get only what they have asked for.
 
 use super::personal_nodes::{JULIET, publish};
-use crate::Scene;
+use crate::Scenario;
 use crate::scene::bare;
-use stentor_engine::{Command, Reply};
+use stentor_engine::{CommandReply, EntityCommand};
 
 const TUNE: &str = "http://jabber.org/protocol/tune";
 const ORCHARD: &str = "romeo@there.example/orchard";
@@ -15,17 +15,17 @@ const INFO: &str = "<query xmlns='http://jabber.org/protocol/disco#info'>\
 const HASH: &str = "I/+FzoHNHl/1dVOZ3b6Y/dFPtVk=";
 
 /// Juliet is online, and these people on another server are her contacts.
-fn scene(contacts: &[String]) -> Scene {
-    let mut scene = Scene::federated(&[]);
-    scene.account("juliet@a.example");
+fn scenario(contacts: &[String]) -> Scenario {
+    let mut scenario = Scenario::federated(&[]);
+    scenario.account("juliet@a.example");
     for contact in contacts {
-        let contact = Command::AddContact { jid: bare(contact), name: String::new() };
-        assert_eq!(scene.command(JULIET, contact), Reply::Done);
+        let contact = EntityCommand::AddContact { jid: bare(contact), name: String::new() };
+        assert_eq!(scenario.command(JULIET, contact), CommandReply::Done);
     }
-    scene.come_online(&[JULIET]);
-    scene.reaches("there.example");
-    scene.sent_away();
-    scene
+    scenario.come_online(&[JULIET]);
+    scenario.reaches("there.example");
+    scenario.sent_to_remote();
+    scenario
 }
 
 fn presence(from: &str, to: &str, hash: &str) -> String {
@@ -33,24 +33,26 @@ fn presence(from: &str, to: &str, hash: &str) -> String {
 }
 
 /// The ids of the questions that these clients were asked, and nothing else was sent.
-fn questions(scene: &mut Scene) -> Vec<(String, String)> {
+fn caps_requests(scenario: &mut Scenario) -> Vec<(String, String)> {
     let field = |text: &str, name: &str| {
         text.split_once(&format!(" {name}='")).unwrap().1.split('\'').next().unwrap().to_owned()
     };
-    let sent = scene.sent_away();
-    let questions = sent.iter().inspect(|text| assert!(text.contains("disco#info' node='psi#"), "{text}"));
-    questions.map(|text| (field(text, "to"), field(text, "id"))).collect()
+    let sent = scenario.sent_to_remote();
+    let caps_requests =
+        sent.iter().inspect(|text| assert!(text.contains("disco#info' node='psi#"), "{text}"));
+    caps_requests.map(|text| (field(text, "to"), field(text, "id"))).collect()
 }
 
-fn answer(scene: &mut Scene, (client, id): &(String, String), info: &str) {
-    scene.arrives(&format!("<iq from='{client}' to='juliet@a.example' type='result' id='{id}'>{info}</iq>"));
+fn answer(scenario: &mut Scenario, (client, id): &(String, String), info: &str) {
+    scenario
+        .arrives(&format!("<iq from='{client}' to='juliet@a.example' type='result' id='{id}'>{info}</iq>"));
 }
 
 /// The addresses to which a new item of this node goes.
 #[track_caller]
-fn notified(scene: &mut Scene, node: &str, expected: &[&str]) {
-    scene.sends(JULIET, &publish(node, "1", "<tune xmlns='http://jabber.org/protocol/tune'/>", &[]));
-    let sent = scene.sent_away();
+fn notified(scenario: &mut Scenario, node: &str, expected: &[&str]) {
+    scenario.sends(JULIET, &publish(node, "1", "<tune xmlns='http://jabber.org/protocol/tune'/>", &[]));
+    let sent = scenario.sent_to_remote();
     let to = |text: &String| {
         assert!(text.starts_with("<message ") && text.contains("type='headline'"), "{text}");
         text.split_once(" to='").unwrap().1.split('\'').next().unwrap().to_owned()
@@ -60,11 +62,11 @@ fn notified(scene: &mut Scene, node: &str, expected: &[&str]) {
 
 #[test]
 fn remote_clients_get_what_they_want() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     // 4.3.2, 2: nothing is known about his clients.
     notified(&mut scene, TUNE, &["romeo@there.example"]);
     scene.arrives(&presence(ORCHARD, JULIET, "one"));
-    let [orchard] = questions(&mut scene).try_into().unwrap();
+    let [orchard] = caps_requests(&mut scene).try_into().unwrap();
     assert_eq!(orchard.0, ORCHARD);
     notified(&mut scene, "other", &[ORCHARD]);
     // Only the client that was asked can answer.
@@ -76,9 +78,9 @@ fn remote_clients_get_what_they_want() {
     notified(&mut scene, "other", &[]);
     // 4.3.2, 3: each interested client gets one.
     scene.arrives(&presence(STREET, "juliet@a.example", "two"));
-    let [street] = questions(&mut scene).try_into().unwrap();
+    let [street] = caps_requests(&mut scene).try_into().unwrap();
     answer(&mut scene, &street, &INFO.replace("</query>", "<feature var='other+notify'/></query>"));
-    scene.sent_away();
+    scene.sent_to_remote();
     notified(&mut scene, TUNE, &[ORCHARD, STREET]);
     notified(&mut scene, "other", &[STREET]);
     scene.arrives(&format!("<presence from='{STREET}' to='juliet@a.example' type='unavailable'/>"));
@@ -86,24 +88,24 @@ fn remote_clients_get_what_they_want() {
     // Without a client, the account forgets all others.
     scene.closes(JULIET);
     scene.come_online(&[JULIET]);
-    scene.sent_away();
+    scene.sent_to_remote();
     notified(&mut scene, "other", &["romeo@there.example"]);
 }
 
 /// 4.3.3, 2 and 4.3.4.
 #[test]
 fn last_item_goes_to_a_new_remote_client() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     notified(&mut scene, TUNE, &["romeo@there.example"]);
     notified(&mut scene, "other", &["romeo@there.example"]);
     // The answer to a probe shows a client that was there before.
     scene.arrives(&presence(STREET, JULIET, HASH));
-    let [street] = questions(&mut scene).try_into().unwrap();
+    let [street] = caps_requests(&mut scene).try_into().unwrap();
     answer(&mut scene, &street, INFO);
-    assert_eq!(scene.sent_away(), Vec::<String>::new());
+    assert_eq!(scene.sent_to_remote(), Vec::<String>::new());
     // The hash is known now, so this client is not asked.
     scene.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
-    let sent = scene.sent_away();
+    let sent = scene.sent_to_remote();
     let [last] = sent.as_slice() else { panic!("{sent:?}") };
     assert!(
         last.contains(&format!("to='{ORCHARD}'")) && last.contains(&format!("<items node='{TUNE}'>")),
@@ -111,49 +113,49 @@ fn last_item_goes_to_a_new_remote_client() {
     );
     let again = presence(ORCHARD, "juliet@a.example", HASH).replace("<c ", "<show>away</show><c ");
     scene.arrives(&again);
-    assert_eq!(scene.sent_away(), Vec::<String>::new(), "a later presence brings nothing");
+    assert_eq!(scene.sent_to_remote(), Vec::<String>::new(), "a later presence brings nothing");
 }
 
 #[test]
 fn open_questions_to_remote_clients_are_limited() {
     let contacts: Vec<String> = (0..40).map(|number| format!("c{number}@there.example")).collect();
-    let mut scene = scene(&contacts);
+    let mut scene = scenario(&contacts);
     for contact in &contacts {
         scene.arrives(&presence(&format!("{contact}/x"), JULIET, HASH));
     }
-    let first = questions(&mut scene);
+    let first = caps_requests(&mut scene);
     assert_eq!(first.len(), 16);
     // One answer is enough for all clients with this hash.
     answer(&mut scene, &first[0], INFO);
-    assert_eq!(questions(&mut scene), []);
+    assert_eq!(caps_requests(&mut scene), []);
     notified(&mut scene, "other", &[]);
     // Others get room for their question after a while, even if nobody answers.
     scene.arrives(&presence("c0@there.example/y", JULIET, "another"));
-    assert_eq!(questions(&mut scene).len(), 1);
+    assert_eq!(caps_requests(&mut scene).len(), 1);
     scene.arrives(&presence("c1@there.example/y", JULIET, "another"));
-    assert_eq!(questions(&mut scene).len(), 0);
-    scene.passes(60);
-    scene.sent_away();
+    assert_eq!(caps_requests(&mut scene).len(), 0);
+    scene.advance_time(60);
+    scene.sent_to_remote();
     scene.arrives(&presence("c2@there.example/y", JULIET, "another"));
-    assert_eq!(questions(&mut scene).len(), 1);
+    assert_eq!(caps_requests(&mut scene).len(), 1);
 }
 
 /// She sees his presence, but he does not see hers.
 #[test]
 fn question_does_not_show_a_hidden_account() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     scene.sends(JULIET, "<presence type='unsubscribed' to='romeo@there.example'/>");
-    scene.sent_away();
+    scene.sent_to_remote();
     scene.arrives(&presence(ORCHARD, JULIET, "one"));
-    assert_eq!(questions(&mut scene), []);
+    assert_eq!(caps_requests(&mut scene), []);
 }
 
 /// 4.3.2, 3: a client that has asked for nothing by its capabilities can subscribe. One that has asked gets nothing twice.
 #[test]
 fn remote_client_subscribes_to_a_node() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     scene.arrives(&presence(STREET, "juliet@a.example", "two"));
-    let [street] = questions(&mut scene).try_into().unwrap();
+    let [street] = caps_requests(&mut scene).try_into().unwrap();
     answer(&mut scene, &street, INFO);
     scene.arrives(&format!("<presence from='{ORCHARD}' to='juliet@a.example'/>"));
     notified(&mut scene, TUNE, &[STREET]);
@@ -162,7 +164,7 @@ fn remote_client_subscribes_to_a_node() {
         scene.arrives(&format!(
             "<iq type='set' id='s' from='{client}' to='juliet@a.example'><pubsub xmlns='http://jabber.org/protocol/pubsub'>{subscribe}</pubsub></iq>"
         ));
-        let sent = scene.sent_away();
+        let sent = scene.sent_to_remote();
         assert!(sent.concat().contains("subscription='subscribed'"), "{sent:?}");
         assert_eq!(sent.len(), stanzas, "the answer, and the last item if the client lacks it: {sent:?}");
     }
@@ -171,22 +173,22 @@ fn remote_client_subscribes_to_a_node() {
 
 #[test]
 fn remote_client_adds_an_interest() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     notified(&mut scene, TUNE, &["romeo@there.example"]);
     notified(&mut scene, "other", &["romeo@there.example"]);
     let both = INFO.replace("</query>", "<feature var='other+notify'/></query>");
     for (hash, info, added) in [("one", INFO, TUNE), ("two", &both, "other")] {
         scene.arrives(&presence(ORCHARD, "juliet@a.example", hash));
-        let [question] = questions(&mut scene).try_into().unwrap();
-        answer(&mut scene, &question, info);
-        let [last] = scene.sent_away().try_into().unwrap();
+        let [request] = caps_requests(&mut scene).try_into().unwrap();
+        answer(&mut scene, &request, info);
+        let [last] = scene.sent_to_remote().try_into().unwrap();
         assert!(last.contains(&format!("<items node='{added}'>")), "{last}");
     }
 }
 
 #[test]
 fn contact_with_many_clients_gets_everything() {
-    let mut scene = scene(&["romeo@there.example".into()]);
+    let mut scene = scenario(&["romeo@there.example".into()]);
     for number in 0..21 {
         scene.arrives(&format!("<presence from='romeo@there.example/{number}' to='{JULIET}'/>"));
     }

@@ -1,20 +1,22 @@
 //! XEP-0163 4.3: explicit subscriptions to an account's nodes, and what old clients are told of changed bookmarks.
 
-use super::personal_nodes::{JULIET, PUBSUB, ROMEO, comes_for, events, is_result, lovers, publish};
-use crate::Scene;
+use super::personal_nodes::{
+    JULIET, PUBSUB, ROMEO, comes_for, contacts_scenario, events, is_result, publish,
+};
+use crate::Scenario;
 
 const CHAMBER: &str = "juliet@a.example/chamber";
 const PHONE: &str = "romeo@b.example/phone";
 
-fn subscribes(scene: &mut Scene, client: &str, jid: &str) {
+fn subscribes(scenario: &mut Scenario, client: &str, jid: &str) {
     let subscribe = format!("<subscribe node='n' jid='{jid}'/>");
     let pubsub = format!("<pubsub xmlns='{PUBSUB}'>{subscribe}</pubsub>");
-    scene.sends(client, &format!("<iq type='set' id='s' to='juliet@a.example'>{pubsub}</iq>"));
+    scenario.sends(client, &format!("<iq type='set' id='s' to='juliet@a.example'>{pubsub}</iq>"));
 }
 
 /// The addresses to which the client got events.
-fn addresses(scene: &mut Scene, client: &str) -> Vec<String> {
-    let events = scene.take(client).into_iter().filter(|got| got.contains("#event'"));
+fn addresses(scenario: &mut Scenario, client: &str) -> Vec<String> {
+    let events = scenario.take(client).into_iter().filter(|got| got.contains("#event'"));
     events.map(|got| got.split_once(" to='").unwrap().1.split_once('\'').unwrap().0.to_owned()).collect()
 }
 
@@ -23,43 +25,43 @@ fn addresses(scene: &mut Scene, client: &str) -> Vec<String> {
 fn subscribed_client_gets_each_item_once() {
     for (owner, interested, phone) in [(false, ROMEO, PHONE), (true, JULIET, CHAMBER)] {
         println!("owner: {owner}");
-        let mut scene = lovers();
-        comes_for(&mut scene, interested, &["n"]);
-        scene.come_online(&[phone]);
-        scene.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
-        scene.clear();
-        subscribes(&mut scene, phone, phone);
-        assert_eq!(addresses(&mut scene, phone), [phone], "the last item");
-        subscribes(&mut scene, interested, interested);
-        assert_eq!(addresses(&mut scene, interested), [""; 0], "it has the last item");
-        scene.sends(JULIET, &publish("n", "2", "<e xmlns='e'/>", &[]));
-        assert_eq!(addresses(&mut scene, phone), [phone]);
-        assert_eq!(addresses(&mut scene, interested), [interested]);
+        let mut scenario = contacts_scenario();
+        comes_for(&mut scenario, interested, &["n"]);
+        scenario.come_online(&[phone]);
+        scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
+        scenario.clear();
+        subscribes(&mut scenario, phone, phone);
+        assert_eq!(addresses(&mut scenario, phone), [phone], "the last item");
+        subscribes(&mut scenario, interested, interested);
+        assert_eq!(addresses(&mut scenario, interested), [""; 0], "it has the last item");
+        scenario.sends(JULIET, &publish("n", "2", "<e xmlns='e'/>", &[]));
+        assert_eq!(addresses(&mut scenario, phone), [phone]);
+        assert_eq!(addresses(&mut scenario, interested), [interested]);
     }
 }
 
 /// 4.3.2: a subscription of the bare JID counts if no client has asked by its capabilities.
 #[test]
 fn subscribed_account_gets_each_item_once() {
-    let mut scene = lovers();
-    scene.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
-    scene.clear();
-    subscribes(&mut scene, ROMEO, "romeo@b.example");
-    assert_eq!(addresses(&mut scene, ROMEO), ["romeo@b.example"], "the last item");
-    scene.sends(JULIET, &publish("n", "2", "<e xmlns='e'/>", &[]));
-    let got = scene.take(ROMEO);
+    let mut scenario = contacts_scenario();
+    scenario.sends(JULIET, &publish("n", "1", "<e xmlns='e'/>", &[]));
+    scenario.clear();
+    subscribes(&mut scenario, ROMEO, "romeo@b.example");
+    assert_eq!(addresses(&mut scenario, ROMEO), ["romeo@b.example"], "the last item");
+    scenario.sends(JULIET, &publish("n", "2", "<e xmlns='e'/>", &[]));
+    let got = scenario.take(ROMEO);
     assert_eq!(got.len(), 1, "{got:?}");
     assert!(!got[0].contains("urn:stentor"), "{got:?}");
-    comes_for(&mut scene, PHONE, &["n"]);
-    scene.clear();
-    scene.sends(JULIET, &publish("n", "3", "<e xmlns='e'/>", &[]));
-    assert_eq!(addresses(&mut scene, PHONE), [PHONE]);
-    assert_eq!(addresses(&mut scene, ROMEO), [""; 0]);
+    comes_for(&mut scenario, PHONE, &["n"]);
+    scenario.clear();
+    scenario.sends(JULIET, &publish("n", "3", "<e xmlns='e'/>", &[]));
+    assert_eq!(addresses(&mut scenario, PHONE), [PHONE]);
+    assert_eq!(addresses(&mut scenario, ROMEO), [""; 0]);
     // Who may not read gets nothing.
-    scene.sends(JULIET, "<presence type='unsubscribed' to='romeo@b.example'/>");
-    scene.clear();
-    scene.sends(JULIET, &publish("n", "4", "<e xmlns='e'/>", &[]));
-    assert_eq!((addresses(&mut scene, PHONE), addresses(&mut scene, ROMEO)), (Vec::new(), Vec::new()));
+    scenario.sends(JULIET, "<presence type='unsubscribed' to='romeo@b.example'/>");
+    scenario.clear();
+    scenario.sends(JULIET, &publish("n", "4", "<e xmlns='e'/>", &[]));
+    assert_eq!((addresses(&mut scenario, PHONE), addresses(&mut scenario, ROMEO)), (Vec::new(), Vec::new()));
 }
 
 /// XEP-0402 5.3: an old client saves the complete list. If it did not know that a room was removed, the room would come
@@ -67,8 +69,8 @@ fn subscribed_account_gets_each_item_once() {
 #[test]
 fn old_client_is_told_of_removed_bookmarks() {
     const NODE: &str = "urn:xmpp:bookmarks:1";
-    let mut scene = Scene::online(&[JULIET]);
-    comes_for(&mut scene, CHAMBER, &["storage:bookmarks"]);
+    let mut scenario = Scenario::online(&[JULIET]);
+    comes_for(&mut scenario, CHAMBER, &["storage:bookmarks"]);
     let list = |rooms: &[&str]| {
         let rooms: String =
             rooms.iter().map(|room| format!("<conference jid='{room}@c.example'/>")).collect();
@@ -78,31 +80,31 @@ fn old_client_is_told_of_removed_bookmarks() {
         };
         [format!("<items node='storage:bookmarks'><item id='current'>{list}</item></items>")]
     };
-    let add = |scene: &mut Scene, room: &str| {
-        scene.sends(
+    let add = |scenario: &mut Scenario, room: &str| {
+        scenario.sends(
             JULIET,
             &publish(NODE, &format!("{room}@c.example"), &format!("<conference xmlns='{NODE}'/>"), &[]),
         );
     };
     for room in ["a", "b"] {
-        add(&mut scene, room);
+        add(&mut scenario, room);
     }
-    scene.clear();
+    scenario.clear();
     let removals = [
         ("", format!("<retract node='{NODE}'><item id='a@c.example'/></retract>"), &["b"][..]),
         ("#owner", format!("<purge node='{NODE}'/>"), &[]),
         ("#owner", format!("<delete node='{NODE}'/>"), &[]),
     ];
     for (of, verb, left) in removals {
-        scene.sends(
+        scenario.sends(
             JULIET,
             &format!("<iq type='set' id='r'><pubsub xmlns='{PUBSUB}{of}'>{verb}</pubsub></iq>"),
         );
-        assert!(is_result(&mut scene, JULIET), "{verb}");
-        assert_eq!(events(&mut scene, CHAMBER), list(left), "{verb}");
+        assert!(is_result(&mut scenario, JULIET), "{verb}");
+        assert_eq!(events(&mut scenario, CHAMBER), list(left), "{verb}");
         if left.is_empty() {
-            add(&mut scene, "c");
-            scene.clear();
+            add(&mut scenario, "c");
+            scenario.clear();
         }
     }
 }
@@ -110,12 +112,12 @@ fn old_client_is_told_of_removed_bookmarks() {
 /// Some clients store all bookmarks at once, and do not wait for the answers.
 #[test]
 fn many_bookmarks_are_stored_at_once() {
-    let mut scene = Scene::online(&[JULIET]);
+    let mut scenario = Scenario::online(&[JULIET]);
     let room = |number: usize| {
         let id = format!("room{number}@c.example");
         publish("urn:xmpp:bookmarks:1", &id, "<conference xmlns='urn:xmpp:bookmarks:1'/>", &[])
     };
-    scene.sends_together(JULIET, &(0..1_000).map(room).collect::<Vec<_>>());
-    let refused = scene.take(JULIET).into_iter().filter(|got| !got.contains("type='result'"));
+    scenario.sends_together(JULIET, &(0..1_000).map(room).collect::<Vec<_>>());
+    let refused = scenario.take(JULIET).into_iter().filter(|got| !got.contains("type='result'"));
     assert_eq!(refused.collect::<Vec<_>>(), [""; 0]);
 }

@@ -1,96 +1,96 @@
 //! A component (XEP-0114): a remote domain that connects by itself.
 
-use super::scene::Scene;
-use stentor_engine::{Event, FromSession, MemberId, SessionKey};
+use super::scene::RemoteScenario;
+use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
 use stentor_xmpp::Stanza;
 
-impl Scene {
+impl RemoteScenario {
     /// The component connects by this session.
     fn binds(&mut self, serial: u64) -> Vec<String> {
         self.says(serial, FromSession::Bind { resource: "component".into(), peer: None })
     }
 
     fn says(&mut self, serial: u64, said: FromSession) -> Vec<String> {
-        self.handle(Event::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, said))
+        self.handle(EntityEvent::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, said))
     }
 }
 
 #[test]
 fn only_messages_wait_for_a_component() {
-    let mut scene = Scene::of("irc.capulet.example");
-    assert!(scene.message(1, None).is_empty());
-    assert_eq!(scene.message(1, None), ["juliet@capulet.example 1: waiting"]);
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
+    assert!(scenario.message(1, None).is_empty());
+    assert_eq!(scenario.message(1, None), ["juliet@capulet.example 1: waiting"]);
     let request =
         "<iq type='get' id='q' from='juliet@capulet.example/x' to='irc.capulet.example'><q xmlns='q'/></iq>";
-    assert_eq!(scene.relay(request), ["juliet@capulet.example: remote-server-timeout"]);
-    assert_eq!(scene.binds(1), ["bound", "send 1", "send ping"]);
-    let number = scene.link.0;
+    assert_eq!(scenario.relay(request), ["juliet@capulet.example: remote-server-timeout"]);
+    assert_eq!(scenario.binds(1), ["bound", "send 1", "send ping"]);
+    let number = scenario.link.0;
     let pong = format!(
         "<iq type='error' id='s2s-ping-{number}-1' from='irc.capulet.example' to='capulet.example'/>"
     );
-    let accepted = scene.handle(Event::Relay(Stanza::parse(&pong).expect("valid")));
+    let accepted = scenario.handle(EntityEvent::Relay(Stanza::parse(&pong).expect("valid")));
     assert_eq!(accepted, ["juliet@capulet.example 1: accepted"], "whatever it answers");
-    assert_eq!(scene.relay(request), ["send q"]);
+    assert_eq!(scenario.relay(request), ["send q"]);
 }
 
 #[test]
 fn newer_component_connection_gets_unanswered_stanzas() {
-    let mut scene = Scene::of("irc.capulet.example");
-    scene.binds(1);
-    assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
-    assert!(scene.binds(2).is_empty(), "the older one may still answer");
-    assert_eq!(scene.after(4_900), ["send ping"]);
-    assert_eq!(scene.after(100), ["end conflict", "bound", "send 1", "send ping"]);
-    assert!(scene.says(1, FromSession::Gone).is_empty(), "the older one is no matter any more");
-    assert_eq!(scene.message(2, Some(1)), ["send 2"]);
-    scene.handle(Event::MemberGone { member: MemberId(2), gave: false });
-    assert_eq!(scene.binds(3), ["bound", "send 1", "send 2", "send ping"]);
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
+    scenario.binds(1);
+    assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
+    assert!(scenario.binds(2).is_empty(), "the older one may still answer");
+    assert_eq!(scenario.after(4_900), ["send ping"]);
+    assert_eq!(scenario.after(100), ["end conflict", "bound", "send 1", "send ping"]);
+    assert!(scenario.says(1, FromSession::Aborted).is_empty(), "the older one is no matter any more");
+    assert_eq!(scenario.message(2, Some(1)), ["send 2"]);
+    scenario.handle(EntityEvent::MemberLost { member: MemberId(2), was_previous_owner: false });
+    assert_eq!(scenario.binds(3), ["bound", "send 1", "send 2", "send ping"]);
 }
 
 /// Two programs use the same name.
 #[test]
 fn working_component_keeps_its_domain() {
-    let mut scene = Scene::of("irc.capulet.example");
-    scene.binds(1);
-    let number = scene.link.0;
-    assert_eq!(scene.binds(2), ["send ping"], "to the older one");
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
+    scenario.binds(1);
+    let number = scenario.link.0;
+    assert_eq!(scenario.binds(2), ["send ping"], "to the older one");
     let pong = format!(
         "<iq type='result' id='s2s-ping-{number}-0' from='irc.capulet.example' to='capulet.example'/>"
     );
-    assert_eq!(scene.relay(&pong), ["end conflict"]);
-    assert_eq!(scene.link.0, number);
-    assert!(scene.after(10_000).is_empty());
-    scene.binds(3);
-    assert_eq!(scene.says(1, FromSession::Gone), ["bound"], "the older one has ended");
+    assert_eq!(scenario.relay(&pong), ["end conflict"]);
+    assert_eq!(scenario.link.0, number);
+    assert!(scenario.after(10_000).is_empty());
+    scenario.binds(3);
+    assert_eq!(scenario.says(1, FromSession::Aborted), ["bound"], "the older one has ended");
 }
 
 /// XEP-0356 7.
 #[test]
 fn returning_component_learns_who_is_online() {
-    let mut scene = Scene::of("irc.capulet.example");
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
     let presence = |kind: &str, who: &str| {
         format!("<presence{kind} id='{who}' from='{who}@capulet.example/x' to='irc.capulet.example'/>")
     };
-    assert!(scene.relay(&presence("", "juliet")).is_empty(), "it is away");
-    assert_eq!(scene.binds(1), ["bound", "send juliet"]);
-    assert_eq!(scene.relay(&presence("", "nurse")), ["send nurse"]);
-    assert_eq!(scene.relay(&presence(" type='unavailable'", "juliet")), ["send juliet"]);
-    scene.says(1, FromSession::Gone);
-    assert_eq!(scene.binds(2), ["bound", "send nurse"]);
+    assert!(scenario.relay(&presence("", "juliet")).is_empty(), "it is away");
+    assert_eq!(scenario.binds(1), ["bound", "send juliet"]);
+    assert_eq!(scenario.relay(&presence("", "nurse")), ["send nurse"]);
+    assert_eq!(scenario.relay(&presence(" type='unavailable'", "juliet")), ["send juliet"]);
+    scenario.says(1, FromSession::Aborted);
+    assert_eq!(scenario.binds(2), ["bound", "send nurse"]);
 }
 
 /// Users log in to another network by presence to its gateway, also for the second time.
 #[test]
 fn gateway_gets_the_same_presence_again() {
-    let mut scene = Scene::of("irc.capulet.example");
-    scene.binds(1);
+    let mut scenario = RemoteScenario::for_domain("irc.capulet.example");
+    scenario.binds(1);
     let presence = "<presence from='juliet@capulet.example/x' to='irc.capulet.example'/>";
     for _ in 0..2 {
-        assert_eq!(scene.relay(presence), ["send available"]);
+        assert_eq!(scenario.relay(presence), ["send available"]);
     }
 }
 
 #[test]
 fn only_components_can_bind_a_domain() {
-    assert_eq!(Scene::new().binds(1), ["refused"]);
+    assert_eq!(RemoteScenario::new().binds(1), ["refused"]);
 }

@@ -1,9 +1,10 @@
 //! A component that may have three connections.
 
-use super::scene::Scene;
+use super::scene::RemoteScenario;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{
-    Event, Forward, ForwardName, FromSession, Key, LogId, MemberId, Outcome, Sent, SessionKey, ToSession,
+    EntityEvent, EntityKey, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId,
+    OutgoingEffect, SessionKey, ToSession,
 };
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -11,10 +12,10 @@ const POOL: &str = "pool.capulet.example";
 const SENDERS: u64 = 30;
 
 /// The component's processes. Each has a number, and connects to the member with that number.
-struct Pool {
-    scene: Scene,
+struct ComponentPool {
+    scenario: RemoteScenario,
     /// The stanzas that arrived, in order: the connection, the sender's number, and the id.
-    got: Vec<(u64, u64, String)>,
+    received: Vec<(u64, u64, String)>,
     /// The last ping on each connection, unless it was answered.
     pings: BTreeMap<u64, Stanza>,
     /// The connections that the server has ended.
@@ -23,11 +24,11 @@ struct Pool {
     outcomes: (u64, u64),
 }
 
-impl Pool {
-    fn of(connections: &[u64]) -> Self {
+impl ComponentPool {
+    fn new(connections: &[u64]) -> Self {
         let mut pool = Self {
-            scene: Scene::of(POOL),
-            got: Vec::new(),
+            scenario: RemoteScenario::for_domain(POOL),
+            received: Vec::new(),
             pings: BTreeMap::new(),
             ended: Vec::new(),
             outcomes: (0, 0),
@@ -36,23 +37,27 @@ impl Pool {
         pool
     }
 
-    fn handle(&mut self, event: Event) {
-        for sent in self.scene.effects_of(event).sent() {
-            match sent {
-                Sent::Session(session, ToSession::Outbound { stanza, .. }) => {
+    fn handle(&mut self, event: EntityEvent) {
+        for effect in self.scenario.effects_of(event).outgoing() {
+            match effect {
+                OutgoingEffect::Session(session, ToSession::Outbound { stanza, .. }) => {
                     let stanza = Stanza::from_bytes(stanza).unwrap();
                     let (from, id) = (stanza.from().unwrap(), stanza.id().unwrap().to_owned());
                     if id.starts_with("s2s-ping-") {
                         assert_eq!(from.as_str(), "capulet.example");
                         self.pings.insert(session.serial, stanza);
                     } else {
-                        self.got.push((session.serial, from.local().map_or(0, |it| it.parse().unwrap()), id));
+                        self.received.push((
+                            session.serial,
+                            from.local().map_or(0, |it| it.parse().unwrap()),
+                            id,
+                        ));
                     }
                 }
-                Sent::Session(session, ToSession::End(_)) => self.ended.push(session.serial),
-                Sent::Event(_, Event::Confirm(confirm)) => {
-                    self.outcomes.0 += u64::from(confirm.outcome == Outcome::Accepted);
-                    self.outcomes.1 += u64::from(matches!(confirm.outcome, Outcome::Refused(_)));
+                OutgoingEffect::Session(session, ToSession::End(_)) => self.ended.push(session.serial),
+                OutgoingEffect::Event(_, EntityEvent::Confirm(confirm)) => {
+                    self.outcomes.0 += u64::from(confirm.outcome == ForwardOutcome::Accepted);
+                    self.outcomes.1 += u64::from(matches!(confirm.outcome, ForwardOutcome::Rejected(_)));
                 }
                 _ => {}
             }
@@ -61,30 +66,34 @@ impl Pool {
 
     fn connects(&mut self, serial: u64) {
         let bind = FromSession::Bind { resource: serial.to_string().into(), peer: None };
-        self.handle(Event::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, bind));
+        self.handle(EntityEvent::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, bind));
     }
 
     fn dies(&mut self, number: u64) {
-        self.handle(Event::MemberGone { member: MemberId(number), gave: false });
+        self.handle(EntityEvent::MemberLost { member: MemberId(number), was_previous_owner: false });
     }
 
-    fn passes(&mut self, milliseconds: u64) {
-        self.scene.wait(milliseconds);
-        self.handle(Event::Timer(0));
+    fn advance_time(&mut self, milliseconds: u64) {
+        self.scenario.wait(milliseconds);
+        self.handle(EntityEvent::Timer(0));
     }
 
     /// These connections answer pings until there are no more.
-    fn answer(&mut self, connections: &[u64]) {
+    fn answer_pings(&mut self, connections: &[u64]) {
         while let Some(ping) = connections.iter().find_map(|number| self.pings.remove(number)) {
-            self.handle(Event::Relay(ping.result_reply(None)));
+            self.handle(EntityEvent::Relay(ping.result_reply(None)));
         }
     }
 
     fn writes(&mut self, sender: u64, id: u64) {
         let from = format!("{sender}@capulet.example");
         let text = format!("<message from='{from}/x' to='{POOL}' id='{id}'><body>Hi</body></message>");
-        let name = ForwardName { sender: Key::User(BareJid::parse(&from).unwrap()), id: LogId(id) };
-        self.handle(Event::Forward(Forward { name, previous: None, stanza: Stanza::parse(&text).unwrap() }));
+        let name = ForwardId { sender: EntityKey::User(BareJid::parse(&from).unwrap()), id: LogId(id) };
+        self.handle(EntityEvent::Forward(ForwardedStanza {
+            name,
+            previous: None,
+            stanza: Stanza::parse(&text).unwrap(),
+        }));
     }
 
     fn all_write(&mut self, id: u64) {
@@ -94,7 +103,7 @@ impl Pool {
     fn all_show(&mut self, kind: &str) {
         for sender in 0..SENDERS {
             let text = format!("<presence{kind} id='p' from='{sender}@capulet.example/x' to='{POOL}'/>");
-            self.handle(Event::Relay(Stanza::parse(&text).unwrap()));
+            self.handle(EntityEvent::Relay(Stanza::parse(&text).unwrap()));
         }
     }
 
@@ -102,7 +111,7 @@ impl Pool {
     #[track_caller]
     fn take(&mut self) -> BTreeMap<u64, (u64, String)> {
         let mut all = BTreeMap::new();
-        for (connection, sender, id) in std::mem::take(&mut self.got) {
+        for (connection, sender, id) in std::mem::take(&mut self.received) {
             let (first, ids) = all.entry(sender).or_insert((connection, String::new()));
             assert_eq!(*first, connection, "sender {sender}");
             ids.push_str(&id);
@@ -121,30 +130,30 @@ impl Pool {
 
 #[test]
 fn each_sender_keeps_to_one_connection() {
-    let mut pool = Pool::of(&[1, 2, 3]);
+    let mut pool = ComponentPool::new(&[1, 2, 3]);
     for id in 1..=3 {
         pool.all_write(id);
         pool.all_write(id);
         assert_eq!(pool.outcomes, ((id - 1) * SENDERS, 0), "a repeat confirms nothing");
-        pool.answer(&[1, 2, 3]);
+        pool.answer_pings(&[1, 2, 3]);
     }
     assert_eq!(pool.used_for("123"), [1, 2, 3]);
 }
 
 #[test]
 fn others_get_what_a_lost_connection_has_not_confirmed() {
-    let losses: [fn(&mut Pool); 2] = [|pool| pool.dies(2), |pool| pool.passes(60_000)];
+    let losses: [fn(&mut ComponentPool); 2] = [|pool| pool.dies(2), |pool| pool.advance_time(60_000)];
     for loses in losses {
-        let mut pool = Pool::of(&[1, 2, 3]);
+        let mut pool = ComponentPool::new(&[1, 2, 3]);
         pool.all_show("");
         pool.all_write(1);
         pool.all_write(2);
-        pool.answer(&[1, 3]);
+        pool.answer_pings(&[1, 3]);
         let mut lost = pool.take();
         lost.retain(|_, (connection, _)| *connection == 2);
         loses(&mut pool);
         lost.keys().for_each(|sender| pool.writes(*sender, 3));
-        pool.answer(&[1, 3]);
+        pool.answer_pings(&[1, 3]);
         let again = pool.take();
         assert!(!lost.is_empty() && again.keys().eq(lost.keys()), "{again:?}");
         assert!(again.values().all(|(connection, ids)| *connection != 2 && ids == "p123"), "{again:?}");
@@ -154,13 +163,13 @@ fn others_get_what_a_lost_connection_has_not_confirmed() {
 
 #[test]
 fn new_connection_takes_only_senders_without_ties() {
-    let mut pool = Pool::of(&[1]);
+    let mut pool = ComponentPool::new(&[1]);
     pool.all_write(1);
     pool.connects(2);
     pool.all_write(2);
     pool.all_show("");
     assert_eq!(pool.used_for("12p"), [1], "their messages are not confirmed");
-    pool.answer(&[1]);
+    pool.answer_pings(&[1]);
     pool.all_show(" type='unavailable'");
     assert_eq!(pool.used_for("p"), [1], "it has their presence");
     pool.all_write(3);
@@ -169,16 +178,16 @@ fn new_connection_takes_only_senders_without_ties() {
 
 #[test]
 fn messages_wait_when_all_connections_are_lost() {
-    let mut pool = Pool::of(&[1, 2]);
+    let mut pool = ComponentPool::new(&[1, 2]);
     pool.all_show("");
     pool.all_write(1);
     pool.dies(1);
     pool.dies(2);
     pool.all_write(2);
-    pool.passes(10_000);
-    pool.got.clear();
+    pool.advance_time(10_000);
+    pool.received.clear();
     pool.connects(3);
-    pool.answer(&[3]);
+    pool.answer_pings(&[3]);
     assert_eq!(pool.used_for("p12"), [3]);
     assert_eq!(pool.outcomes, (2 * SENDERS, 0));
 }
@@ -186,9 +195,9 @@ fn messages_wait_when_all_connections_are_lost() {
 #[test]
 fn fourth_connection_replaces_only_a_silent_one() {
     for (answering, ended) in [(&[1, 2, 3][..], 4), (&[1, 3], 2)] {
-        let mut pool = Pool::of(&[1, 2, 3, 4]);
-        pool.answer(answering);
-        pool.passes(5_000);
+        let mut pool = ComponentPool::new(&[1, 2, 3, 4]);
+        pool.answer_pings(answering);
+        pool.advance_time(5_000);
         assert_eq!(pool.ended, [ended]);
         pool.all_write(1);
         assert_eq!(pool.used_for("1"), (1..=4).filter(|number| *number != ended).collect::<Vec<_>>());
@@ -197,24 +206,24 @@ fn fourth_connection_replaces_only_a_silent_one() {
 
 #[test]
 fn message_that_ends_every_connection_is_refused() {
-    let mut pool = Pool::of(&[1, 2]);
+    let mut pool = ComponentPool::new(&[1, 2]);
     pool.writes(0, 1);
     for next in 3..8 {
-        let (connection, ..) = pool.got.pop().unwrap();
+        let (connection, ..) = pool.received.pop().unwrap();
         pool.dies(connection);
         pool.connects(next);
     }
-    assert_eq!((pool.got.len(), pool.outcomes), (0, (0, 1)));
+    assert_eq!((pool.received.len(), pool.outcomes), (0, (0, 1)));
 }
 
 #[test]
 fn delegated_requests_are_spread_by_their_account() {
-    let mut pool = Pool::of(&[1, 2, 3]);
+    let mut pool = ComponentPool::new(&[1, 2, 3]);
     for account in 0..SENDERS {
         let text = format!(
             "<iq type='set' id='delegated-1-1-{account}@capulet.example' from='capulet.example' to='{POOL}'/>"
         );
-        pool.handle(Event::Relay(Stanza::parse(&text).unwrap()));
+        pool.handle(EntityEvent::Relay(Stanza::parse(&text).unwrap()));
     }
-    assert_eq!(pool.got.iter().map(|(connection, ..)| connection).collect::<BTreeSet<_>>().len(), 3);
+    assert_eq!(pool.received.iter().map(|(connection, ..)| connection).collect::<BTreeSet<_>>().len(), 3);
 }

@@ -1,32 +1,35 @@
 //! Messages to another domain. Their senders keep them until they are confirmed.
 
-use super::scene::{LIVES, Scene};
-use stentor_engine::{Event, Lost, PeerNews};
+use super::scene::{QUEUE_TIMEOUT, RemoteScenario};
+use stentor_engine::{EntityEvent, PeerDisconnect, PeerEvent};
 use stentor_xmpp::Stanza;
 
 #[test]
 fn acknowledged_message_is_confirmed_to_its_sender() {
-    let mut scene = Scene::new();
-    assert_eq!(scene.message(1, None), ["connect capulet.example"]);
-    assert!(scene.message(2, Some(1)).is_empty());
-    assert_eq!(scene.ready(true), ["send 1", "send 2"]);
-    assert!(scene.message(2, Some(1)).is_empty(), "its sender asks again");
-    assert_eq!(scene.handled(1), ["juliet@capulet.example 1: accepted"]);
-    assert_eq!(scene.handled(2), ["juliet@capulet.example 2: accepted"]);
-    assert_eq!(scene.message(2, None), ["juliet@capulet.example 2: accepted"], "the answer was lost");
+    let mut scenario = RemoteScenario::new();
+    assert_eq!(scenario.message(1, None), ["connect capulet.example"]);
+    assert!(scenario.message(2, Some(1)).is_empty());
+    assert_eq!(scenario.ready(true), ["send 1", "send 2"]);
+    assert!(scenario.message(2, Some(1)).is_empty(), "its sender asks again");
+    assert_eq!(scenario.handled(1), ["juliet@capulet.example 1: accepted"]);
+    assert_eq!(scenario.handled(2), ["juliet@capulet.example 2: accepted"]);
+    assert_eq!(scenario.message(2, None), ["juliet@capulet.example 2: accepted"], "the answer was lost");
 }
 
 #[test]
 fn ping_confirms_messages_without_stream_management() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    assert_eq!(scene.ready(false), ["send 1", "ping"].map(|it| if it == "ping" { "send ping" } else { it }));
-    assert!(scene.message(2, Some(1)) == ["send 2"], "one ping at a time");
-    let link = scene.link;
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    assert_eq!(
+        scenario.ready(false),
+        ["send 1", "ping"].map(|it| if it == "ping" { "send ping" } else { it })
+    );
+    assert!(scenario.message(2, Some(1)) == ["send 2"], "one ping at a time");
+    let link = scenario.link;
     let mut answer = |count: u64, from: &str| {
         let xml =
             format!("<iq type='result' id='s2s-ping-{link}-{count}' from='{from}' to='capulet.example'/>");
-        scene.handle(Event::Relay(Stanza::parse(&xml).expect("valid")))
+        scenario.handle(EntityEvent::Relay(Stanza::parse(&xml).expect("valid")))
     };
     assert!(answer(7, "montague.example").is_empty(), "no such ping");
     assert_eq!(answer(1, "montague.example"), ["juliet@capulet.example 1: accepted", "send ping"]);
@@ -35,41 +38,41 @@ fn ping_confirms_messages_without_stream_management() {
 
 #[test]
 fn unacknowledged_messages_are_sent_again() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.message(2, Some(1));
-    scene.ready(true);
-    scene.handled(1);
-    assert!(scene.lost(Lost::Failed).is_empty(), "nobody hears of it");
-    assert_eq!(scene.message(3, Some(2)), ["juliet@capulet.example 3: waiting"]);
-    assert_eq!(scene.after(3_000), ["connect capulet.example"]);
-    assert_eq!(scene.ready(true), ["send 2", "send 3"]);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.message(2, Some(1));
+    scenario.ready(true);
+    scenario.handled(1);
+    assert!(scenario.lost(PeerDisconnect::Failed).is_empty(), "nobody hears of it");
+    assert_eq!(scenario.message(3, Some(2)), ["juliet@capulet.example 3: waiting"]);
+    assert_eq!(scenario.after(3_000), ["connect capulet.example"]);
+    assert_eq!(scenario.ready(true), ["send 2", "send 3"]);
 }
 
 #[test]
 fn messages_to_a_dead_domain_get_one_error() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
     let mut attempts = 0;
     let mut told = Vec::new();
-    for _ in 0..LIVES / 1_000 + 400 {
-        for said in scene.after(1_000) {
+    for _ in 0..QUEUE_TIMEOUT / 1_000 + 400 {
+        for said in scenario.after(1_000) {
             match &*said {
                 "connect capulet.example" => {
                     attempts += 1;
-                    scene.lost(Lost::Failed);
+                    scenario.lost(PeerDisconnect::Failed);
                 }
                 _ => told.push(said),
             }
         }
         if attempts == 0 {
-            scene.lost(Lost::Failed);
+            scenario.lost(PeerDisconnect::Failed);
         }
     }
     assert_eq!(told, ["juliet@capulet.example 1: remote-server-timeout"]);
     assert!((4..12).contains(&attempts), "{attempts}");
     assert_eq!(
-        scene.message(1, None),
+        scenario.message(1, None),
         ["juliet@capulet.example 1: remote-server-timeout"],
         "as often as asked"
     );
@@ -77,63 +80,69 @@ fn messages_to_a_dead_domain_get_one_error() {
 
 #[test]
 fn message_to_hopeless_domain_is_refused_at_once() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    assert_eq!(scene.lost(Lost::Hopeless), ["juliet@capulet.example 1: remote-server-timeout"]);
-    assert_eq!(scene.message(2, None), ["juliet@capulet.example 2: remote-server-timeout"]);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    assert_eq!(
+        scenario.lost(PeerDisconnect::PermanentFailure),
+        ["juliet@capulet.example 1: remote-server-timeout"]
+    );
+    assert_eq!(scenario.message(2, None), ["juliet@capulet.example 2: remote-server-timeout"]);
 }
 
 #[test]
 fn message_that_breaks_the_stream_twice_is_returned() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.message(2, Some(1));
-    scene.ready(true);
-    assert_eq!(scene.lost(Lost::Offended), ["connect capulet.example"]);
-    assert_eq!(scene.ready(true), ["send 1"]);
-    assert_eq!(scene.lost(Lost::Offended), ["juliet@capulet.example 1: remote-server-timeout"]);
-    scene.after(20_000);
-    assert_eq!(scene.ready(true), ["send 2"]);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.message(2, Some(1));
+    scenario.ready(true);
+    assert_eq!(scenario.lost(PeerDisconnect::StanzaRejected), ["connect capulet.example"]);
+    assert_eq!(scenario.ready(true), ["send 1"]);
+    assert_eq!(
+        scenario.lost(PeerDisconnect::StanzaRejected),
+        ["juliet@capulet.example 1: remote-server-timeout"]
+    );
+    scenario.after(20_000);
+    assert_eq!(scenario.ready(true), ["send 2"]);
 }
 
 /// The other messages arrive, and are not refused. Each is sent only once more.
 #[test]
 fn rejected_message_does_not_block_others() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    (2..=4).for_each(|id| drop(scene.message(id, Some(id - 1))));
-    assert_eq!(scene.ready(true), ["send 1", "send 2", "send 3", "send 4"]);
-    assert_eq!(scene.lost(Lost::Offended), ["connect capulet.example"]);
-    assert_eq!(scene.ready(true), ["send 1"], "one at a time");
-    assert!(scene.message(5, Some(4)).is_empty());
-    assert_eq!(scene.handled(1), ["juliet@capulet.example 1: accepted", "send 2"]);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    (2..=4).for_each(|id| drop(scenario.message(id, Some(id - 1))));
+    assert_eq!(scenario.ready(true), ["send 1", "send 2", "send 3", "send 4"]);
+    assert_eq!(scenario.lost(PeerDisconnect::StanzaRejected), ["connect capulet.example"]);
+    assert_eq!(scenario.ready(true), ["send 1"], "one at a time");
+    assert!(scenario.message(5, Some(4)).is_empty());
+    assert_eq!(scenario.handled(1), ["juliet@capulet.example 1: accepted", "send 2"]);
     assert_eq!(
-        scene.lost(Lost::Offended),
+        scenario.lost(PeerDisconnect::StanzaRejected),
         ["juliet@capulet.example 2: remote-server-timeout", "connect capulet.example"]
     );
-    assert_eq!(scene.ready(true), ["send 3"]);
-    assert_eq!(scene.handled(1), ["juliet@capulet.example 3: accepted", "send 4"]);
-    assert_eq!(scene.handled(2), ["juliet@capulet.example 4: accepted", "send 5"]);
-    assert_eq!(scene.message(6, Some(5)), ["send 6"], "at full speed again");
+    assert_eq!(scenario.ready(true), ["send 3"]);
+    assert_eq!(scenario.handled(1), ["juliet@capulet.example 3: accepted", "send 4"]);
+    assert_eq!(scenario.handled(2), ["juliet@capulet.example 4: accepted", "send 5"]);
+    assert_eq!(scenario.message(6, Some(5)), ["send 6"], "at full speed again");
 }
 
 /// The other server has crashed several times in a row, with many messages under way.
 #[test]
 fn many_suspects_take_few_round_trips() {
-    let mut scene = Scene::new();
-    (1..=1_000).for_each(|id| drop(scene.message(id, (id > 1).then(|| id - 1))));
+    let mut scenario = RemoteScenario::new();
+    (1..=1_000).for_each(|id| drop(scenario.message(id, (id > 1).then(|| id - 1))));
     for _ in 0..2 {
-        assert_eq!(scene.ready(true).len(), 1_000);
-        scene.lost(Lost::Cut);
+        assert_eq!(scenario.ready(true).len(), 1_000);
+        scenario.lost(PeerDisconnect::Interrupted);
     }
-    scene.after(7_000);
-    scene.ready(true);
-    [1, 2, 4].into_iter().for_each(|count| drop(scene.handled(count)));
-    scene.lost(Lost::Cut);
+    scenario.after(7_000);
+    scenario.ready(true);
+    [1, 2, 4].into_iter().for_each(|count| drop(scenario.handled(count)));
+    scenario.lost(PeerDisconnect::Interrupted);
     let count = |done: Vec<String>| done.iter().filter(|it| it.starts_with("send")).count() as u64;
-    let mut rounds = vec![count(scene.ready(true))];
+    let mut rounds = vec![count(scenario.ready(true))];
     while rounds.last() != Some(&0) {
-        rounds.push(count(scene.handled(rounds.iter().sum())));
+        rounds.push(count(scenario.handled(rounds.iter().sum())));
     }
     assert_eq!(rounds, [1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 484, 0]);
 }
@@ -141,109 +150,116 @@ fn many_suspects_take_few_round_trips() {
 /// The other server crashes at this message each time. Networks break too, so a few times prove nothing.
 #[test]
 fn message_that_cuts_the_connection_each_time_is_returned() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.ready(true);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.ready(true);
     for pause in [0, 7_000, 20_000, 80_000, 190_000] {
-        assert!(!scene.lost(Lost::Cut).concat().contains("juliet"));
-        scene.after(pause);
-        assert_eq!(scene.ready(true), ["send 1"]);
+        assert!(!scenario.lost(PeerDisconnect::Interrupted).concat().contains("juliet"));
+        scenario.after(pause);
+        assert_eq!(scenario.ready(true), ["send 1"]);
     }
-    assert_eq!(scene.lost(Lost::Cut), ["juliet@capulet.example 1: remote-server-timeout"]);
+    assert_eq!(
+        scenario.lost(PeerDisconnect::Interrupted),
+        ["juliet@capulet.example 1: remote-server-timeout"]
+    );
 }
 
 /// Some servers close their stream without an error if they do not like a stanza.
 #[test]
 fn a_peer_that_closes_at_a_message_is_not_called_again_and_again() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    let closes = |scene: &mut Scene| {
-        assert_eq!(scene.ready(true), ["send 1"]);
-        assert!(scene.handled(0).is_empty(), "it answers, and has taken nothing");
-        let link = scene.link;
-        scene.handle(Event::Peer(PeerNews::Lost(link, Lost::Closed)))
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    let closes = |scenario: &mut RemoteScenario| {
+        assert_eq!(scenario.ready(true), ["send 1"]);
+        assert!(scenario.handled(0).is_empty(), "it answers, and has taken nothing");
+        let link = scenario.link;
+        scenario.handle(EntityEvent::Peer(PeerEvent::Disconnected(link, PeerDisconnect::Closed)))
     };
-    assert_eq!(closes(&mut scene), ["connect capulet.example"], "that can be chance");
-    assert!(closes(&mut scene).is_empty());
-    assert_eq!(scene.after(20_000), ["connect capulet.example"]);
-    assert_eq!(closes(&mut scene), ["juliet@capulet.example 1: remote-server-timeout"]);
+    assert_eq!(closes(&mut scenario), ["connect capulet.example"], "that can be chance");
+    assert!(closes(&mut scenario).is_empty());
+    assert_eq!(scenario.after(20_000), ["connect capulet.example"]);
+    assert_eq!(closes(&mut scenario), ["juliet@capulet.example 1: remote-server-timeout"]);
 }
 
 /// A message without room stays with its sender. The sender waits for a call, and need not ask repeatedly.
 #[test]
 fn waiting_senders_are_called_when_room_is_free() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.lost(Lost::Failed);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.lost(PeerDisconnect::Failed);
     for id in 2..=1_000 {
-        scene.message(id, Some(id - 1));
+        scenario.message(id, Some(id - 1));
     }
-    assert_eq!(scene.message(1_001, Some(1_000)), ["juliet@capulet.example 1001: waiting"]);
-    scene.after(3_000);
-    let sent = scene.ready(true);
+    assert_eq!(scenario.message(1_001, Some(1_000)), ["juliet@capulet.example 1001: waiting"]);
+    scenario.after(3_000);
+    let sent = scenario.ready(true);
     assert_eq!((sent.len(), sent.last().map(String::as_str)), (1_001, Some("juliet@capulet.example 0: gap")));
 }
 
 /// A room removes an occupant whose subject is refused.
 #[test]
 fn kept_messages_leave_room_for_other_stanzas() {
-    let mut scene = Scene::new();
+    let mut scenario = RemoteScenario::new();
     for id in 1..=1_000 {
-        scene.message(id, Some(id - 1).filter(|id| *id > 0));
+        scenario.message(id, Some(id - 1).filter(|id| *id > 0));
     }
     let request = "<iq from='juliet@capulet.example/a' to='montague.example' type='get' id='1'><ping xmlns='urn:xmpp:ping'/></iq>";
     for _ in 0..1_000 {
-        assert_eq!(scene.relay(request), [""; 0]);
+        assert_eq!(scenario.relay(request), [""; 0]);
     }
-    assert_eq!(scene.relay(request).len(), 1);
+    assert_eq!(scenario.relay(request).len(), 1);
 }
 
 #[test]
 fn missing_message_is_requested() {
-    let mut scene = Scene::new();
-    assert_eq!(scene.message(5, Some(4)), ["juliet@capulet.example 5: gap"]);
-    assert_eq!(scene.message(4, None), ["connect capulet.example"]);
+    let mut scenario = RemoteScenario::new();
+    assert_eq!(scenario.message(5, Some(4)), ["juliet@capulet.example 5: gap"]);
+    assert_eq!(scenario.message(4, None), ["connect capulet.example"]);
 }
 
 /// S085 of docs/security.md.
 #[test]
 fn silent_peer_is_disconnected() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.ready(true);
-    assert!(scene.after(59_000).is_empty());
-    assert_eq!(scene.after(1_000), ["close"]);
-    assert_eq!(scene.after(3_000), ["connect capulet.example"]);
-    let old = scene.link;
-    scene.ready(true);
-    assert!(scene.handle(Event::Peer(PeerNews::Handled(stentor_engine::PeerLink(old.0 - 1), 1))).is_empty());
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.ready(true);
+    assert!(scenario.after(59_000).is_empty());
+    assert_eq!(scenario.after(1_000), ["close"]);
+    assert_eq!(scenario.after(3_000), ["connect capulet.example"]);
+    let old = scenario.link;
+    scenario.ready(true);
+    assert!(
+        scenario
+            .handle(EntityEvent::Peer(PeerEvent::Handled(stentor_engine::PeerConnectionId(old.0 - 1), 1)))
+            .is_empty()
+    );
 }
 
 /// An older message expires while later ones still wait here. The next message must go behind those.
 #[test]
 fn a_message_that_has_waited_too_long_leaves_no_gap() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.lost(Lost::Failed);
-    scene.after(LIVES / 2);
-    scene.message(2, Some(1));
-    let told = scene.after(LIVES / 2);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.lost(PeerDisconnect::Failed);
+    scenario.after(QUEUE_TIMEOUT / 2);
+    scenario.message(2, Some(1));
+    let told = scenario.after(QUEUE_TIMEOUT / 2);
     assert!(told.iter().any(|told| told == "juliet@capulet.example 1: remote-server-timeout"), "{told:?}");
-    let told = scene.message(3, Some(2));
+    let told = scenario.message(3, Some(2));
     assert!(!told.iter().any(|told| told.ends_with("gap")), "{told:?}");
 }
 
 /// A message that was refused for lack of room must not count as delivered.
 #[test]
 fn a_message_without_room_is_refused_with_the_others() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
     for id in 2..=1_000 {
-        scene.message(id, Some(id - 1));
+        scenario.message(id, Some(id - 1));
     }
-    assert_eq!(scene.message(1_001, Some(1_000)), ["juliet@capulet.example 1001: waiting"]);
-    assert_eq!(scene.lost(Lost::Hopeless).len(), 1_000);
-    assert_eq!(scene.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: gap"]);
-    assert_eq!(scene.message(1_001, None), ["juliet@capulet.example 1001: remote-server-timeout"]);
-    assert_eq!(scene.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: remote-server-timeout"]);
+    assert_eq!(scenario.message(1_001, Some(1_000)), ["juliet@capulet.example 1001: waiting"]);
+    assert_eq!(scenario.lost(PeerDisconnect::PermanentFailure).len(), 1_000);
+    assert_eq!(scenario.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: gap"]);
+    assert_eq!(scenario.message(1_001, None), ["juliet@capulet.example 1001: remote-server-timeout"]);
+    assert_eq!(scenario.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: remote-server-timeout"]);
 }

@@ -1,26 +1,31 @@
 //! Tests XEP-0288: sending on streams that the other server opened.
 
-use super::scene::Scene;
-use stentor_engine::{Ask, Command, Event, FromSession, Lost, MemberId, SessionKey};
+use super::scene::RemoteScenario;
+use stentor_engine::{
+    EntityCommand, EntityEvent, FromSession, MemberId, PeerDisconnect, RequestId, SessionKey,
+};
 use stentor_xmpp::Stanza;
 
 const FROM: &str = "capulet.example";
 
-impl Scene {
+impl RemoteScenario {
     /// The other server connects to this member, and accepts stanzas on that stream.
     fn offers(&mut self, member: u64) -> Vec<String> {
         self.other(member, FromSession::Bind { resource: FROM.into(), peer: None })
     }
 
     fn other(&mut self, member: u64, said: FromSession) -> Vec<String> {
-        self.handle(Event::Session(SessionKey { member: MemberId(member), arbiter: 0, serial: member }, said))
+        self.handle(EntityEvent::Session(
+            SessionKey { member: MemberId(member), arbiter: 0, serial: member },
+            said,
+        ))
     }
 
     /// The answer to the ping after this many stanzas of the first connection.
     fn pong(&mut self, link: u64, count: u64) -> Vec<String> {
         let id = format!("s2s-ping-{link}-{count}");
         let pong = format!("<iq type='result' id='{id}' from='montague.example' to='{FROM}'/>");
-        self.handle(Event::Relay(Stanza::parse(&pong).expect("valid")))
+        self.handle(EntityEvent::Relay(Stanza::parse(&pong).expect("valid")))
     }
 }
 
@@ -29,96 +34,97 @@ const FIRST: u64 = 1_000 * 256 + 1;
 
 #[test]
 fn messages_go_by_the_other_servers_connection() {
-    let mut scene = Scene::new();
-    assert!(scene.offers(1).is_empty());
-    assert!(!scene.is_idle(), "it is known as long as it lasts");
-    assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
-    assert_eq!(scene.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
-    assert!(scene.after(3_600_000).is_empty(), "the other server closes it when it likes");
-    scene.other(1, FromSession::Gone);
-    assert!(scene.is_idle());
+    let mut scenario = RemoteScenario::new();
+    assert!(scenario.offers(1).is_empty());
+    assert!(!scenario.is_idle(), "it is known as long as it lasts");
+    assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
+    assert_eq!(scenario.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
+    assert!(scenario.after(3_600_000).is_empty(), "the other server closes it when it likes");
+    scenario.other(1, FromSession::Aborted);
+    assert!(scenario.is_idle());
 }
 
 /// A cluster loses a ping, or its answer, when a member dies.
 #[test]
 fn unanswered_ping_is_repeated() {
-    let mut scene = Scene::new();
-    scene.offers(1);
-    assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
-    assert_eq!(scene.message(2, Some(1)), ["send 2"]);
-    assert_eq!(scene.after(3_000), ["send ping"]);
-    assert_eq!(scene.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
-    assert_eq!(scene.pong(FIRST, 3), ["juliet@capulet.example 2: accepted"]);
-    assert!(scene.after(60_000).is_empty());
+    let mut scenario = RemoteScenario::new();
+    scenario.offers(1);
+    assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
+    assert_eq!(scenario.message(2, Some(1)), ["send 2"]);
+    assert_eq!(scenario.after(3_000), ["send ping"]);
+    assert_eq!(scenario.pong(FIRST, 1), ["juliet@capulet.example 1: accepted"]);
+    assert_eq!(scenario.pong(FIRST, 3), ["juliet@capulet.example 2: accepted"]);
+    assert!(scenario.after(60_000).is_empty());
 }
 
 /// After a loss, the server opens a connection of its own: only there does the other server say what it refuses.
 #[test]
 fn nothing_is_lost_with_the_other_servers_connection() {
-    let mut scene = Scene::new();
-    scene.offers(1);
-    scene.message(1, None);
-    assert_eq!(scene.other(1, FromSession::Gone), ["connect capulet.example"]);
-    assert!(scene.offers(2).is_empty());
+    let mut scenario = RemoteScenario::new();
+    scenario.offers(1);
+    scenario.message(1, None);
+    assert_eq!(scenario.other(1, FromSession::Aborted), ["connect capulet.example"]);
+    assert!(scenario.offers(2).is_empty());
     // The connection fails, so the stream that the other server opened is used again.
-    assert_eq!(scene.lost(Lost::Failed), ["send 1", "send ping"]);
+    assert_eq!(scenario.lost(PeerDisconnect::Failed), ["send 1", "send ping"]);
     assert_eq!(
-        scene.handle(Event::MemberGone { member: MemberId(2), gave: false }),
+        scenario.handle(EntityEvent::MemberLost { member: MemberId(2), was_previous_owner: false }),
         ["connect capulet.example"]
     );
-    assert_eq!(scene.ready(true), ["send 1"]);
-    assert_eq!(scene.handled(1), ["juliet@capulet.example 1: accepted"]);
+    assert_eq!(scenario.ready(true), ["send 1"]);
+    assert_eq!(scenario.handled(1), ["juliet@capulet.example 1: accepted"]);
 }
 
 #[test]
 fn a_server_that_connects_gets_at_once_what_waits() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.lost(Lost::Failed);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.lost(PeerDisconnect::Failed);
     // It has proved its domain.
-    assert!(scene.handle(Event::Command(Ask(0), Command::Called)).is_empty());
-    assert_eq!(scene.offers(1), ["send 1", "send ping"]);
+    assert!(scenario.handle(EntityEvent::Command(RequestId(0), EntityCommand::PeerConnected)).is_empty());
+    assert_eq!(scenario.offers(1), ["send 1", "send ping"]);
 }
 
 /// An operator closes the connections. This one ends a little later.
 #[test]
 fn nothing_is_sent_twice_on_a_stream_that_is_to_be_closed() {
-    let mut scene = Scene::new();
-    scene.offers(1);
-    assert_eq!(scene.message(1, None), ["send 1", "send ping"]);
+    let mut scenario = RemoteScenario::new();
+    scenario.offers(1);
+    assert_eq!(scenario.message(1, None), ["send 1", "send ping"]);
     let close = "<iq type='set' id='o' from='montague.example' to='montague.example'><close xmlns='x'/></iq>";
-    let close = Command::Request(Stanza::parse(close).expect("valid"));
-    assert!(scene.handle(Event::Command(Ask(0), close)).is_empty());
+    let close = EntityCommand::Request(Stanza::parse(close).expect("valid"));
+    assert!(scenario.handle(EntityEvent::Command(RequestId(0), close)).is_empty());
 }
 
 #[test]
 fn domains_that_are_not_served_are_offered_nothing() {
-    let mut scene = Scene::new();
-    scene.other(1, FromSession::Bind { resource: "another.example".into(), peer: None });
-    assert!(scene.is_idle());
+    let mut scenario = RemoteScenario::new();
+    scenario.other(1, FromSession::Bind { resource: "another.example".into(), peer: None });
+    assert!(scenario.is_idle());
 }
 
 /// S082: stanzas for an unreachable domain are limited, whoever sends them and however often.
 #[test]
 fn a_dead_domain_holds_a_bounded_number_of_stanzas() {
-    let mut scene = Scene::new();
-    scene.message(1, None);
-    scene.lost(Lost::Failed);
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.lost(PeerDisconnect::Failed);
     let (mut kept, mut refused) = (0, 0);
     for number in 0..12_000 {
         let presence = format!(
             "<presence id='{number}' from='juliet@capulet.example/{number}' to='romeo@montague.example'/>"
         );
-        match scene.relay(&presence).len() {
+        match scenario.relay(&presence).len() {
             0 => kept += 1,
             _ => refused += 1,
         }
     }
     assert_eq!((kept, refused), (10_000, 2_000));
-    let waiting = (2..3_000)
-        .filter(|id| scene.message(*id, Some(id - 1)) == [format!("juliet@capulet.example {id}: waiting")]);
+    let waiting = (2..3_000).filter(|id| {
+        scenario.message(*id, Some(id - 1)) == [format!("juliet@capulet.example {id}: waiting")]
+    });
     assert_eq!(waiting.count(), 2_998, "beyond a thousand they stay with their senders");
-    scene.after(3_000);
-    let sent = scene.ready(true);
+    scenario.after(3_000);
+    let sent = scenario.ready(true);
     assert!(sent.len() <= 11_001, "{}", sent.len());
 }

@@ -1,60 +1,64 @@
 //! Users who have contacts at a domain that was lost. They exchange presence with these when it returns.
 
-use super::scene::Scene;
-use stentor_engine::{Event, FromSession, Lost, MemberId, SessionKey};
+use super::scene::RemoteScenario;
+use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey};
 
 /// A scene in which Juliet is online, and the other server knows it. The nurse was online.
-fn seen() -> Scene {
-    let mut scene = Scene::new();
-    shows(&mut scene, "juliet", "");
-    scene.ready(true);
-    shows(&mut scene, "nurse", "");
-    shows(&mut scene, "nurse", " type='unavailable'");
-    scene.handled(3);
-    scene
+fn seen() -> RemoteScenario {
+    let mut scenario = RemoteScenario::new();
+    shows(&mut scenario, "juliet", "");
+    scenario.ready(true);
+    shows(&mut scenario, "nurse", "");
+    shows(&mut scenario, "nurse", " type='unavailable'");
+    scenario.handled(3);
+    scenario
 }
 
-fn shows(scene: &mut Scene, who: &str, kind: &str) {
+fn shows(scenario: &mut RemoteScenario, who: &str, kind: &str) {
     let from = format!("{who}@capulet.example/x");
-    scene.relay(&format!("<presence{kind} from='{from}' to='romeo@montague.example'/>"));
+    scenario.relay(&format!("<presence{kind} from='{from}' to='romeo@montague.example'/>"));
 }
 
 /// RFC 6121 4.3.
 #[test]
 fn users_are_notified_when_a_lost_domain_returns() {
-    let mut scene = seen();
-    assert_eq!(scene.lost(Lost::Cut), ["connect capulet.example"], "though there is nothing to send");
-    assert!(scene.lost(Lost::Failed).is_empty());
-    assert_eq!(scene.after(3_000), ["connect capulet.example"]);
-    assert!(scene.ready(true).is_empty());
-    assert_eq!(scene.after(100), ["juliet@capulet.example: returned"]);
-    assert!(scene.after(10_000).is_empty(), "once");
+    let mut scenario = seen();
+    assert_eq!(
+        scenario.lost(PeerDisconnect::Interrupted),
+        ["connect capulet.example"],
+        "though there is nothing to send"
+    );
+    assert!(scenario.lost(PeerDisconnect::Failed).is_empty());
+    assert_eq!(scenario.after(3_000), ["connect capulet.example"]);
+    assert!(scenario.ready(true).is_empty());
+    assert_eq!(scenario.after(100), ["juliet@capulet.example: returned"]);
+    assert!(scenario.after(10_000).is_empty(), "once");
 }
 
 /// Otherwise, this server would connect again and again, without a pause.
 #[test]
 fn domain_that_cuts_each_connection_gets_pauses() {
-    let mut scene = seen();
-    assert_eq!(scene.lost(Lost::Cut), ["connect capulet.example"]);
-    scene.ready(true);
-    assert!(scene.lost(Lost::Cut).is_empty());
-    assert_eq!(scene.after(10_000), ["connect capulet.example"]);
+    let mut scenario = seen();
+    assert_eq!(scenario.lost(PeerDisconnect::Interrupted), ["connect capulet.example"]);
+    scenario.ready(true);
+    assert!(scenario.lost(PeerDisconnect::Interrupted).is_empty());
+    assert_eq!(scenario.after(10_000), ["connect capulet.example"]);
 }
 
 #[test]
 fn domain_that_closes_its_stream_is_not_lost() {
-    let mut scene = seen();
-    assert!(scene.lost(|_| Lost::Closed).is_empty());
-    assert!(scene.after(10_000).is_empty());
+    let mut scenario = seen();
+    assert!(scenario.lost(|_| PeerDisconnect::Closed).is_empty());
+    assert!(scenario.after(10_000).is_empty());
 }
 
 /// The entity of the domain is moved in the meantime.
 #[test]
 fn lost_domain_is_remembered_after_a_move() {
-    let mut scene = seen();
-    scene.lost(Lost::Failed);
-    assert_eq!(scene.retire(), ["montague.example: watches"]);
-    let mut next = Scene::new();
+    let mut scenario = seen();
+    scenario.lost(PeerDisconnect::Failed);
+    assert_eq!(scenario.retire(), ["montague.example: watches"]);
+    let mut next = RemoteScenario::new();
     let until = u64::MAX;
     let watches = format!("<watches xmlns='urn:stentor:remote:1' lost='{until}'/>");
     let told = format!("<message type='error' from='juliet@capulet.example/x'>{watches}</message>");
@@ -67,27 +71,31 @@ fn lost_domain_is_remembered_after_a_move() {
 #[test]
 fn loss_of_an_offered_stream_is_noticed() {
     for (said, expected) in [
-        (FromSession::Gone, None),
+        (FromSession::Aborted, None),
         (FromSession::Detached { attachment: 0, resumable: true }, Some("connect capulet.example")),
     ] {
-        let mut scene = Scene::new();
+        let mut scenario = RemoteScenario::new();
         let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
         let bind = FromSession::Bind { resource: "capulet.example".into(), peer: None };
-        scene.handle(Event::Session(session, bind));
-        shows(&mut scene, "juliet", "");
+        scenario.handle(EntityEvent::Session(session, bind));
+        shows(&mut scenario, "juliet", "");
         let pong = format!("s2s-ping-{}-1", 1_000 * 256 + 1);
-        scene.relay(&format!("<iq type='result' id='{pong}' from='montague.example' to='capulet.example'/>"));
-        assert_eq!(scene.handle(Event::Session(session, said)).first().map(String::as_str), expected);
+        scenario
+            .relay(&format!("<iq type='result' id='{pong}' from='montague.example' to='capulet.example'/>"));
+        assert_eq!(
+            scenario.handle(EntityEvent::Session(session, said)).first().map(String::as_str),
+            expected
+        );
     }
 }
 
 #[test]
 fn operator_learns_of_clients_beyond_the_limit() {
-    let mut scene = seen();
-    scene.lost(Lost::Failed);
+    let mut scenario = seen();
+    scenario.lost(PeerDisconnect::Failed);
     let warns = |number: &usize| {
         let presence = format!("<presence from='{number}@capulet.example/x' to='romeo@montague.example'/>");
-        scene.relay(&presence).iter().any(|said| said.ends_with("after its outage is 10000."))
+        scenario.relay(&presence).iter().any(|said| said.ends_with("after its outage is 10000."))
     };
     assert_eq!((1..=10_000).find(warns), Some(10_000), "Juliet is the first");
 }

@@ -1,11 +1,11 @@
 //! Body of a fuzz target. The bytes become the content of stanzas from a client.
 
-use super::scene::Scene;
-use super::state::{State, roster_get};
-use stentor_engine::{Query, Rows};
+use super::scene::FuzzScenario;
+use super::state::{FuzzSetup, roster_get};
+use stentor_engine::{QueryResult, StoreQuery};
 use stentor_entities::user::{CREDENTIALS, collection};
-use stentor_xml::{Frame, Framer, Limits};
-use stentor_xmpp::{Condition, IqType, Kind, Stanza, StanzaError, StanzaType, ns};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
+use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, StanzaType, ns};
 
 /// Separates the stanzas of an input. UTF-8 never contains this byte.
 const SEPARATOR: u8 = 0xff;
@@ -53,7 +53,7 @@ const TO: [&str; 14] = [
 
 /// The result of a stanza.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum StanzaOutcome {
     /// It is not a valid stanza.
     Unread,
     /// Nobody answered it, and nobody received it.
@@ -61,13 +61,13 @@ pub(crate) enum Fate {
     /// Clients received it unchanged.
     Copied,
     Result,
-    Error(Condition),
+    Error(StanzaCondition),
 }
 
 /// A stanza that was sent, with the `from` that the server sets.
-struct Asked {
+struct FuzzedStanza {
     stanza: Stanza,
-    answer: Option<Fate>,
+    response: Option<StanzaOutcome>,
     /// The clients that received it.
     copies: Vec<usize>,
 }
@@ -82,80 +82,80 @@ struct Asked {
 /// - every stanza that is written can be read again,
 /// - no more is stored than was sent,
 /// - a restart changes nothing.
-pub(crate) fn request(data: &[u8]) -> Vec<Fate> {
-    let [state, rest @ ..] = data else { return Vec::new() };
-    let state = State(*state);
+pub(crate) fn request(data: &[u8]) -> Vec<StanzaOutcome> {
+    let [fuzz_setup, rest @ ..] = data else { return Vec::new() };
+    let fuzz_setup = FuzzSetup(*fuzz_setup);
     let steps = rest.split(|byte| *byte == SEPARATOR).take(STANZAS_MAX).enumerate();
-    let stanzas: Vec<Option<Stanza>> = steps.map(|(number, step)| stanza(state, number, step)).collect();
-    let mut fates = Vec::with_capacity(stanzas.len());
+    let stanzas: Vec<Option<Stanza>> = steps.map(|(number, step)| stanza(fuzz_setup, number, step)).collect();
+    let mut outcomes = Vec::with_capacity(stanzas.len());
     if stanzas.iter().all(Option::is_none) {
-        return vec![Fate::Unread; stanzas.len()];
+        return vec![StanzaOutcome::Unread; stanzas.len()];
     }
-    state.play(|scene| {
-        scene.limit_values(data.len());
-        play(scene, stanzas, &mut fates);
+    fuzz_setup.play(|scenario| {
+        scenario.limit_values(data.len());
+        play(scenario, stanzas, &mut outcomes);
     });
-    fates
+    outcomes
 }
 
-fn play(scene: &mut Scene, stanzas: Vec<Option<Stanza>>, fates: &mut Vec<Fate>) {
-    let mut asked = Vec::with_capacity(stanzas.len());
+fn play(scenario: &mut FuzzScenario, stanzas: Vec<Option<Stanza>>, outcomes: &mut Vec<StanzaOutcome>) {
+    let mut fuzzed_stanza = Vec::with_capacity(stanzas.len());
     for stanza in stanzas {
-        let Some(mut stanza) = stanza.filter(|_| !scene.clients[0].is_over) else {
-            fates.push(Fate::Unread);
+        let Some(mut stanza) = stanza.filter(|_| !scenario.clients[0].is_closed) else {
+            outcomes.push(StanzaOutcome::Unread);
             continue;
         };
-        scene.sends(0, stanza.clone());
-        stanza.set_from(Some(scene.clients[0].jid.to_jid()));
-        asked.push(Asked { stanza, answer: None, copies: Vec::new() });
-        hear(scene, &mut asked);
-        fates.push(asked.last().map_or(Fate::Unread, Asked::fate));
+        scenario.sends(0, stanza.clone());
+        stanza.set_from(Some(scenario.clients[0].jid.to_jid()));
+        fuzzed_stanza.push(FuzzedStanza { stanza, response: None, copies: Vec::new() });
+        receive_all(scenario, &mut fuzzed_stanza);
+        outcomes.push(fuzzed_stanza.last().map_or(StanzaOutcome::Unread, FuzzedStanza::outcome));
     }
-    if scene.is_written {
-        restart(scene);
+    if scenario.is_written {
+        restart(scenario);
     }
 }
 
 /// The stanza with this number. `None` if a stream would refuse it.
-fn stanza(state: State, number: usize, step: &[u8]) -> Option<Stanza> {
+fn stanza(fuzz_setup: FuzzSetup, number: usize, step: &[u8]) -> Option<Stanza> {
     let [kind, to, payload @ ..] = step else { return None };
     let (name, kind) = KINDS[usize::from(kind & 0x1f) % KINDS.len()];
     let mut to = TO[usize::from(to & 0x1f) % TO.len()].to_owned();
     if let Some(at) = to.find('@').filter(|_| !to.contains(".example")) {
-        to.insert_str(at + 1, state.domain());
+        to.insert_str(at + 1, fuzz_setup.domain());
     }
     let to = to.trim_start_matches('@');
     let to = if to.is_empty() { String::new() } else { format!(" to='{to}'") };
     let begin = format!("<{name}{kind} id='s{number}'{to}>");
     let written = [begin.as_bytes(), payload, format!("</{name}>").as_bytes()].concat();
-    let mut framer = Framer::fragments(Limits::CLIENT, ns::CLIENT);
+    let mut framer = Framer::fragments(XmlLimits::CLIENT, ns::CLIENT);
     let mut input = &*written;
-    let Ok(Some(Frame::Element(raw))) = framer.next(&mut input) else { return None };
+    let Ok(Some(XmlFrame::Element(raw))) = framer.next(&mut input) else { return None };
     let stanza = Stanza::from_raw(&raw, ns::CLIENT).ok()?;
     // An input with more than one element is not used.
     input.is_empty().then_some(stanza)
 }
 
 /// Clients read the stanzas that have arrived. The results of the sent stanzas are checked by them.
-fn hear(scene: &mut Scene, asked: &mut [Asked]) {
-    for (index, client) in scene.clients.iter_mut().enumerate() {
+fn receive_all(scenario: &mut FuzzScenario, fuzzed_stanza: &mut [FuzzedStanza]) {
+    for (index, client) in scenario.clients.iter_mut().enumerate() {
         for written in client.got.drain(..) {
             let got = read_again(&written);
             let to = got.to().expect("a client is named");
             assert_eq!(to.bare(), client.jid.bare(), "{got:?}");
             // RFC 6121 8.5.3.2.1: a chat message to a missing resource goes to the other resources.
-            let is_any = got.kind() == Kind::Message || to.is_bare();
+            let is_any = got.kind() == StanzaKind::Message || to.is_bare();
             assert!(is_any || to.resource() == Some(client.jid.resource()), "{got:?}");
-            match asked.iter_mut().find(|asked| asked.is_about(&got)) {
-                Some(asked) => asked.hears(index, &got),
+            match fuzzed_stanza.iter_mut().find(|fuzzed_stanza| fuzzed_stanza.is_about(&got)) {
+                Some(fuzzed_stanza) => fuzzed_stanza.on_received(index, &got),
                 // The removal of the account returns the message that waits for it.
                 None if got.id() == Some("waits") => {}
-                None => assert!(!answers(&got), "nobody has asked: {got:?}"),
+                None => assert!(!is_response(&got), "nobody has asked: {got:?}"),
             }
         }
     }
-    let Some(last) = asked.last() else { return };
-    let answers = usize::from(last.answer.is_some());
+    let Some(last) = fuzzed_stanza.last() else { return };
+    let answers = usize::from(last.response.is_some());
     match last.stanza.stanza_type() {
         StanzaType::Iq(IqType::Get | IqType::Set) => {
             assert_eq!(answers + last.copies.len(), 1, "{:?}", last.stanza);
@@ -174,14 +174,14 @@ fn read_again(written: &[u8]) -> Stanza {
     stanza
 }
 
-fn answers(stanza: &Stanza) -> bool {
+fn is_response(stanza: &Stanza) -> bool {
     stanza.is_error() || stanza.stanza_type() == StanzaType::Iq(IqType::Result)
 }
 
-impl Asked {
-    fn fate(&self) -> Fate {
-        let silent = if self.copies.is_empty() { Fate::Silence } else { Fate::Copied };
-        self.answer.unwrap_or(silent)
+impl FuzzedStanza {
+    fn outcome(&self) -> StanzaOutcome {
+        let silent = if self.copies.is_empty() { StanzaOutcome::Silence } else { StanzaOutcome::Copied };
+        self.response.unwrap_or(silent)
     }
 
     fn is_copy(&self, got: &Stanza) -> bool {
@@ -191,53 +191,54 @@ impl Asked {
     /// True if a received stanza is a copy of the request, or an answer to it.
     fn is_about(&self, got: &Stanza) -> bool {
         let is_its = got.kind() == self.stanza.kind() && got.id() == self.stanza.id();
-        is_its && (self.is_copy(got) || answers(got))
+        is_its && (self.is_copy(got) || is_response(got))
     }
 
-    fn hears(&mut self, index: usize, got: &Stanza) {
+    fn on_received(&mut self, index: usize, got: &Stanza) {
         if self.is_copy(got) {
-            let is_first = !self.copies.contains(&index) || got.kind() == Kind::Presence;
+            let is_first = !self.copies.contains(&index) || got.kind() == StanzaKind::Presence;
             assert!(is_first, "twice: {got:?}");
-            let is_whole = got.kind() != Kind::Iq || got.to_bytes() == self.stanza.to_bytes();
+            let is_whole = got.kind() != StanzaKind::Iq || got.to_bytes() == self.stanza.to_bytes();
             assert!(is_whole, "{got:?} of {:?}", self.stanza);
             return self.copies.push(index);
         }
         assert_eq!(index, 0, "answered to somebody else: {got:?}");
-        assert!(!answers(&self.stanza), "an answer is answered: {got:?}");
-        assert!(self.answer.is_none(), "answered twice: {got:?}");
+        assert!(!is_response(&self.stanza), "an answer is answered: {got:?}");
+        assert!(self.response.is_none(), "answered twice: {got:?}");
         assert_eq!(got.to(), self.stanza.from(), "{got:?}");
         let own = got.from().filter(|_| self.stanza.to().is_none());
         assert!(got.from() == self.stanza.to() || own.is_some_and(|own| own.is_bare()), "{got:?}");
-        self.answer = Some(if got.is_error() { Fate::Error(condition(got)) } else { Fate::Result });
+        self.response =
+            Some(if got.is_error() { StanzaOutcome::Error(condition(got)) } else { StanzaOutcome::Result });
     }
 }
 
-fn condition(got: &Stanza) -> Condition {
+fn condition(got: &Stanza) -> StanzaCondition {
     let error = got.child("error", ns::CLIENT).expect("an error says which");
     let element = StanzaError::parse(error.root());
     element.expect("its condition is one").condition
 }
 
 /// Restarts the server. Checks that the account and its roster are the same as before.
-fn restart(scene: &mut Scene) {
-    let jid = scene.clients[0].jid.clone();
-    let before = (!scene.clients[0].is_over).then(|| roster(scene));
-    scene.restarts();
-    scene.connects(jid.as_str());
-    let record = Query::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
-    let has_account = matches!(scene.asks(&jid.to_bare(), &record), Rows::Record(Some(_)));
-    assert_eq!(scene.clients[0].attachment.is_some(), has_account);
+fn restart(scenario: &mut FuzzScenario) {
+    let jid = scenario.clients[0].jid.clone();
+    let before = (!scenario.clients[0].is_closed).then(|| roster(scenario));
+    scenario.restarts();
+    scenario.connects(jid.as_str());
+    let record = StoreQuery::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
+    let has_account = matches!(scenario.query_store(&jid.to_bare(), &record), QueryResult::Record(Some(_)));
+    assert_eq!(scenario.clients[0].attachment.is_some(), has_account);
     if let Some(before) = before {
-        assert_eq!(roster(scene), before);
+        assert_eq!(roster(scenario), before);
     }
 }
 
 /// The roster that the server sends to the first client.
-fn roster(scene: &mut Scene) -> String {
-    scene.clients[0].got.clear();
-    scene.sends(0, roster_get());
-    let answers = scene.clients[0].got.iter().map(|written| read_again(written));
-    let answer = answers.into_iter().find(|got| got.id() == Some("roster")).expect("an answer");
+fn roster(scenario: &mut FuzzScenario) -> String {
+    scenario.clients[0].got.clear();
+    scenario.sends(0, roster_get());
+    let is_response = scenario.clients[0].got.iter().map(|written| read_again(written));
+    let answer = is_response.into_iter().find(|got| got.id() == Some("roster")).expect("an answer");
     assert!(!answer.is_error(), "{answer:?}");
     String::from_utf8_lossy(&answer.to_bytes()).into_owned()
 }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use stentor_engine::{
-    Ask, Batch, Command, Epoch, Event, Forward, FromSession, Key, MemberId, Now, Output, Query, Rows, Sent,
-    SessionKey, Shell, StreamId, ToSession, Write,
+    EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, FromSession, MemberId, Now,
+    OutgoingEffect, QueryResult, RequestId, SessionKey, Shell, ShellOutput, StoreQuery, StoreWrite, StreamId,
+    ToSession, WriteBatch,
 };
-use stentor_entities::{Host, Hosts, Profile, User, UserLimits};
-use stentor_store::Memory;
+use stentor_entities::{HostProfile, Hosts, User, UserLimits, VirtualHost};
+use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
 const NOW: Now = Now { monotonic: 1_000, unix: 1_700_000_000_000 };
@@ -19,7 +20,7 @@ const NOW: Now = Now { monotonic: 1_000, unix: 1_700_000_000_000 };
 const EVENTS_MAX: usize = 1_000;
 
 /// A client's end of a stream.
-pub(crate) struct Client {
+pub(crate) struct FuzzClient {
     pub(crate) jid: FullJid,
     /// The number that the user gave to this attachment. `None` if the client has no resource.
     pub(crate) attachment: Option<u64>,
@@ -28,17 +29,17 @@ pub(crate) struct Client {
     /// Stanzas that were written to the client.
     pub(crate) got: Vec<Bytes>,
     /// True if the stream has ended.
-    pub(crate) is_over: bool,
+    pub(crate) is_closed: bool,
 }
 
 /// Users, their store and their clients.
-pub(crate) struct Scene {
+pub(crate) struct FuzzScenario {
     hosts: Arc<Hosts>,
-    store: Rc<Memory>,
-    shells: BTreeMap<Key, Shell<User>>,
-    events: VecDeque<(Key, Event)>,
+    store: Rc<MemoryStore>,
+    shells: BTreeMap<EntityKey, Shell<User>>,
+    events: VecDeque<(EntityKey, EntityEvent)>,
     /// The serial number of a client's session is its index here.
-    pub(crate) clients: Vec<Client>,
+    pub(crate) clients: Vec<FuzzClient>,
     /// Maximum size of a value in the store, in bytes.
     value_bytes_max: usize,
     batches: u64,
@@ -50,20 +51,20 @@ pub(crate) struct Scene {
 
 thread_local! {
     /// Prepared stores, by the arguments that they were made with.
-    static STORES: RefCell<BTreeMap<(&'static str, bool), Rc<Memory>>> = RefCell::default();
+    static STORES: RefCell<BTreeMap<(&'static str, bool), Rc<MemoryStore>>> = RefCell::default();
     /// Settings of a single server, and of a member of a cluster.
     static HOSTS: [Arc<Hosts>; 2] = [false, true].map(hosts);
 }
 
 fn hosts(is_clustered: bool) -> Arc<Hosts> {
     let host = |domain: &str, keep| {
-        Host::new(
+        VirtualHost::new(
             domain,
-            Profile {
+            HostProfile {
                 keep,
 
                 contacts: vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])],
-                ..Profile::default()
+                ..HostProfile::default()
             },
         )
     };
@@ -81,23 +82,23 @@ fn hosts(is_clustered: bool) -> Arc<Hosts> {
     Arc::new(hosts)
 }
 
-impl Scene {
-    /// Alice is on this domain; Bob, Carol and Dave are on another. If Alice `has_lived`:
+impl FuzzScenario {
+    /// Alice is on this domain; Bob, Carol and Dave are on another. If Alice `has_history`:
     ///
     /// - Bob is her contact, and a message from him waits for her,
     /// - she has asked Carol for a subscription, without an answer so far,
     /// - Dave has asked her for one.
-    pub(crate) fn new(domain: &'static str, has_lived: bool, is_clustered: bool) -> Self {
-        let known = STORES.with_borrow(|stores| stores.get(&(domain, has_lived)).cloned());
+    pub(crate) fn new(domain: &'static str, has_history: bool, is_clustered: bool) -> Self {
+        let known = STORES.with_borrow(|stores| stores.get(&(domain, has_history)).cloned());
         let store = known.unwrap_or_else(|| {
-            let made = Rc::new(life(domain, has_lived));
-            STORES.with_borrow_mut(|stores| stores.insert((domain, has_lived), made.clone()));
+            let made = Rc::new(initial_store(domain, has_history));
+            STORES.with_borrow_mut(|stores| stores.insert((domain, has_history), made.clone()));
             made
         });
-        Self::around(store, HOSTS.with(|hosts| hosts[usize::from(is_clustered)].clone()))
+        Self::with_store(store, HOSTS.with(|hosts| hosts[usize::from(is_clustered)].clone()))
     }
 
-    fn around(store: Rc<Memory>, hosts: Arc<Hosts>) -> Self {
+    fn with_store(store: Rc<MemoryStore>, hosts: Arc<Hosts>) -> Self {
         let (shells, events, clients) = (BTreeMap::new(), VecDeque::new(), Vec::new());
         Self {
             hosts,
@@ -123,8 +124,14 @@ impl Scene {
         let jid = FullJid::parse(jid).unwrap();
         let index = self.clients.len();
         let bind = FromSession::Bind { resource: jid.resource().into(), peer: None };
-        self.clients.push(Client { jid, attachment: None, received: 0, got: Vec::new(), is_over: false });
-        self.tells(index, bind);
+        self.clients.push(FuzzClient {
+            jid,
+            attachment: None,
+            received: 0,
+            got: Vec::new(),
+            is_closed: false,
+        });
+        self.sends_event(index, bind);
         index
     }
 
@@ -132,23 +139,26 @@ impl Scene {
     pub(crate) fn enables(&mut self, index: usize) {
         let attachment = self.clients[index].attachment.unwrap();
         let stream = StreamId(index as u128 + 1);
-        self.tells(index, FromSession::EnableManagement { attachment, stream, resume: true, max: None });
+        self.sends_event(
+            index,
+            FromSession::EnableManagement { attachment, stream, resume: true, max: None },
+        );
     }
 
     pub(crate) fn sends(&mut self, index: usize, stanza: Stanza) {
         let client = &mut self.clients[index];
         client.received += 1;
         let (attachment, first) = (client.attachment.unwrap(), client.received);
-        self.tells(index, FromSession::Inbound { attachment, first, stanzas: vec![stanza] });
+        self.sends_event(index, FromSession::Inbound { attachment, first, stanzas: vec![stanza] });
     }
 
-    fn says(&mut self, index: usize, xml: &str) {
+    fn sends_xml(&mut self, index: usize, xml: &str) {
         self.sends(index, Stanza::parse(xml).unwrap());
     }
 
-    fn tells(&mut self, index: usize, event: FromSession) {
-        let key = Key::User(self.clients[index].jid.to_bare());
-        self.give(key, Event::Session(session(index), event));
+    fn sends_event(&mut self, index: usize, event: FromSession) {
+        let key = EntityKey::User(self.clients[index].jid.to_bare());
+        self.dispatch(key, EntityEvent::Session(session(index), event));
     }
 
     /// The process crashes and starts again. Only the store is left.
@@ -158,12 +168,12 @@ impl Scene {
     }
 
     /// Reads the records of an account from the store.
-    pub(crate) fn asks(&self, owner: &BareJid, query: &Query) -> Rows {
-        self.store.query(&Key::User(owner.clone()), query)
+    pub(crate) fn query_store(&self, owner: &BareJid, query: &StoreQuery) -> QueryResult {
+        self.store.query(&EntityKey::User(owner.clone()), query)
     }
 
     /// Delivers an event, and all events that follow from it.
-    fn give(&mut self, key: Key, event: Event) {
+    fn dispatch(&mut self, key: EntityKey, event: EntityEvent) {
         self.events.push_back((key, event));
         let mut count = 0;
         while let Some((key, event)) = self.events.pop_front() {
@@ -175,90 +185,97 @@ impl Scene {
                 .entry(key.clone())
                 .or_insert_with(|| Shell::new(key.clone(), Epoch(1), &self.hosts, &mut out));
             shell.handle(NOW, event, &mut out);
-            self.carry_out(&key, out);
+            self.apply_outputs(&key, out);
         }
     }
 
-    fn carry_out(&mut self, key: &Key, out: Vec<Output>) {
+    fn apply_outputs(&mut self, key: &EntityKey, out: Vec<ShellOutput>) {
         let mut out = VecDeque::from(out);
         while let Some(output) = out.pop_front() {
             let mut more = Vec::new();
-            self.is_changed |= !matches!(output, Output::Sent(Sent::Session(..)));
+            self.is_changed |= !matches!(output, ShellOutput::Send(OutgoingEffect::Session(..)));
             match output {
-                Output::Write(set) => {
+                ShellOutput::Write(set) => {
                     let (ticket, number) = (set.ticket, self.batches + 1);
                     self.check_values(&set.writes);
                     (self.batches, self.is_written) = (number, true);
-                    let refused = Rc::make_mut(&mut self.store).commit(&Batch { number, sets: vec![set] });
+                    let refused =
+                        Rc::make_mut(&mut self.store).commit(&WriteBatch { number, sets: vec![set] });
                     assert!(refused.is_empty(), "{refused:?}");
-                    self.shells.get_mut(key).unwrap().committed(ticket, &mut more);
+                    self.shells.get_mut(key).unwrap().on_committed(ticket, &mut more);
                 }
-                Output::Load(queries) => {
+                ShellOutput::Load(queries) => {
                     let rows = queries.iter().map(|query| self.store.query(key, query)).collect();
-                    self.shells.get_mut(key).unwrap().loaded(NOW, rows, &mut more);
+                    self.shells.get_mut(key).unwrap().on_loaded(NOW, rows, &mut more);
                 }
-                Output::Timer(..) => {}
-                Output::Sent(sent) => self.deliver(key, sent),
+                ShellOutput::Timer(..) => {}
+                ShellOutput::Send(effect) => self.deliver(key, effect),
             }
             out.extend(more);
         }
     }
 
-    fn check_values(&self, writes: &[Write]) {
+    fn check_values(&self, writes: &[StoreWrite]) {
         for write in writes {
             let bytes = match write {
-                Write::Put { key, value, .. } => key.len() + value.len(),
-                Write::Append(append) => append.value.len(),
-                Write::Amend { value, .. } => value.as_ref().map_or(0, |value| value.len()),
-                Write::Delete { .. } | Write::Trim { .. } | Write::Erase => 0,
+                StoreWrite::Put { key, value, .. } => key.len() + value.len(),
+                StoreWrite::Append(append) => append.value.len(),
+                StoreWrite::Amend { value, .. } => value.as_ref().map_or(0, |value| value.len()),
+                StoreWrite::Delete { .. } | StoreWrite::Trim { .. } | StoreWrite::Erase => 0,
             };
             assert!(bytes <= self.value_bytes_max, "{bytes} bytes are stored: {write:?}");
         }
     }
 
-    fn deliver(&mut self, key: &Key, sent: Sent) {
-        match sent {
-            Sent::Event(to, event) => {
-                if let Event::Relay(stanza) | Event::Forward(Forward { stanza, .. }) = &event {
+    fn deliver(&mut self, key: &EntityKey, effect: OutgoingEffect) {
+        match effect {
+            OutgoingEffect::Event(to, event) => {
+                if let EntityEvent::Relay(stanza) | EntityEvent::Forward(ForwardedStanza { stanza, .. }) =
+                    &event
+                {
                     check_header(key, &to, stanza);
                 }
                 self.events.push_back((to, event));
             }
-            Sent::Session(session, message) => self.told(key, session, message),
-            Sent::Query(token, queries) => {
+            OutgoingEffect::Session(session, message) => self.on_session_message(key, session, message),
+            OutgoingEffect::Query(token, queries) => {
                 let rows = queries.iter().map(|query| self.store.query(key, query)).collect();
-                self.events.push_back((key.clone(), Event::Rows(token, rows)));
+                self.events.push_back((key.clone(), EntityEvent::Rows(token, rows)));
             }
-            Sent::Derive(token, password) => {
+            OutgoingEffect::DeriveKeys(token, password) => {
                 // For some passwords the server can derive no keys.
                 let keys = (!password.0.starts_with('!')).then(|| "{}".into());
-                self.events.push_back((key.clone(), Event::Derived(token, keys.ok_or("unfit".into()))));
+                self.events
+                    .push_back((key.clone(), EntityEvent::KeysDerived(token, keys.ok_or("unfit".into()))));
             }
-            Sent::Broadcast(_) => panic!("no room here is large"),
-            Sent::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
-            Sent::Call(request) => panic!("no account here has a role: {request:?}"),
-            Sent::Reply(..) | Sent::Peer(_) | Sent::Reported(_) | Sent::LimitReached(_) => {}
+            OutgoingEffect::Broadcast(_) => panic!("no room here is large"),
+            OutgoingEffect::Unreadable(value) => panic!("the user cannot read what it stored: {value:?}"),
+            OutgoingEffect::Call(request) => panic!("no account here has a role: {request:?}"),
+            OutgoingEffect::Reply(..)
+            | OutgoingEffect::Peer(_)
+            | OutgoingEffect::AbuseReport(_)
+            | OutgoingEffect::LimitReached(_) => {}
         }
     }
 
-    fn told(&mut self, key: &Key, session: SessionKey, message: ToSession) {
+    fn on_session_message(&mut self, key: &EntityKey, session: SessionKey, message: ToSession) {
         let client = &mut self.clients[usize::try_from(session.serial).unwrap()];
         assert_eq!(client.jid.to_bare(), *key.jid(), "a user tells only its own clients anything");
         self.is_changed |= !matches!(message, ToSession::Outbound { .. } | ToSession::Confirmed { .. });
         match message {
             ToSession::Bound { attachment, .. } => client.attachment = Some(attachment),
             ToSession::Outbound { stanza, .. } => {
-                assert!(!client.is_over, "nothing is written behind the end of a stream");
+                assert!(!client.is_closed, "nothing is written behind the end of a stream");
                 client.got.push(stanza);
             }
-            ToSession::End(_) => client.is_over = true,
+            ToSession::End(_) => client.is_closed = true,
             _ => {}
         }
     }
 }
 
 /// Checks that a user sends in its own name, and to the account in the stanza's `to`.
-fn check_header(from: &Key, to: &Key, stanza: &Stanza) {
+fn check_header(from: &EntityKey, to: &EntityKey, stanza: &Stanza) {
     let names = |jid: Option<&Jid>| jid.map(|jid| jid.to_bare());
     assert_eq!(names(stanza.from()).as_ref(), Some(from.jid()), "{stanza:?}");
     assert_eq!(names(stanza.to()).as_ref(), Some(to.jid()), "{stanza:?}");
@@ -269,27 +286,38 @@ fn session(index: usize) -> SessionKey {
 }
 
 /// The store in which a scene starts.
-fn life(domain: &str, has_lived: bool) -> Memory {
-    let mut scene = Scene::around(Rc::default(), hosts(false));
+fn initial_store(domain: &str, has_history: bool) -> MemoryStore {
+    let mut scenario = FuzzScenario::with_store(Rc::default(), hosts(false));
     let alice = format!("alice@{domain}");
     for account in [&alice, "bob@b.example", "carol@b.example", "dave@b.example"] {
-        let key = Key::User(BareJid::parse(account).unwrap());
-        scene.give(key, Event::Command(Ask(1), Command::CreateAccount("{}".into())));
+        let key = EntityKey::User(BareJid::parse(account).unwrap());
+        scenario.dispatch(key, EntityEvent::Command(RequestId(1), EntityCommand::CreateAccount("{}".into())));
     }
-    if has_lived {
+    if has_history {
         for (one, other) in [(&*alice, "bob@b.example"), ("bob@b.example", &*alice)] {
-            let contact = Command::AddContact { jid: BareJid::parse(other).unwrap(), name: String::new() };
-            scene.give(Key::User(BareJid::parse(one).unwrap()), Event::Command(Ask(1), contact));
+            let contact =
+                EntityCommand::AddContact { jid: BareJid::parse(other).unwrap(), name: String::new() };
+            scenario.dispatch(
+                EntityKey::User(BareJid::parse(one).unwrap()),
+                EntityEvent::Command(RequestId(1), contact),
+            );
         }
         let (a, b, d) = (format!("{alice}/x"), "bob@b.example/x", "dave@b.example/x");
-        let [a, b, d] = [&a, b, d].map(|jid| scene.connects(jid));
+        let [a, b, d] = [&a, b, d].map(|jid| scenario.connects(jid));
         let item =
             "<item jid='carol@b.example' name='Carol &amp; &apos;co'><group>a</group><group>b</group></item>";
-        scene.says(a, &format!("<iq type='set' id='1'><query xmlns='jabber:iq:roster'>{item}</query></iq>"));
-        scene.says(a, "<presence type='subscribe' to='carol@b.example'/>");
-        scene.says(d, &format!("<presence type='subscribe' to='{alice}'><status>&lt;</status></presence>"));
-        scene.tells(a, FromSession::Detached { attachment: 1, resumable: false });
-        scene.says(b, &format!("<message type='chat' to='{alice}' id='waits'><body>x</body></message>"));
+        scenario.sends_xml(
+            a,
+            &format!("<iq type='set' id='1'><query xmlns='jabber:iq:roster'>{item}</query></iq>"),
+        );
+        scenario.sends_xml(a, "<presence type='subscribe' to='carol@b.example'/>");
+        scenario.sends_xml(
+            d,
+            &format!("<presence type='subscribe' to='{alice}'><status>&lt;</status></presence>"),
+        );
+        scenario.sends_event(a, FromSession::Detached { attachment: 1, resumable: false });
+        scenario
+            .sends_xml(b, &format!("<message type='chat' to='{alice}' id='waits'><body>x</body></message>"));
     }
-    Rc::unwrap_or_clone(scene.store)
+    Rc::unwrap_or_clone(scenario.store)
 }

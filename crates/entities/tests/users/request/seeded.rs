@@ -1,17 +1,17 @@
 //! Runs the fuzz body over its seeds, and over many inputs made from them.
 
-use super::body::{Fate, request};
-use super::support::{Random, damage};
-use Fate::{Copied, Error, Result, Silence, Unread};
+use super::body::{StanzaOutcome, request};
+use super::support::{SeededRng, damage};
+use StanzaOutcome::{Copied, Error, Result, Silence, Unread};
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 use std::path::Path;
-use stentor_xmpp::Condition::{self, *};
+use stentor_xmpp::StanzaCondition::{self, *};
 
 const INPUTS: u64 = 100_000;
 
 /// The seeds, with the result of each stanza.
-const SEEDS: &[(&str, &[Fate])] = &[
+const SEEDS: &[(&str, &[StanzaOutcome])] = &[
     ("clustered", &[Copied, Copied, Result, Copied]),
     ("disco_info", &[Result, Result, Result, Error(ServiceUnavailable)]),
     ("disco_info_node", &[Error(ItemNotFound), Error(ItemNotFound), Error(NotAllowed)]),
@@ -105,7 +105,7 @@ fn each_seed_has_its_expected_results() {
 
 /// Some stanzas of the seeds, in another state and to other addresses, with inserted pieces and damage.
 fn input(seed: u64, stanzas: &[&[u8]]) -> Vec<u8> {
-    let mut random = Random::new(seed);
+    let mut random = SeededRng::new(seed);
     let mut input = vec![random.next() as u8];
     for _ in 0..=random.below(3) {
         let mut stanza = random.pick(stanzas).to_vec();
@@ -136,15 +136,15 @@ fn seeded_inputs() {
     let (mut read, mut seen) = (0, BTreeSet::new());
     for seed in 0..INPUTS {
         let bytes = input(seed, &stanzas);
-        let Ok(fates) = catch_unwind(|| request(&bytes)) else {
+        let Ok(outcomes) = catch_unwind(|| request(&bytes)) else {
             panic!("seed {seed}: {:?}", String::from_utf8_lossy(&bytes))
         };
-        read += fates.iter().filter(|fate| **fate != Unread).count();
-        seen.extend(fates.iter().map(|fate| format!("{fate:?}")));
+        read += outcomes.iter().filter(|outcome| **outcome != Unread).count();
+        seen.extend(outcomes.iter().map(|outcome| format!("{outcome:?}")));
     }
     // The inputs are useful only if many of them are valid stanzas that get answers of every kind.
     assert!(read > 100_000, "{read}");
-    let errors: [Condition; 9] = [
+    let errors: [StanzaCondition; 9] = [
         BadRequest,
         Forbidden,
         ItemNotFound,
@@ -155,7 +155,7 @@ fn seeded_inputs() {
         ServiceUnavailable,
         ResourceConstraint,
     ];
-    for fate in errors.map(Error).into_iter().chain([Copied, Result, Silence]) {
-        assert!(seen.contains(&format!("{fate:?}")), "{fate:?} in {seen:?}");
+    for outcome in errors.map(Error).into_iter().chain([Copied, Result, Silence]) {
+        assert!(seen.contains(&format!("{outcome:?}")), "{outcome:?} in {seen:?}");
     }
 }

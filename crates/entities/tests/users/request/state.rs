@@ -1,6 +1,6 @@
 //! The state in which a scene starts. The first byte of an input chooses it.
 
-use super::scene::Scene;
+use super::scene::FuzzScenario;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use stentor_xmpp::Stanza;
@@ -9,30 +9,30 @@ use stentor_xmpp::Stanza;
 const USES_MAX: u32 = 64;
 
 #[derive(Clone, Copy)]
-pub(crate) struct State(pub(crate) u8);
+pub(crate) struct FuzzSetup(pub(crate) u8);
 
 thread_local! {
     /// Scenes that no input has changed, with the number of their uses.
-    static UNCHANGED: RefCell<BTreeMap<u8, (Scene, u32)>> = RefCell::default();
+    static UNCHANGED: RefCell<BTreeMap<u8, (FuzzScenario, u32)>> = RefCell::default();
     /// A request for the roster, and available presence.
-    static SAID: [Stanza; 2] = [ROSTER_GET, "<presence/>"].map(|xml| Stanza::parse(xml).unwrap());
+    static INITIAL_STANZAS: [Stanza; 2] = [ROSTER_GET, "<presence/>"].map(|xml| Stanza::parse(xml).unwrap());
 }
 
 const ROSTER_GET: &str = "<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq>";
 
 pub(crate) fn roster_get() -> Stanza {
-    SAID.with(|said| said[0].clone())
+    INITIAL_STANZAS.with(|said| said[0].clone())
 }
 
-impl State {
+impl FuzzSetup {
     /// Alice has a roster, and a message waits for her.
-    const HAS_LIVED: u8 = 0x01;
+    const HAS_HISTORY: u8 = 0x01;
     /// Alice's client has asked for the roster.
     const IS_INTERESTED: u8 = 0x02;
     const IS_AVAILABLE: u8 = 0x04;
     const IS_MANAGED: u8 = 0x08;
     /// A second client of Alice is available, and one of Bob.
-    const HAS_COMPANY: u8 = 0x10;
+    const HAS_OTHER_CLIENTS: u8 = 0x10;
     /// Alice's host does not keep messages.
     const IS_IN_MEMORY: u8 = 0x20;
     const IS_CLUSTERED: u8 = 0x80;
@@ -48,36 +48,37 @@ impl State {
 
     /// Runs an input in a scene. A scene that was not changed is used again, because making a new one takes longer
     /// than most inputs.
-    pub(crate) fn play(self, input: impl FnOnce(&mut Scene)) {
+    pub(crate) fn play(self, input: impl FnOnce(&mut FuzzScenario)) {
         let kept = UNCHANGED.with_borrow_mut(|unchanged| unchanged.remove(&self.0));
-        let (mut scene, uses) = kept.unwrap_or_else(|| (self.scene(), 0));
-        input(&mut scene);
-        if !scene.is_changed && uses < USES_MAX {
-            UNCHANGED.with_borrow_mut(|unchanged| unchanged.insert(self.0, (scene, uses + 1)));
+        let (mut scenario, uses) = kept.unwrap_or_else(|| (self.scenario(), 0));
+        input(&mut scenario);
+        if !scenario.is_changed && uses < USES_MAX {
+            UNCHANGED.with_borrow_mut(|unchanged| unchanged.insert(self.0, (scenario, uses + 1)));
         }
     }
 
     /// A new scene. Client 0 is the client of Alice that sends.
-    fn scene(self) -> Scene {
-        let mut scene = Scene::new(self.domain(), self.is(Self::HAS_LIVED), self.is(Self::IS_CLUSTERED));
+    fn scenario(self) -> FuzzScenario {
+        let mut scenario =
+            FuzzScenario::new(self.domain(), self.is(Self::HAS_HISTORY), self.is(Self::IS_CLUSTERED));
         let mut jids = vec![format!("alice@{}/x", self.domain())];
-        if self.is(Self::HAS_COMPANY) {
+        if self.is(Self::HAS_OTHER_CLIENTS) {
             jids.extend([format!("alice@{}/y", self.domain()), "bob@b.example/x".to_owned()]);
         }
         for jid in &jids {
-            scene.connects(jid);
+            scenario.connects(jid);
         }
         if self.is(Self::IS_MANAGED) {
-            scene.enables(0);
+            scenario.enables(0);
         }
         if self.is(Self::IS_INTERESTED) {
-            scene.sends(0, roster_get());
+            scenario.sends(0, roster_get());
         }
         for index in usize::from(!self.is(Self::IS_AVAILABLE))..jids.len() {
-            scene.sends(index, SAID.with(|said| said[1].clone()));
+            scenario.sends(index, INITIAL_STANZAS.with(|said| said[1].clone()));
         }
-        scene.clients.iter_mut().for_each(|client| client.got.clear());
-        (scene.is_written, scene.is_changed) = (false, false);
-        scene
+        scenario.clients.iter_mut().for_each(|client| client.got.clear());
+        (scenario.is_written, scenario.is_changed) = (false, false);
+        scenario
     }
 }

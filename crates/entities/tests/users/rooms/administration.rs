@@ -4,50 +4,56 @@ use super::{A, B, C, R, administers, done, join, refused, room, said, says};
 
 #[test]
 fn kicked_occupant_leaves_the_room() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
-    administers(&mut scene, B, "set", "<item nick='carol' role='none'/>");
-    scene.gets(B, &[&refused(B, "forbidden")]);
-    administers(&mut scene, A, "set", "<item nick='carol' role='none'><reason>out!</reason></item>");
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    administers(&mut scenario, B, "set", "<item nick='carol' role='none'/>");
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
+    administers(&mut scenario, A, "set", "<item nick='carol' role='none'><reason>out!</reason></item>");
     let kicked = "<presence …/carol' type='unavailable'>…role='none' jid='carol@a.example/x'>\
                   <actor nick='ann'/><reason>out!</reason></item>";
-    scene.gets(C, &[&format!("{kicked}<status code='110'/><status code='307'/></x>…")]);
-    scene.gets(A, &[&done(A), &format!("{kicked}<status code='307'/></x>…")]);
-    scene.gets(B, &["<presence …/carol' type='unavailable'>…role='none'><actor …<status code='307'/></x>…"]);
-    scene.sends(C, &says("1"));
-    scene.gets(C, &["<message …type='error' id='1'><error type='modify'><not-acceptable …"]);
-    administers(&mut scene, A, "set", "<item nick='carol' role='none'/>");
-    scene.gets(A, &[&refused(A, "item-not-found")]);
+    scenario.assert_received(C, &[&format!("{kicked}<status code='110'/><status code='307'/></x>…")]);
+    scenario.assert_received(A, &[&done(A), &format!("{kicked}<status code='307'/></x>…")]);
+    scenario.assert_received(
+        B,
+        &["<presence …/carol' type='unavailable'>…role='none'><actor …<status code='307'/></x>…"],
+    );
+    scenario.sends(C, &says("1"));
+    scenario.assert_received(C, &["<message …type='error' id='1'><error type='modify'><not-acceptable …"]);
+    administers(&mut scenario, A, "set", "<item nick='carol' role='none'/>");
+    scenario.assert_received(A, &[&refused(A, "item-not-found")]);
 }
 
 #[test]
 fn outcast_cannot_enter_again() {
-    let mut scene = room(&[], &[(B, "bob")]);
-    administers(&mut scene, A, "set", "<item affiliation='outcast' jid='alice@a.example'/>");
-    scene.gets(A, &[&refused(A, "conflict")]);
-    administers(&mut scene, A, "set", "<item affiliation='admin' jid='bob@b.example'/>");
-    scene.clear();
-    administers(&mut scene, B, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
-    scene.gets(B, &[&refused(B, "conflict")]);
-    administers(&mut scene, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
-    scene.clear();
+    let mut scenario = room(&[], &[(B, "bob")]);
+    administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='alice@a.example'/>");
+    scenario.assert_received(A, &[&refused(A, "conflict")]);
+    administers(&mut scenario, A, "set", "<item affiliation='admin' jid='bob@b.example'/>");
+    scenario.clear();
+    administers(&mut scenario, B, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
+    scenario.assert_received(B, &[&refused(B, "conflict")]);
+    administers(&mut scenario, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
+    scenario.clear();
     administers(
-        &mut scene,
+        &mut scenario,
         A,
         "set",
         "<item affiliation='outcast' jid='b.example'><reason>all</reason></item>",
     );
-    scene.gets(
+    scenario.assert_received(
         B,
         &["<presence …/bob' type='unavailable'>…affiliation='outcast' role='none'…<status code='301'/></x>…"],
     );
-    scene.restarts();
-    scene.come_online(&[A, B]);
-    scene.sends(B, &join("bob"));
-    scene.gets(B, &["<presence …type='error'><error type='auth'><forbidden …"]);
+    scenario.restarts();
+    scenario.come_online(&[A, B]);
+    scenario.sends(B, &join("bob"));
+    scenario.assert_received(B, &["<presence …type='error'><error type='auth'><forbidden …"]);
     // She has not entered the room again. It tells her that she is not in it.
-    scene.gets(A, &["<presence …/ann' type='unavailable'>…<status code='110'/><status code='333'/></x>…"]);
-    administers(&mut scene, A, "get", "<item affiliation='outcast'/>");
-    scene.gets(
+    scenario.assert_received(
+        A,
+        &["<presence …/ann' type='unavailable'>…<status code='110'/><status code='333'/></x>…"],
+    );
+    administers(&mut scenario, A, "get", "<item affiliation='outcast'/>");
+    scenario.assert_received(
         A,
         &["<iq …<item affiliation='outcast' jid='b.example'><reason>all</reason></item></query></iq>"],
     );
@@ -56,16 +62,16 @@ fn outcast_cannot_enter_again() {
 /// A request with several changes is carried out completely or not at all.
 #[test]
 fn last_owner_cannot_be_removed() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let items =
         "<item affiliation='member' jid='bob@b.example'/><item affiliation='none' jid='alice@a.example'/>";
-    administers(&mut scene, A, "set", items);
-    scene.gets(A, &[&refused(A, "conflict")]);
-    scene.gets(B, &[]);
+    administers(&mut scenario, A, "set", items);
+    scenario.assert_received(A, &[&refused(A, "conflict")]);
+    scenario.assert_received(B, &[]);
     let items =
         "<item affiliation='owner' jid='bob@b.example'/><item affiliation='none' jid='alice@a.example'/>";
-    administers(&mut scene, A, "set", items);
-    scene.gets(
+    administers(&mut scenario, A, "set", items);
+    scenario.assert_received(
         B,
         &[
             "<presence …/bob'>…affiliation='owner' role='moderator' …",
@@ -78,54 +84,58 @@ fn last_owner_cannot_be_removed() {
 /// For encrypted groups, each member can read the list of all members, whether they are in the room or not.
 #[test]
 fn members_can_read_lists_in_non_anonymous_rooms() {
-    let mut scene = room(&[("membersonly", "1"), ("whois", "anyone")], &[]);
-    administers(&mut scene, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
-    scene.gets(A, &[&done(A), "<message …affiliation='member' jid='bob@b.example' role='none'/></x>…"]);
+    let mut scenario = room(&[("membersonly", "1"), ("whois", "anyone")], &[]);
+    administers(&mut scenario, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
+    scenario.assert_received(
+        A,
+        &[&done(A), "<message …affiliation='member' jid='bob@b.example' role='none'/></x>…"],
+    );
     // 9.5: the new member gets an invitation.
-    scene.gets(B, &["<message …<invite from='coven@rooms.a.example'/></x>…"]);
-    scene.room_dies(R);
+    scenario.assert_received(B, &["<message …<invite from='coven@rooms.a.example'/></x>…"]);
+    scenario.room_dies(R);
     for (list, member) in [("member", "bob@b.example"), ("owner", "alice@a.example")] {
-        administers(&mut scene, B, "get", &format!("<item affiliation='{list}'/>"));
-        scene.gets(B, &[&format!("<iq …<item affiliation='{list}' jid='{member}'/></query></iq>")]);
-        administers(&mut scene, C, "get", &format!("<item affiliation='{list}'/>"));
-        scene.gets(C, &[&refused(C, "forbidden")]);
+        administers(&mut scenario, B, "get", &format!("<item affiliation='{list}'/>"));
+        scenario
+            .assert_received(B, &[&format!("<iq …<item affiliation='{list}' jid='{member}'/></query></iq>")]);
+        administers(&mut scenario, C, "get", &format!("<item affiliation='{list}'/>"));
+        scenario.assert_received(C, &[&refused(C, "forbidden")]);
     }
-    super::configures(&mut scene, A, &[("whois", "moderators")]);
-    administers(&mut scene, B, "get", "<item affiliation='member'/>");
-    scene.gets(B, &[&refused(B, "forbidden")]);
+    super::configures(&mut scenario, A, &[("whois", "moderators")]);
+    administers(&mut scenario, B, "get", "<item affiliation='member'/>");
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
 }
 
 /// XEP-0425: the message is removed from the history. Occupants who enter later see that a moderator removed it.
 #[test]
 fn moderator_retracts_a_message() {
-    let mut scene = room(&[], &[(B, "bob")]);
-    scene.sends(B, &says("magic"));
-    let got = scene.take(A).pop().expect("the message");
+    let mut scenario = room(&[], &[(B, "bob")]);
+    scenario.sends(B, &says("magic"));
+    let got = scenario.take(A).pop().expect("the message");
     let (_, rest) = got.split_once("by='coven@rooms.a.example' id='").expect("a stanza id");
     let id = rest.split('\'').next().expect("an id");
     let retract = "<retract xmlns='urn:xmpp:message-retract:1'/><reason>no</reason>";
     let moderate = format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{id}'>{retract}</moderate>");
-    scene.clear();
-    scene.sends(B, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
-    scene.gets(B, &[&refused(B, "forbidden")]);
-    scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
+    scenario.clear();
+    scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
+    scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
     let told = format!(
         "<message …<retract xmlns='urn:xmpp:message-retract:1' id='{id}'><moderated …<reason>no</reason>…"
     );
-    scene.gets(A, &[&told, &done(A)]);
+    scenario.assert_received(A, &[&told, &done(A)]);
     // The tombstone keeps the moderator and his reason, whoever retracts the message again.
-    scene.clear();
-    scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
-    scene.gets(A, &[&done(A)]);
+    scenario.clear();
+    scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{moderate}</iq>"));
+    scenario.assert_received(A, &[&done(A)]);
     let own = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
-    scene.sends(B, &format!("<message type='groupchat' to='{R}'>{own}</message>"));
-    let log = scene.log_of_room(R);
+    scenario.sends(B, &format!("<message type='groupchat' to='{R}'>{own}</message>"));
+    let log = scenario.log_of_room(R);
     let tombstone = log.iter().find(|entry| entry.contains("<retracted")).expect("a tombstone");
     assert!(tombstone.contains("<moderated") && tombstone.contains("<reason>no</reason>"), "{tombstone}");
-    scene.sends(C, &join("carol"));
-    let got = scene.take(C);
+    scenario.sends(C, &join("carol"));
+    let got = scenario.take(C);
     assert!(!got.iter().any(|got| got.contains("magic")) && got.iter().any(|got| got.contains("<moderated")));
-    let log = scene.log_of_room(R);
+    let log = scenario.log_of_room(R);
     assert!(
         log.iter().any(|entry| entry.contains("<retracted"))
             && !log.iter().any(|entry| entry.contains("<body>magic"))
@@ -135,39 +145,42 @@ fn moderator_retracts_a_message() {
 /// R15: a member is removed by an owner who is not in the room, and has to leave the room.
 #[test]
 fn removed_member_must_leave_the_room() {
-    let mut scene = room(&[], &[(B, "bob")]);
-    administers(&mut scene, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
-    super::configures(&mut scene, A, &[("membersonly", "1")]);
-    scene.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
-    scene.clear();
-    administers(&mut scene, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
-    scene.gets(A, &[&done(A)]);
-    scene.gets(B, &["<presence …/bob' type='unavailable'>…<status code='321'/></x>…"]);
+    let mut scenario = room(&[], &[(B, "bob")]);
+    administers(&mut scenario, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
+    super::configures(&mut scenario, A, &[("membersonly", "1")]);
+    scenario.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
+    scenario.clear();
+    administers(&mut scenario, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
+    scenario.assert_received(A, &[&done(A)]);
+    scenario.assert_received(B, &["<presence …/bob' type='unavailable'>…<status code='321'/></x>…"]);
 }
 
 /// R7: members of an encrypted room encrypt for everybody on its lists. A removed account must not stay on them.
 #[test]
 fn removed_account_leaves_all_member_lists() {
-    let mut scene = room(&[("membersonly", "1"), ("whois", "anyone")], &[]);
+    let mut scenario = room(&[("membersonly", "1"), ("whois", "anyone")], &[]);
     let member = "<item affiliation='member' nick='bob' jid='bob@b.example'/>";
-    administers(&mut scene, A, "set", member);
-    scene.passes(60);
-    scene.restarts();
-    scene.command("bob@b.example", stentor_engine::Command::RemoveAccount);
-    scene.passes(60);
+    administers(&mut scenario, A, "set", member);
+    scenario.advance_time(60);
+    scenario.restarts();
+    scenario.command("bob@b.example", stentor_engine::EntityCommand::RemoveAccount);
+    scenario.advance_time(60);
     let is_his = |row: &stentor_store::OwnedRow| *row.owner.address == *"bob@b.example";
-    let left: Vec<_> = scene.memory.rows().filter(is_his).map(|row| row.row).collect();
-    assert!(matches!(left.as_slice(), [stentor_store::Row::Tail(_)]), "no more is left of it: {left:?}");
-    scene.come_online(&[A]);
-    administers(&mut scene, A, "get", "<item affiliation='member'/>");
-    let got = scene.take(A).concat();
+    let left: Vec<_> = scenario.memory.rows().filter(is_his).map(|row| row.row).collect();
+    assert!(
+        matches!(left.as_slice(), [stentor_store::StoredRow::Tail(_)]),
+        "no more is left of it: {left:?}"
+    );
+    scenario.come_online(&[A]);
+    administers(&mut scenario, A, "get", "<item affiliation='member'/>");
+    let got = scenario.take(A).concat();
     assert!(got.contains("<query xmlns='http://jabber.org/protocol/muc#admin'/></iq>"), "{got}");
 }
 
 /// A new account does not get the hats of a removed account with the same name, even if that was no member.
 #[test]
 fn hats_go_with_their_account() {
-    let mut scene = room(&[], &[]);
+    let mut scenario = room(&[], &[]);
     let field = |var: &str, value: &str| format!("<field var='hats#{var}'><value>{value}</value></field>");
     let hat = field("uri", "urn:example#teacher");
     for (name, more) in [("create", field("title", "Teacher")), ("assign", field("jid", "bob@b.example"))] {
@@ -175,14 +188,14 @@ fn hats_go_with_their_account() {
         let node = format!("urn:xmpp:hats:commands:{name}");
         let command =
             format!("<command xmlns='http://jabber.org/protocol/commands' node='{node}'>{form}</command>");
-        scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{command}</iq>"));
-        assert!(scene.take(A).concat().contains("status='completed'"), "{name}");
+        scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{command}</iq>"));
+        assert!(scenario.take(A).concat().contains("status='completed'"), "{name}");
     }
-    scene.command("bob@b.example", stentor_engine::Command::RemoveAccount);
-    scene.account("bob@b.example");
-    scene.come_online(&[B]);
-    scene.sends(B, &join("bob"));
-    let got = scene.take(B).concat();
+    scenario.command("bob@b.example", stentor_engine::EntityCommand::RemoveAccount);
+    scenario.account("bob@b.example");
+    scenario.come_online(&[B]);
+    scenario.sends(B, &join("bob"));
+    let got = scenario.take(B).concat();
     assert!(got.contains("<status code='110'/>") && !got.contains("Teacher"), "{got}");
 }
 
@@ -190,62 +203,62 @@ fn hats_go_with_their_account() {
 /// himself.
 #[test]
 fn changes_of_affiliation_are_told_at_once() {
-    let mut scene = room(&[("whois", "anyone")], &[(B, "bob")]);
+    let mut scenario = room(&[("whois", "anyone")], &[(B, "bob")]);
     for affiliation in ["member", "admin", "owner", "outcast", "none"] {
         let item = format!("<item affiliation='{affiliation}' jid='carol@a.example'/>");
-        administers(&mut scene, A, "set", &item);
+        administers(&mut scenario, A, "set", &item);
         let item = format!("<item affiliation='{affiliation}' jid='carol@a.example' role='none'/>");
-        scene.gets(B, &[&format!("<message …{item}</x>…")]);
+        scenario.assert_received(B, &[&format!("<message …{item}</x>…")]);
         let told = format!("<message …<item affiliation='{affiliation}'/><status code='101'/></x>…");
-        scene.gets(C, &[&told]);
+        scenario.assert_received(C, &[&told]);
     }
 }
 
 /// 9.2: a person's own affiliation has priority over that of his domain.
 #[test]
 fn a_domain_is_banned_but_for_its_members() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
-    administers(&mut scene, A, "set", "<item affiliation='outcast' jid='a.example'/>");
-    scene.gets(C, &["<presence …/carol' type='unavailable'>…<status code='301'/></x>…"]);
-    scene.gets(B, &["<presence …/carol' type='unavailable'>…<status code='301'/></x>…"]);
-    scene.sends(A, &says("1"));
-    scene.gets(B, &[&said(B, "ann", "1")]);
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='a.example'/>");
+    scenario.assert_received(C, &["<presence …/carol' type='unavailable'>…<status code='301'/></x>…"]);
+    scenario.assert_received(B, &["<presence …/carol' type='unavailable'>…<status code='301'/></x>…"]);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
 /// R9: clients that only know the older version of XEP-0425 send and get its elements.
 #[test]
 fn moderation_is_understood_as_it_was_before() {
-    let mut scene = room(&[], &[(B, "bob")]);
-    scene.sends(B, &says("magic"));
-    let got = scene.take(A).pop().expect("the message");
+    let mut scenario = room(&[], &[(B, "bob")]);
+    scenario.sends(B, &says("magic"));
+    let got = scenario.take(A).pop().expect("the message");
     let (_, rest) = got.split_once("by='coven@rooms.a.example' id='").expect("a stanza id");
     let id = rest.split('\'').next().expect("an id");
-    scene.clear();
+    scenario.clear();
     let moderate = "<moderate xmlns='urn:xmpp:message-moderate:0'><retract xmlns='urn:xmpp:message-retract:0'/>\
                     <reason>no</reason></moderate>";
     let request = format!("<apply-to xmlns='urn:xmpp:fasten:0' id='{id}'>{moderate}</apply-to>");
-    scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{request}</iq>"));
+    scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{request}</iq>"));
     let told = format!(
         "<message …<retract xmlns='urn:xmpp:message-retract:1' id='{id}'>…<reason>no</reason>…\
          <apply-to xmlns='urn:xmpp:fasten:0' id='{id}'><moderated xmlns='urn:xmpp:message-moderate:0' \
          by='{R}/ann'><retract xmlns='urn:xmpp:message-retract:0'/><reason>no</reason></moderated></apply-to>…"
     );
-    scene.gets(B, &[&told]);
-    scene.gets(A, &[&told, &done(A)]);
+    scenario.assert_received(B, &[&told]);
+    scenario.assert_received(A, &[&told, &done(A)]);
 }
 
 #[test]
 fn one_request_gets_each_list_once() {
-    let mut scene = room(&[], &[]);
+    let mut scenario = room(&[], &[]);
     let items =
         "<item jid='bob@b.example' affiliation='admin'/><item jid='carol@a.example' affiliation='member'/>";
-    administers(&mut scene, A, "set", items);
-    scene.clear();
+    administers(&mut scenario, A, "set", items);
+    scenario.clear();
     let lists =
         ["admin", "owner", "member", "admin"].map(|list| format!("<item affiliation='{list}'/>")).concat();
-    administers(&mut scene, A, "get", &lists);
-    assert_eq!(scene.take(A).concat().matches("<item ").count(), 3);
+    administers(&mut scenario, A, "get", &lists);
+    assert_eq!(scenario.take(A).concat().matches("<item ").count(), 3);
     // An admin may read the members, but not the owners.
-    administers(&mut scene, B, "get", "<item affiliation='member'/><item affiliation='owner'/>");
-    scene.gets(B, &[&refused(B, "forbidden")]);
+    administers(&mut scenario, B, "get", "<item affiliation='member'/><item affiliation='owner'/>");
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
 }

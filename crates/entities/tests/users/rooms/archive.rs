@@ -2,21 +2,21 @@
 //! messages are deleted.
 
 use super::{A, B, C, R, configures, join, says};
-use crate::Scene;
-use stentor_engine::{Collection, Event, Key, Query, Rows};
+use crate::Scenario;
+use stentor_engine::{Collection, EntityEvent, EntityKey, QueryResult, StoreQuery};
 use stentor_xmpp::Stanza;
 
 /// A room of Alice with an archive, and with this configuration.
-fn archiving(config: &[(&str, &str)]) -> Scene {
-    opened(Scene::archiving(), config)
+fn archiving(config: &[(&str, &str)]) -> Scenario {
+    opened(Scenario::archiving(), config)
 }
 
-fn opened(mut scene: Scene, config: &[(&str, &str)]) -> Scene {
-    scene.come_online(&[A, B, C]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, config);
-    scene.clear();
-    scene
+fn opened(mut scenario: Scenario, config: &[(&str, &str)]) -> Scenario {
+    scenario.come_online(&[A, B, C]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, config);
+    scenario.clear();
+    scenario
 }
 
 fn query(fields: &str) -> String {
@@ -25,10 +25,10 @@ fn query(fields: &str) -> String {
 }
 
 /// The ids and bodies of the messages that the archive sends to a client, or the error.
-fn asks(scene: &mut Scene, client: &str, fields: &str) -> Result<Vec<(String, String)>, String> {
-    scene.take(client);
-    scene.sends(client, &query(fields));
-    let mut got = scene.take(client);
+fn asks(scenario: &mut Scenario, client: &str, fields: &str) -> Result<Vec<(String, String)>, String> {
+    scenario.take(client);
+    scenario.sends(client, &query(fields));
+    let mut got = scenario.take(client);
     let fin = got.pop().expect("an answer");
     if fin.contains("type='error'") {
         return Err(fin);
@@ -43,7 +43,7 @@ fn between(text: &str, start: &str) -> String {
 }
 
 /// The archive's id of each message, and its body.
-fn heard(got: &[String]) -> Vec<(String, String)> {
+fn received(got: &[String]) -> Vec<(String, String)> {
     let texts = got.iter().filter(|got| got.contains("<body>"));
     texts.map(|got| (between(got, &format!("by='{R}' id='")), between(got, "<body>"))).collect()
 }
@@ -52,28 +52,28 @@ fn heard(got: &[String]) -> Vec<(String, String)> {
 /// the same messages.
 #[test]
 fn history_continues_into_live_messages_without_gaps() {
-    let mut scene = archiving(&[("muc#maxhistoryfetch", "200")]);
+    let mut scenario = archiving(&[("muc#maxhistoryfetch", "200")]);
     let leaves = format!("<presence type='unavailable' to='{R}/bob'/>");
     let mut all = Vec::new();
     for number in 0..60 {
-        scene.sends(A, &says(&number.to_string()));
-        all.extend(heard(&scene.take(A)));
+        scenario.sends(A, &says(&number.to_string()));
+        all.extend(received(&scenario.take(A)));
         if number % 3 == 0 {
-            scene.sends(B, &join("bob"));
-            scene.sends(A, &says("between"));
-            all.extend(heard(&scene.take(A)));
-            assert_eq!(heard(&scene.take(B)), all, "after {number}");
-            scene.sends(B, &leaves);
+            scenario.sends(B, &join("bob"));
+            scenario.sends(A, &says("between"));
+            all.extend(received(&scenario.take(A)));
+            assert_eq!(received(&scenario.take(B)), all, "after {number}");
+            scenario.sends(B, &leaves);
         }
         if number % 20 == 0 {
-            scene.room_dies(R);
+            scenario.room_dies(R);
         }
     }
     assert_eq!(all.len(), 80);
-    assert_eq!(asks(&mut scene, C, ""), Ok(all.clone()), "who may enter may read, also before he does");
-    scene.restarts();
-    scene.come_online(&[C]);
-    assert_eq!(asks(&mut scene, C, ""), Ok(all));
+    assert_eq!(asks(&mut scenario, C, ""), Ok(all.clone()), "who may enter may read, also before he does");
+    scenario.restarts();
+    scenario.come_online(&[C]);
+    assert_eq!(asks(&mut scenario, C, ""), Ok(all));
 }
 
 /// XEP-0313 6.1.2: everybody who may enter the room may read its archive.
@@ -87,34 +87,34 @@ fn everybody_who_may_enter_can_read() {
         (&[("passwordprotectedroom", "1"), ("roomsecret", "x")], false, true, ""),
         (&[("enablearchiving", "0")], false, true, "service-unavailable"),
     ] {
-        let mut scene = archiving(&[]);
-        scene.sends(A, &says("1"));
+        let mut scenario = archiving(&[]);
+        scenario.sends(A, &says("1"));
         if is_in {
-            scene.sends(B, &join("bob"));
+            scenario.sends(B, &join("bob"));
         }
         if is_member {
-            super::administers(&mut scene, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
+            super::administers(&mut scenario, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
         }
-        configures(&mut scene, A, config);
-        match asks(&mut scene, B, "") {
+        configures(&mut scenario, A, config);
+        match asks(&mut scenario, B, "") {
             Ok(got) => assert_eq!((got.len(), expected), (1, ""), "{config:?}"),
             Err(error) => assert!(!expected.is_empty() && error.contains(expected), "{config:?}: {error}"),
         }
-        super::administers(&mut scene, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
-        assert!(asks(&mut scene, B, "").is_err(), "{config:?}: an outcast");
+        super::administers(&mut scenario, A, "set", "<item affiliation='outcast' jid='bob@b.example'/>");
+        assert!(asks(&mut scenario, B, "").is_err(), "{config:?}: an outcast");
     }
 }
 
 /// XEP-0313 4.1.1, 6.1.2: the archive shows a sender's real address only to people who may know it.
 #[test]
 fn archive_hides_real_addresses() {
-    let mut scene = archiving(&[]);
-    scene.sends(B, &join("bob"));
-    scene.sends(B, &says("1"));
-    scene.sends(A, &says("2"));
+    let mut scenario = archiving(&[]);
+    scenario.sends(B, &join("bob"));
+    scenario.sends(B, &says("1"));
+    scenario.sends(A, &says("2"));
     let with = |jid: &str| format!("<field var='with'><value>{jid}</value></field>");
     let mut bodies = |client: &str, jid: &str| {
-        asks(&mut scene, client, &with(jid))
+        asks(&mut scenario, client, &with(jid))
             .map(|got| got.into_iter().map(|(_, body)| body).collect::<Vec<_>>())
     };
     assert_eq!(bodies(A, "bob@b.example"), Ok(vec!["1".to_owned()]));
@@ -124,9 +124,9 @@ fn archive_hides_real_addresses() {
     let address =
         "<x xmlns='http://jabber.org/protocol/muc#user'><item affiliation='none' jid='bob@b.example'/></x>";
     for (client, sees) in [(A, true), (C, false)] {
-        scene.take(client);
-        scene.sends(client, &query(&with(&format!("{R}/bob"))));
-        let got = scene.take(client).concat();
+        scenario.take(client);
+        scenario.sends(client, &query(&with(&format!("{R}/bob"))));
+        let got = scenario.take(client).concat();
         assert_eq!(got.contains(address), sees, "{client}: {got}");
         assert!(got.contains(&format!("<message xmlns='jabber:client' from='{R}/bob'")), "{got}");
     }
@@ -135,18 +135,18 @@ fn archive_hides_real_addresses() {
 /// XEP-0424 5: a tombstone replaces the retracted message.
 #[test]
 fn a_retracted_message_leaves_a_tombstone() {
-    let mut scene = archiving(&[]);
-    scene.sends(B, &join("bob"));
-    scene.clear();
-    scene.sends(B, &says("magic"));
-    let (id, _) = heard(&scene.take(A)).pop().expect("the message");
+    let mut scenario = archiving(&[]);
+    scenario.sends(B, &join("bob"));
+    scenario.clear();
+    scenario.sends(B, &says("magic"));
+    let (id, _) = received(&scenario.take(A)).pop().expect("the message");
     let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
-    scene.sends(A, &format!("<message type='groupchat' to='{R}' id='no'>{retract}</message>"));
-    assert_eq!(asks(&mut scene, C, "").map(|all| all[0].1.clone()), Ok("magic".to_owned()), "not hers");
-    scene.sends(B, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
-    scene.take(C);
-    scene.sends(C, &query(""));
-    let got = scene.take(C);
+    scenario.sends(A, &format!("<message type='groupchat' to='{R}' id='no'>{retract}</message>"));
+    assert_eq!(asks(&mut scenario, C, "").map(|all| all[0].1.clone()), Ok("magic".to_owned()), "not hers");
+    scenario.sends(B, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
+    scenario.take(C);
+    scenario.sends(C, &query(""));
+    let got = scenario.take(C);
     let tombstone = format!("id='{id}'>");
     assert!(got[0].contains(&tombstone) && got[0].contains("<retracted "), "{got:#?}");
     assert!(!got.concat().contains("<body>magic"), "{got:#?}");
@@ -154,36 +154,37 @@ fn a_retracted_message_leaves_a_tombstone() {
 
 #[test]
 fn each_of_many_retractions_is_done_or_refused() {
-    let mut scene = archiving(&[]);
-    scene.sends(B, &join("bob"));
-    scene.clear();
-    scene.sends_together(B, &vec![says("magic"); 300]);
+    let mut scenario = archiving(&[]);
+    scenario.sends(B, &join("bob"));
+    scenario.clear();
+    scenario.sends_together(B, &vec![says("magic"); 300]);
     let retract = |(id, _): &(String, String)| {
         let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
         format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>")
     };
-    let retractions: Vec<String> = heard(&scene.take(B)).iter().map(retract).collect();
-    scene.sends_together(B, &retractions);
+    let retractions: Vec<String> = received(&scenario.take(B)).iter().map(retract).collect();
+    scenario.sends_together(B, &retractions);
     // Errors wait until the connection has taken most of the reflections.
-    scene.flushes(B, 550);
-    let refused = scene.take(B).concat().matches("<resource-constraint").count();
-    let room = Key::Room(crate::scene::bare(R));
-    let all = Query::LogAfter { after: stentor_engine::LogId(0), limit: 1_000 };
-    let Rows::Log(rows) = scene.memory.query(&room, &all) else { panic!("no log") };
-    let left = rows.iter().filter(|row| String::from_utf8_lossy(&row.value).contains("<body>magic")).count();
+    scenario.flushes(B, 550);
+    let refused = scenario.take(B).concat().matches("<resource-constraint").count();
+    let room = EntityKey::Room(crate::scene::bare(R));
+    let all = StoreQuery::LogAfter { after: stentor_engine::LogId(0), limit: 1_000 };
+    let QueryResult::Log(query_result) = scenario.memory.query(&room, &all) else { panic!("no log") };
+    let left =
+        query_result.iter().filter(|row| String::from_utf8_lossy(&row.value).contains("<body>magic")).count();
     assert_eq!((retractions.len(), left), (300, refused));
 }
 
 #[test]
 fn retracted_subject_is_shown_no_more() {
-    let mut scene = archiving(&[]);
-    scene.sends(A, &format!("<message type='groupchat' to='{R}'><subject>4711</subject></message>"));
-    let got = scene.take(A).concat();
+    let mut scenario = archiving(&[]);
+    scenario.sends(A, &format!("<message type='groupchat' to='{R}'><subject>4711</subject></message>"));
+    let got = scenario.take(A).concat();
     let id = got.split("<stanza-id ").nth(1).and_then(|rest| rest.split("id='").nth(1)?.split('\'').next());
     let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{}'/>", id.expect("an id"));
-    scene.sends(A, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
-    scene.sends(B, &join("bob"));
-    let got = scene.take(B).concat();
+    scenario.sends(A, &format!("<message type='groupchat' to='{R}' id='back'>{retract}</message>"));
+    scenario.sends(B, &join("bob"));
+    let got = scenario.take(B).concat();
     assert!(got.contains("<subject/>") && !got.contains(">4711<"), "{got}");
 }
 
@@ -191,81 +192,83 @@ fn retracted_subject_is_shown_no_more() {
 #[test]
 fn old_messages_are_deleted_from_the_room() {
     for (host, room, left) in [(None, "0", 3), (None, "4", 1), (Some(1), "4", 0), (Some(9), "4", 1)] {
-        let scene = host.map_or_else(Scene::archiving, Scene::archiving_for);
-        let mut scene = opened(scene, &[("archivedays", room)]);
+        let scenario = host.map_or_else(Scenario::archiving, Scenario::archiving_for);
+        let mut scenario = opened(scenario, &[("archivedays", room)]);
         for number in 0..3 {
-            scene.sends(A, &says(&number.to_string()));
-            scene.passes(60 * 3_600);
+            scenario.sends(A, &says(&number.to_string()));
+            scenario.advance_time(60 * 3_600);
         }
-        assert_eq!(scene.expires().iter().any(|due| due == R), left < 3, "host {host:?}, room {room}");
-        assert_eq!(scene.expires(), [""; 0]);
-        let got = asks(&mut scene, C, "").expect("an answer");
+        assert_eq!(scenario.expires().iter().any(|due| due == R), left < 3, "host {host:?}, room {room}");
+        assert_eq!(scenario.expires(), [""; 0]);
+        let got = asks(&mut scenario, C, "").expect("an answer");
         assert_eq!(got.len(), left, "host {host:?}, room {room}: {got:?}");
-        scene.sends(C, &join("carol"));
-        assert_eq!(heard(&scene.take(C)).len(), left, "the history is the same");
+        scenario.sends(C, &join("carol"));
+        assert_eq!(received(&scenario.take(C)).len(), left, "the history is the same");
     }
 }
 
 #[test]
 fn history_without_archive_is_due_only_once() {
-    let mut scene = opened(Scene::archiving_for(1), &[("enablearchiving", "0")]);
-    scene.sends(A, &says("stays"));
-    scene.passes(72 * 3_600);
-    assert!(scene.expires().iter().any(|due| due == R));
-    scene.passes(72 * 3_600);
-    assert_eq!((scene.expires().len(), scene.log_of_room(R).len()), (0, 1));
+    let mut scenario = opened(Scenario::archiving_for(1), &[("enablearchiving", "0")]);
+    scenario.sends(A, &says("stays"));
+    scenario.advance_time(72 * 3_600);
+    assert!(scenario.expires().iter().any(|due| due == R));
+    scenario.advance_time(72 * 3_600);
+    assert_eq!((scenario.expires().len(), scenario.log_of_room(R).len()), (0, 1));
 }
 
 /// At the start of the server, only rooms with occupants or unsent messages are loaded. Of the log, such a room reads
 /// only the unsent messages.
 #[test]
 fn empty_room_is_not_loaded_at_start() {
-    let mut scene = archiving(&[]);
+    let mut scenario = archiving(&[]);
     for number in 0..200 {
-        scene.sends(A, &says(&number.to_string()));
+        scenario.sends(A, &says(&number.to_string()));
     }
-    let key = Key::Room(crate::scene::bare(R));
-    let is_quiet = |scene: &Scene| {
-        let query = Query::Record { collection: Collection("log"), key: "quiet".into() };
-        scene.memory.query(&key, &query) != Rows::Record(None)
+    let key = EntityKey::Room(crate::scene::bare(R));
+    let is_quiet = |scenario: &Scenario| {
+        let query = StoreQuery::Record { collection: Collection("log"), key: "quiet".into() };
+        scenario.memory.query(&key, &query) != QueryResult::Record(None)
     };
-    let open = |scene: &Scene| match scene.memory.query(&key, &Query::LogOpen { limit: 999 }) {
-        Rows::Log(rows) => rows.len(),
-        rows => panic!("{rows:?}"),
+    let open = |scenario: &Scenario| match scenario.memory.query(&key, &StoreQuery::LogOpen { limit: 999 }) {
+        QueryResult::Log(query_result) => query_result.len(),
+        query_result => panic!("{query_result:?}"),
     };
-    assert!(!is_quiet(&scene) && open(&scene) < 100, "{} are open", open(&scene));
-    scene.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
-    assert_eq!((is_quiet(&scene), open(&scene)), (true, 0));
+    assert!(!is_quiet(&scenario) && open(&scenario) < 100, "{} are open", open(&scenario));
+    scenario.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
+    assert_eq!((is_quiet(&scenario), open(&scenario)), (true, 0));
     // A room with an unconfirmed invitation is loaded.
-    scene.sends(A, &join("ann"));
-    scene.loses_forwards = true;
+    scenario.sends(A, &join("ann"));
+    scenario.loses_forwards = true;
     let invite = "<x xmlns='http://jabber.org/protocol/muc#user'><invite to='bob@b.example'/></x>";
-    scene.give(
+    scenario.dispatch(
         key.clone(),
-        Event::Relay(Stanza::parse(&format!("<message from='{A}' to='{R}'>{invite}</message>")).unwrap()),
+        EntityEvent::Relay(
+            Stanza::parse(&format!("<message from='{A}' to='{R}'>{invite}</message>")).unwrap(),
+        ),
     );
-    scene.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
-    assert_eq!((is_quiet(&scene), open(&scene)), (false, 1));
-    scene.loses_forwards = false;
-    scene.clear();
-    scene.room_dies(R);
-    scene.wakes_room(R);
-    scene.gets(B, &["<message …<invite …"]);
-    assert_eq!((is_quiet(&scene), open(&scene)), (true, 0));
+    scenario.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
+    assert_eq!((is_quiet(&scenario), open(&scenario)), (false, 1));
+    scenario.loses_forwards = false;
+    scenario.clear();
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    scenario.assert_received(B, &["<message …<invite …"]);
+    assert_eq!((is_quiet(&scenario), open(&scenario)), (true, 0));
 }
 
 #[test]
 fn anonymous_authors_stay_hidden_after_whois_changes() {
-    let mut scene = archiving(&[]);
-    scene.sends(A, &says("before"));
-    configures(&mut scene, A, &[("whois", "anyone")]);
-    scene.sends(A, &says("after"));
-    scene.room_dies(R);
+    let mut scenario = archiving(&[]);
+    scenario.sends(A, &says("before"));
+    configures(&mut scenario, A, &[("whois", "anyone")]);
+    scenario.sends(A, &says("after"));
+    scenario.room_dies(R);
     let by_alice = "<field var='with'><value>alice@a.example</value></field>";
     for (client, known) in [(B, 1), (A, 2)] {
-        assert_eq!(asks(&mut scene, client, by_alice).unwrap().len(), known, "{client}");
-        scene.sends(client, &query(""));
-        let got = scene.take(client).concat();
+        assert_eq!(asks(&mut scenario, client, by_alice).unwrap().len(), known, "{client}");
+        scenario.sends(client, &query(""));
+        let got = scenario.take(client).concat();
         assert_eq!((got.matches("<body>").count(), got.matches("jid='alice@").count()), (2, known), "{got}");
         assert!(!got.contains("urn:stentor"), "{got}");
     }
@@ -273,11 +276,11 @@ fn anonymous_authors_stay_hidden_after_whois_changes() {
 
 #[test]
 fn id_of_unarchived_message_is_a_position() {
-    let mut scene = archiving(&[]);
-    scene.sends(A, &says("1").replace("</body>", "</body><no-permanent-store xmlns='urn:xmpp:hints'/>"));
-    scene.sends(A, &says("2"));
-    let all = heard(&scene.take(A));
+    let mut scenario = archiving(&[]);
+    scenario.sends(A, &says("1").replace("</body>", "</body><no-permanent-store xmlns='urn:xmpp:hints'/>"));
+    scenario.sends(A, &says("2"));
+    let all = received(&scenario.take(A));
     let field = |name: &str| format!("<field var='{name}'><value>{}</value></field>", all[0].0);
-    assert_eq!(asks(&mut scene, B, &field("after-id")), Ok(all[1..].to_vec()));
-    assert!(asks(&mut scene, B, &field("ids")).is_err_and(|error| error.contains("<item-not-found ")));
+    assert_eq!(asks(&mut scenario, B, &field("after-id")), Ok(all[1..].to_vec()));
+    assert!(asks(&mut scenario, B, &field("ids")).is_err_and(|error| error.contains("<item-not-found ")));
 }

@@ -2,45 +2,45 @@
 //! account, or both.
 
 use super::{A, B, R, join, said};
-use crate::Scene;
+use crate::Scenario;
 use crate::scene::key;
-use stentor_engine::Event;
-use stentor_xmpp::{Condition, Stanza};
+use stentor_engine::EntityEvent;
+use stentor_xmpp::{Stanza, StanzaCondition};
 
 /// Alice and Bob are in the room, and Bob has got a message there.
-fn scene() -> Scene {
-    let mut scene = Scene::clustered(&[A, B]);
-    scene.sends(A, &join("ann"));
-    super::configures(&mut scene, A, &[]);
-    scene.sends(B, &join("bob"));
-    scene.sends(A, &super::says("1"));
-    scene.clear();
-    scene
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::clustered(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    super::configures(&mut scenario, A, &[]);
+    scenario.sends(B, &join("bob"));
+    scenario.sends(A, &super::says("1"));
+    scenario.clear();
+    scenario
 }
 
 /// Alice says something. The room stores it, but nobody gets it. Returns the stanza for Bob.
-pub(super) fn says_unheard(scene: &mut Scene, body: &str) -> Stanza {
+pub(super) fn sends_undelivered(scenario: &mut Scenario, body: &str) -> Stanza {
     let message = format!("<message from='{A}' to='{R}' type='groupchat'><body>{body}</body></message>");
-    let mut unsent = scene.tells_room(R, &message).into_iter();
+    let mut unsent = scenario.send_to_room(R, &message).into_iter();
     unsent.find(|stanza| stanza.to().is_some_and(|to| to.as_str() == B)).expect("Bob is in the room")
 }
 
 /// The texts that a client has got since the last call, without dots at their ends.
-fn texts(scene: &mut Scene, client: &str) -> Vec<String> {
+fn texts(scenario: &mut Scenario, client: &str) -> Vec<String> {
     let text = |got: &String| Some(got.split_once("<body>")?.1.split(['.', '<']).next()?.to_owned());
-    scene.take(client).iter().filter_map(text).collect()
+    scenario.take(client).iter().filter_map(text).collect()
 }
 
 /// The member of Bob's account dies, and another one takes the account over.
-pub(super) fn account_is_lost(scene: &mut Scene) {
-    scene.moves("bob@b.example");
-    scene.attaches(B);
-    scene.gathered("bob@b.example");
+pub(super) fn account_is_lost(scenario: &mut Scenario) {
+    scenario.moves("bob@b.example");
+    scenario.attaches(B);
+    scenario.gathered("bob@b.example");
 }
 
 /// The client has got these messages since the last call, in this order, and all of them with a delay.
-fn gets_late(scene: &mut Scene, client: &str, bodies: &[&str]) {
-    let got = scene.take(client);
+fn gets_late(scenario: &mut Scenario, client: &str, bodies: &[&str]) {
+    let got = scenario.take(client);
     assert!(!got.concat().contains("urn:stentor"), "{got:#?}");
     let messages: Vec<&String> = got.iter().filter(|text| text.contains("<body>")).collect();
     assert_eq!(messages.len(), bodies.len(), "{client}: {got:#?}");
@@ -52,7 +52,7 @@ fn gets_late(scene: &mut Scene, client: &str, bodies: &[&str]) {
 /// XEP-0356 has this element for components. In a room, it is content like any other.
 #[test]
 fn message_of_a_room_gives_the_account_no_order() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let order = "<privilege xmlns='urn:xmpp:privilege:2'><forwarded xmlns='urn:xmpp:forward:0'>\
                  <message xmlns='jabber:client' to='eve@b.example'/></forwarded></privilege>";
     scene.sends(A, &format!("<message to='{R}' type='groupchat'><body>2</body>{order}</message>"));
@@ -61,20 +61,20 @@ fn message_of_a_room_gives_the_account_no_order() {
 
 #[test]
 fn room_sends_what_a_dead_member_did_not_send() {
-    let mut scene = scene();
-    says_unheard(&mut scene, "2");
+    let mut scene = scenario();
+    sends_undelivered(&mut scene, "2");
     scene.room_dies(R);
     scene.wakes_room(R);
     gets_late(&mut scene, A, &["2"]);
     gets_late(&mut scene, B, &["2"]);
     scene.sends(B, &super::says("3"));
-    scene.gets(A, &[&said(A, "bob", "3")]);
+    scene.assert_received(A, &[&said(A, "bob", "3")]);
 }
 
 #[test]
 fn account_asks_for_what_a_dead_member_did_not_deliver() {
-    let mut scene = scene();
-    says_unheard(&mut scene, "2");
+    let mut scene = scenario();
+    sends_undelivered(&mut scene, "2");
     scene.moves("bob@b.example");
     scene.attaches(B);
     // This message waits until the account is complete, and then for the room's answer.
@@ -82,13 +82,13 @@ fn account_asks_for_what_a_dead_member_did_not_deliver() {
     scene.gathered("bob@b.example");
     gets_late(&mut scene, B, &["2", "3"]);
     scene.sends(A, &super::says("4"));
-    scene.gets(B, &[&said(B, "ann", "4")]);
+    scene.assert_received(B, &[&said(B, "ann", "4")]);
 }
 
 #[test]
 fn nothing_is_missing_or_doubled_after_both_are_lost() {
-    let mut scene = scene();
-    says_unheard(&mut scene, "2");
+    let mut scene = scenario();
+    sends_undelivered(&mut scene, "2");
     scene.room_dies(R);
     scene.moves("bob@b.example");
     scene.attaches(B);
@@ -102,27 +102,27 @@ fn nothing_is_missing_or_doubled_after_both_are_lost() {
 
 #[test]
 fn first_message_survives_a_slow_takeover() {
-    let mut scene = Scene::clustered(&[A, B]);
-    scene.sends(A, &join("ann"));
-    super::configures(&mut scene, A, &[]);
-    scene.sends(A, &super::says("1"));
-    scene.passes(60);
+    let mut scenario = Scenario::clustered(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    super::configures(&mut scenario, A, &[]);
+    scenario.sends(A, &super::says("1"));
+    scenario.advance_time(60);
     let no_history = "<history maxstanzas='0'/></x>";
-    scene.sends(B, &join("bob").replace("/></presence>", &format!(">{no_history}</presence>")));
-    scene.clear();
-    says_unheard(&mut scene, "2");
-    scene.forgets("bob@b.example");
-    scene.passes(600);
-    account_is_lost(&mut scene);
-    gets_late(&mut scene, B, &["2"]);
+    scenario.sends(B, &join("bob").replace("/></presence>", &format!(">{no_history}</presence>")));
+    scenario.clear();
+    sends_undelivered(&mut scenario, "2");
+    scenario.forgets("bob@b.example");
+    scenario.advance_time(600);
+    account_is_lost(&mut scenario);
+    gets_late(&mut scenario, B, &["2"]);
 }
 
 /// A room without an archive has removed some of the messages from its log.
 #[test]
 fn client_that_missed_too_much_leaves_the_room() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for number in 0..1_010 {
-        says_unheard(&mut scene, &format!("{number}"));
+        sends_undelivered(&mut scene, &format!("{number}"));
     }
     account_is_lost(&mut scene);
     let got = scene.take(B).concat();
@@ -131,10 +131,10 @@ fn client_that_missed_too_much_leaves_the_room() {
 
 #[test]
 fn large_messages_come_at_the_clients_pace() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let expected: Vec<String> = (0..80).map(|number| number.to_string()).collect();
     for number in &expected {
-        says_unheard(&mut scene, &format!("{number}{}", ".".repeat(20_000)));
+        sends_undelivered(&mut scene, &format!("{number}{}", ".".repeat(20_000)));
     }
     account_is_lost(&mut scene);
     let mut got = texts(&mut scene, B);
@@ -145,16 +145,16 @@ fn large_messages_come_at_the_clients_pace() {
     }
     assert_eq!(got, expected);
     scene.sends(A, &super::says("live"));
-    scene.gets(B, &[&said(B, "ann", "live")]);
+    scene.assert_received(B, &[&said(B, "ann", "live")]);
 }
 
 /// A message that comes back from a slot's former owner is sent on behind later ones.
 #[test]
 fn overtaken_message_comes_once_and_in_order() {
-    let mut scene = scene();
-    let late = says_unheard(&mut scene, "2");
+    let mut scene = scenario();
+    let late = sends_undelivered(&mut scene, "2");
     scene.sends(A, &super::says("3"));
-    scene.give(key(B), Event::Relay(late));
+    scene.dispatch(key(B), EntityEvent::Relay(late));
     scene.sends(A, &super::says("4"));
     assert_eq!(texts(&mut scene, B), ["2", "3", "4"]);
 }
@@ -162,28 +162,32 @@ fn overtaken_message_comes_once_and_in_order() {
 #[test]
 fn refused_message_comes_once_and_in_order() {
     for later in [&[][..], &["3"]] {
-        let mut scene = super::room(&[], &[(B, "bob")]);
-        let refusal = says_unheard(&mut scene, "2").error_reply(Condition::ResourceConstraint.into());
-        scene.give(stentor_engine::Key::Room(crate::scene::bare(R)), Event::Relay(refusal.unwrap()));
-        later.iter().for_each(|body| scene.sends(A, &super::says(body)));
-        scene.passes(5);
-        assert_eq!(texts(&mut scene, B), [&["2"], later].concat());
+        let mut scenario = super::room(&[], &[(B, "bob")]);
+        let refusal =
+            sends_undelivered(&mut scenario, "2").error_reply(StanzaCondition::ResourceConstraint.into());
+        scenario.dispatch(
+            stentor_engine::EntityKey::Room(crate::scene::bare(R)),
+            EntityEvent::Relay(refusal.unwrap()),
+        );
+        later.iter().for_each(|body| scenario.sends(A, &super::says(body)));
+        scenario.advance_time(5);
+        assert_eq!(texts(&mut scenario, B), [&["2"], later].concat());
     }
 }
 
 /// The message was on its way through a third member, so neither the room nor the account has moved.
 #[test]
 fn loss_of_any_member_makes_accounts_ask() {
-    let mut scene = scene();
-    says_unheard(&mut scene, "2");
-    scene.giver_is_lost("bob@b.example");
-    scene.passes(10);
+    let mut scene = scenario();
+    sends_undelivered(&mut scene, "2");
+    scene.previous_owner_dies("bob@b.example");
+    scene.advance_time(10);
     gets_late(&mut scene, B, &["2"]);
 }
 
 #[test]
 fn nothing_from_between_two_stays_is_repeated() {
-    let mut scene = scene();
+    let mut scene = scenario();
     super::configures(&mut scene, A, &[("muc#maxhistoryfetch", "0")]);
     scene.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
     scene.sends(A, &super::says("while he is out"));
@@ -197,12 +201,12 @@ fn nothing_from_between_two_stays_is_repeated() {
 
 #[test]
 fn history_is_not_repeated_after_a_takeover() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
     scene.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
     scene.sends(B, &join("bob"));
     scene.clear();
-    says_unheard(&mut scene, "2");
+    sends_undelivered(&mut scene, "2");
     account_is_lost(&mut scene);
     let got = scene.take(B);
     let messages: Vec<_> = got.iter().filter(|got| got.starts_with("<message")).collect();

@@ -1,19 +1,19 @@
 //! Search for rooms, and their pictures: XEP-0433, XEP-0486.
 
 use super::{A, B, C, R, refused, room};
-use crate::Scene;
+use crate::Scenario;
 
 const SERVICE: &str = "rooms.a.example";
 
 /// The names of the rooms that were found, or the condition of the error.
-fn finds(scene: &mut Scene, fields: &[(&str, &str)], set: &str) -> String {
+fn finds(scenario: &mut Scenario, fields: &[(&str, &str)], set: &str) -> String {
     let field = |(name, value): &(&str, &str)| format!("<field var='{name}'><value>{value}</value></field>");
     let form: String = fields.iter().map(field).collect();
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{form}</x>{set}");
     let search = format!("<search xmlns='urn:xmpp:channel-search:0:search'>{form}</search>");
-    scene.take(B);
-    scene.sends(B, &format!("<iq type='get' id='s' to='{SERVICE}'>{search}</iq>"));
-    let got = scene.take(B).concat();
+    scenario.take(B);
+    scenario.sends(B, &format!("<iq type='get' id='s' to='{SERVICE}'>{search}</iq>"));
+    let got = scenario.take(B).concat();
     let errors = [
         "conflicting-fields",
         "no-search-conditions",
@@ -31,28 +31,28 @@ fn finds(scene: &mut Scene, fields: &[(&str, &str)], set: &str) -> String {
 /// Also if the room ends in the same millisecond in which it was configured.
 #[test]
 fn a_room_that_is_over_is_not_found() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.sends(A, &super::join("ann"));
-    super::configures(&mut scene, A, &[("roomname", "Wine")]);
-    assert_eq!(finds(&mut scene, &[("q", "wine")], ""), "coven");
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(A, &super::join("ann"));
+    super::configures(&mut scenario, A, &[("roomname", "Wine")]);
+    assert_eq!(finds(&mut scenario, &[("q", "wine")], ""), "coven");
     let destroy = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
-    scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{destroy}</iq>"));
-    assert_eq!(finds(&mut scene, &[("q", "wine")], ""), "");
+    scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{destroy}</iq>"));
+    assert_eq!(finds(&mut scenario, &[("q", "wine")], ""), "");
 }
 
 #[test]
 fn rooms_are_found_by_words() {
-    let mut scene = Scene::online(&[A, B]);
+    let mut scenario = Scenario::online(&[A, B]);
     for (room, name, description, is_public) in [
         ("cave", "The Cave", "dark and wet", "1"),
         ("garden", "Roses", "a dark red", "1"),
         ("cellar", "Wine", "dark", "0"),
     ] {
-        scene.sends(A, &super::join("ann").replace("coven", room));
+        scenario.sends(A, &super::join("ann").replace("coven", room));
         let fields = [("roomname", name), ("roomdesc", description), ("publicroom", is_public)];
-        let (before, after) = (scene.take(A), R.replace("coven", room));
+        let (before, after) = (scenario.take(A), R.replace("coven", room));
         assert!(!before.is_empty());
-        super::configures_at(&mut scene, A, &after, &fields);
+        super::configures_at(&mut scenario, A, &after, &fields);
     }
     let set = |inner: &str| format!("<set xmlns='http://jabber.org/protocol/rsm'>{inner}</set>");
     let by_address = ("key", "{urn:xmpp:channel-search:0:order}address");
@@ -74,59 +74,63 @@ fn rooms_are_found_by_words() {
         (&[("q", "   ")], "", "invalid-search-terms"),
         (&[("q", "x"), ("key", "colour")], "", "invalid-sort-key"),
     ] {
-        assert_eq!(finds(&mut scene, fields, &set(page)), expected, "{fields:?} {page}");
+        assert_eq!(finds(&mut scenario, fields, &set(page)), expected, "{fields:?} {page}");
     }
-    scene.sends(
+    scenario.sends(
         B,
         &format!(
             "<iq type='get' id='s' to='{SERVICE}'><search xmlns='urn:xmpp:channel-search:0:search'/></iq>"
         ),
     );
-    scene.gets(B, &["<iq …<search …<field var='q' type='text-single' …"]);
+    scenario.assert_received(B, &["<iq …<search …<field var='q' type='text-single' …"]);
 }
 
 /// R19: a room with a picture publishes its hash. Occupants are notified of a change.
 #[test]
 fn room_picture_is_published() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let card = |inner: &str| format!("<vCard xmlns='vcard-temp'>{inner}</vCard>");
     let request = |kind: &str, inner: &str| format!("<iq type='{kind}' id='q' to='{R}'>{}</iq>", card(inner));
     let photo = "<PHOTO><TYPE>image/png</TYPE><BINVAL>YWJj</BINVAL></PHOTO>";
     let hash = "a9993e364706816aba3e25717850c26c9cd0d89d";
-    scene.sends(B, &request("set", photo));
-    scene.gets(B, &[&refused(B, "forbidden")]);
-    let has_hash = |scene: &mut Scene| {
-        scene.sends(B, &super::discovers_room());
-        let got = scene.take(B).concat();
+    scenario.sends(B, &request("set", photo));
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
+    let has_hash = |scenario: &mut Scenario| {
+        scenario.sends(B, &super::discovers_room());
+        let got = scenario.take(B).concat();
         assert_eq!(got.contains(hash), got.contains("muc#roominfo_avatarhash"), "{got}");
         got.contains(hash)
     };
-    assert!(!has_hash(&mut scene));
-    scene.sends(A, &request("set", photo));
+    assert!(!has_hash(&mut scenario));
+    scenario.sends(A, &request("set", photo));
     let shown = format!("from='{R}'><x xmlns='vcard-temp:x:update'><photo>{hash}</photo></x></presence>");
-    scene.gets(B, &["<message …<status code='104'/></x></message>", &format!("<presence …{shown}")]);
-    scene.sends(C, &super::join("carol"));
+    scenario.assert_received(
+        B,
+        &["<message …<status code='104'/></x></message>", &format!("<presence …{shown}")],
+    );
+    scenario.sends(C, &super::join("carol"));
     // XEP-0045 7.1: it comes after the subject, like other updates.
-    let got = scene.take(C);
+    let got = scenario.take(C);
     assert!(got[got.len() - 2].contains("<subject/>") && got[got.len() - 1].contains(&shown), "{got:#?}");
-    scene.clear();
-    scene.room_dies(R);
-    assert!(has_hash(&mut scene));
-    scene.sends(B, &request("get", ""));
-    scene.gets(B, &[&format!("<iq to='{B}' from='{R}' type='result' id='q'>{}</iq>", card(photo))]);
-    scene.sends(A, &request("set", ""));
+    scenario.clear();
+    scenario.room_dies(R);
+    assert!(has_hash(&mut scenario));
+    scenario.sends(B, &request("get", ""));
+    scenario
+        .assert_received(B, &[&format!("<iq to='{B}' from='{R}' type='result' id='q'>{}</iq>", card(photo))]);
+    scenario.sends(A, &request("set", ""));
     let none = format!("<presence …from='{R}'><x xmlns='vcard-temp:x:update'><photo/></x></presence>");
-    scene.gets(B, &["<message …<status code='104'/></x></message>", &none]);
-    assert!(!has_hash(&mut scene));
+    scenario.assert_received(B, &["<message …<status code='104'/></x></message>", &none]);
+    assert!(!has_hash(&mut scenario));
     // Without a picture, the room sends no presence.
-    scene.sends(A, &request("set", "<FN>Coven</FN>"));
-    scene.gets(B, &["<message …<status code='104'/></x></message>"]);
-    super::configures(&mut scene, A, &[("avatarpresence", "0")]);
-    scene.clear();
-    scene.sends(A, &request("set", photo));
-    scene.gets(B, &["<message …<status code='104'/></x></message>"]);
-    scene.sends(A, &request("set", ""));
-    scene.clear();
-    scene.sends(B, &request("get", ""));
-    scene.gets(B, &["<iq …type='result' id='q'><vCard xmlns='vcard-temp'/></iq>"]);
+    scenario.sends(A, &request("set", "<FN>Coven</FN>"));
+    scenario.assert_received(B, &["<message …<status code='104'/></x></message>"]);
+    super::configures(&mut scenario, A, &[("avatarpresence", "0")]);
+    scenario.clear();
+    scenario.sends(A, &request("set", photo));
+    scenario.assert_received(B, &["<message …<status code='104'/></x></message>"]);
+    scenario.sends(A, &request("set", ""));
+    scenario.clear();
+    scenario.sends(B, &request("get", ""));
+    scenario.assert_received(B, &["<iq …type='result' id='q'><vCard xmlns='vcard-temp'/></iq>"]);
 }

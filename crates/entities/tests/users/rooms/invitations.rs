@@ -1,7 +1,7 @@
 //! Mediated invitations (XEP-0045 7.8.2): their ids, and recipients who refuse strangers.
 
 use super::{A, B, C, R, configures, join, room};
-use crate::Scene;
+use crate::Scenario;
 
 fn mediated(addresses: &str, id: &str, content: &str) -> String {
     format!(
@@ -11,29 +11,29 @@ fn mediated(addresses: &str, id: &str, content: &str) -> String {
 
 #[test]
 fn invitation_and_decline_keep_their_ids() {
-    let (mut scene, to) = (room(&[], &[]), format!("to='{R}'"));
-    scene.sends(A, &mediated(&to, "inv1", "<invite to='bob@b.example'/>"));
-    scene.gets(B, &["<message …id='inv1'>…<invite …"]);
-    scene.sends(B, &mediated(&to, "no1", &format!("<decline to='{R}/ann'/>")));
-    scene.gets(A, &["<message …id='no1'>…<decline …"]);
+    let (mut scenario, to) = (room(&[], &[]), format!("to='{R}'"));
+    scenario.sends(A, &mediated(&to, "inv1", "<invite to='bob@b.example'/>"));
+    scenario.assert_received(B, &["<message …id='inv1'>…<invite …"]);
+    scenario.sends(B, &mediated(&to, "no1", &format!("<decline to='{R}/ann'/>")));
+    scenario.assert_received(A, &["<message …id='no1'>…<decline …"]);
 }
 
 #[test]
 fn decline_beside_an_invitation_is_refused() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let both = format!("<invite to='carol@a.example'/><decline to='{R}/ann'/>");
-    scene.sends(B, &mediated(&format!("to='{R}'"), "1", &both));
-    scene.gets(B, &["<message …<bad-request …"]);
-    scene.gets(C, &[]);
+    scenario.sends(B, &mediated(&format!("to='{R}'"), "1", &both));
+    scenario.assert_received(B, &["<message …<bad-request …"]);
+    scenario.assert_received(C, &[]);
 }
 
 #[test]
 fn contact_invites_through_a_room_of_his_server() {
-    let mut scene = Scene::federated(&[]);
-    scene.hosts_mut().federation.as_mut().unwrap().takes_strangers = false;
-    scene.come_online(&[A]);
-    scene.sends(A, "<presence type='subscribe' to='romeo@there.example'/>");
-    scene.arrives("<presence type='subscribed' from='romeo@there.example' to='alice@a.example'/>");
+    let mut scenario = Scenario::federated(&[]);
+    scenario.hosts_mut().federation.as_mut().unwrap().accepts_non_contacts = false;
+    scenario.come_online(&[A]);
+    scenario.sends(A, "<presence type='subscribe' to='romeo@there.example'/>");
+    scenario.arrives("<presence type='subscribed' from='romeo@there.example' to='alice@a.example'/>");
     let table = [
         ("rooms.there.example", "romeo@there.example/x", true),
         ("rooms.there.example", "tybalt@there.example", false),
@@ -41,26 +41,26 @@ fn contact_invites_through_a_room_of_his_server() {
     ];
     for (service, inviter, arrives) in table {
         let addresses = format!("from='family@{service}' to='alice@a.example'");
-        scene.arrives(&mediated(&addresses, "1", &format!("<invite from='{inviter}'/>")));
-        assert_eq!(scene.take(A).concat().contains("<invite "), arrives, "{service} {inviter}");
+        scenario.arrives(&mediated(&addresses, "1", &format!("<invite from='{inviter}'/>")));
+        assert_eq!(scenario.take(A).concat().contains("<invite "), arrives, "{service} {inviter}");
     }
 }
 
 #[test]
 fn inviter_learns_of_another_servers_refusal() {
-    let mut scene = Scene::federated(&[A]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, &[]);
-    scene.sends(A, &mediated(&format!("to='{R}'"), "inv1", "<invite to='romeo@there.example'/>"));
-    scene.reaches("there.example");
-    scene.sent_away();
-    scene.clear();
+    let mut scenario = Scenario::federated(&[A]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[]);
+    scenario.sends(A, &mediated(&format!("to='{R}'"), "inv1", "<invite to='romeo@there.example'/>"));
+    scenario.reaches("there.example");
+    scenario.sent_to_remote();
+    scenario.clear();
     let error =
         "<error type='cancel'><service-unavailable xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
     for (from, errors) in [("tybalt", 0), ("romeo", 1), ("romeo", 0)] {
-        scene.arrives(&format!(
+        scenario.arrives(&format!(
             "<message type='error' id='inv1' from='{from}@there.example' to='{R}'>{error}</message>"
         ));
-        scene.gets(A, &["<message …type='error' id='inv1'>…<item-not-found …"][..errors]);
+        scenario.assert_received(A, &["<message …type='error' id='inv1'>…<item-not-found …"][..errors]);
     }
 }

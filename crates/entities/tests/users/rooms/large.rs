@@ -1,11 +1,11 @@
 //! Tests large rooms: which occupants are shown, how an entering client gets the list, and the cost of both.
 
 use super::{A, B, C, R, configures, join, room, said, says};
-use crate::Scene;
-use crate::counting::counted;
+use crate::Scenario;
+use crate::counting::count_allocations;
 use std::collections::BTreeSet;
-use stentor_engine::Key;
-use stentor_xmpp::{Jid, Kind, Stanza};
+use stentor_engine::EntityKey;
+use stentor_xmpp::{Jid, Stanza, StanzaKind};
 
 const D: &str = "dave@a.example/x";
 
@@ -16,8 +16,9 @@ fn enters(client: &str, nick: &str) -> String {
 
 /// The nicknames in the stanzas to a client, in order.
 fn nicks(stanzas: &[Stanza], client: &str) -> Vec<String> {
-    let its =
-        stanzas.iter().filter(|it| it.kind() == Kind::Presence && it.to().map(Jid::as_str) == Some(client));
+    let its = stanzas
+        .iter()
+        .filter(|it| it.kind() == StanzaKind::Presence && it.to().map(Jid::as_str) == Some(client));
     its.filter_map(|stanza| stanza.from()?.resource().map(ToOwned::to_owned)).collect()
 }
 
@@ -25,50 +26,53 @@ fn nicks(stanzas: &[Stanza], client: &str) -> Vec<String> {
 /// those leaves, the next one is shown.
 #[test]
 fn a_large_room_shows_some_of_its_occupants() {
-    let mut scene = room(&[("presencemax", "1")], &[(B, "bob")]);
-    scene.come_online(&[D]);
-    scene.sends(C, &join("carol"));
-    let got = scene.take(C);
+    let mut scenario = room(&[("presencemax", "1")], &[(B, "bob")]);
+    scenario.come_online(&[D]);
+    scenario.sends(C, &join("carol"));
+    let got = scenario.take(C);
     assert!(
         got[0].contains("/ann'") && got[1].contains("/bob'") && got[2].contains("code='110'"),
         "{got:#?}"
     );
-    assert_eq!((scene.take(A), scene.take(B)), (vec![], vec![]), "there is one already");
+    assert_eq!((scenario.take(A), scenario.take(B)), (vec![], vec![]), "there is one already");
     // A moderator is shown even if the limit is reached.
-    super::administers(&mut scene, A, "set", "<item affiliation='admin' jid='dave@a.example'/>");
-    scene.clear();
-    scene.sends(D, &join("dave"));
-    scene.gets(B, &["<presence …/dave'>…role='moderator'/>…"]);
-    scene.clear();
+    super::administers(&mut scenario, A, "set", "<item affiliation='admin' jid='dave@a.example'/>");
+    scenario.clear();
+    scenario.sends(D, &join("dave"));
+    scenario.assert_received(B, &["<presence …/dave'>…role='moderator'/>…"]);
+    scenario.clear();
     // An occupant who is not shown can still write and read.
-    scene.sends(C, &says("1"));
-    scene.gets(B, &[&said(B, "carol", "1")]);
-    scene.clear();
-    scene.room_dies(R);
-    scene.sends(C, &format!("<presence to='{R}/carol'><show>away</show></presence>"));
-    scene.gets(C, &["<presence …/carol'><show>away</show>…<status code='110'/>…"]);
-    scene.clear();
-    scene.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
-    scene.gets(A, &["<presence …/bob' type='unavailable'>…", "<presence …/carol'><show>away</show>…"]);
+    scenario.sends(C, &says("1"));
+    scenario.assert_received(B, &[&said(B, "carol", "1")]);
+    scenario.clear();
+    scenario.room_dies(R);
+    scenario.sends(C, &format!("<presence to='{R}/carol'><show>away</show></presence>"));
+    scenario.assert_received(C, &["<presence …/carol'><show>away</show>…<status code='110'/>…"]);
+    scenario.clear();
+    scenario.sends(B, &format!("<presence type='unavailable' to='{R}/bob'/>"));
+    scenario.assert_received(
+        A,
+        &["<presence …/bob' type='unavailable'>…", "<presence …/carol'><show>away</show>…"],
+    );
     // Without a limit, everybody is shown.
-    configures(&mut scene, A, &[("presencemax", "0")]);
-    scene.clear();
-    scene.sends(B, &join("bob"));
-    scene.gets(C, &["<presence …/bob'>…"]);
+    configures(&mut scenario, A, &[("presencemax", "0")]);
+    scenario.clear();
+    scenario.sends(B, &join("bob"));
+    scenario.assert_received(C, &["<presence …/bob'>…"]);
 }
 
 /// When a role is no longer shown, its occupants disappear for the others. When it is shown again, they come back.
 #[test]
 fn chosen_roles_are_shown() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
-    configures(&mut scene, A, &[("presencebroadcast", "moderator")]);
-    scene.gets(B, &["<message …code='104'…", "<presence …/carol' type='unavailable'>…"]);
-    scene.clear();
-    scene.sends(B, &format!("<presence to='{R}/bob'><show>away</show></presence>"));
-    scene.gets(B, &["<presence …/bob'>…<status code='110'/>…"]);
-    scene.gets(A, &[]);
-    configures(&mut scene, A, &[("presencebroadcast", "participant")]);
-    let got = scene.take(C).concat();
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    configures(&mut scenario, A, &[("presencebroadcast", "moderator")]);
+    scenario.assert_received(B, &["<message …code='104'…", "<presence …/carol' type='unavailable'>…"]);
+    scenario.clear();
+    scenario.sends(B, &format!("<presence to='{R}/bob'><show>away</show></presence>"));
+    scenario.assert_received(B, &["<presence …/bob'>…<status code='110'/>…"]);
+    scenario.assert_received(A, &[]);
+    configures(&mut scenario, A, &[("presencebroadcast", "participant")]);
+    let got = scenario.take(C).concat();
     assert!(got.contains("/bob'><show>away") && got.contains("/ann' type='unavailable'"), "{got}");
 }
 
@@ -76,14 +80,14 @@ fn chosen_roles_are_shown() {
 /// be complete.
 #[test]
 fn who_enters_a_room_of_thousands_gets_the_whole_list() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 9_998);
-    let portions = scene.enters_large_room(R, B, &enters(B, "zoe"));
-    assert!(portions.iter().all(|portion| nicks(portion, B).len() <= 101), "no more at a time than he takes");
-    let list = nicks(&portions.concat(), B);
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 9_998);
+    let batches = scenario.enters_large_room(R, B, &enters(B, "zoe"));
+    assert!(batches.iter().all(|batch| nicks(batch, B).len() <= 101), "no more at a time than he takes");
+    let list = nicks(&batches.concat(), B);
     let all: BTreeSet<&String> = list.iter().collect();
     assert_eq!((list.len(), all.len(), list.last().map(String::as_str)), (10_000, 10_000, Some("zoe")));
-    let last = portions.last().expect("a portion");
+    let last = batches.last().expect("a portion");
     assert!(
         last.iter().any(|stanza| stanza.has_child("subject", "jabber:client")),
         "history and subject follow"
@@ -93,64 +97,68 @@ fn who_enters_a_room_of_thousands_gets_the_whole_list() {
 /// Some apps ask for missed messages right after their request to enter.
 #[test]
 fn who_is_about_to_enter_reads_the_archive() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[A]);
-    scene.sends(A, &join("ann"));
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[A]);
+    scenario.sends(A, &join("ann"));
     let secret = [("passwordprotectedroom", "1"), ("roomsecret", "x"), ("presencemax", "0")];
-    configures(&mut scene, A, &secret);
-    scene.fills_room(R, 150);
+    configures(&mut scenario, A, &secret);
+    scenario.fills_room(R, 150);
     let ask = format!("<iq type='get' id='q' from='{B}' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>");
-    assert!(scene.tells_room(R, &ask)[0].is_error(), "he has not said the password");
-    scene.tells_room(R, &enters(B, "zoe").replace("muc'/>", "muc'><password>x</password></x>"));
-    assert!(!scene.tells_room(R, &ask)[0].is_error());
+    assert!(scenario.send_to_room(R, &ask)[0].is_error(), "he has not said the password");
+    scenario.send_to_room(R, &enters(B, "zoe").replace("muc'/>", "muc'><password>x</password></x>"));
+    assert!(!scenario.send_to_room(R, &ask)[0].is_error());
 }
 
 /// An entering client is notified of changes to occupants that it has been shown. It gets the others as they are at
 /// that time.
 #[test]
 fn the_list_is_right_at_its_end() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 150);
-    let first = scene.tells_room(R, &enters(B, "zoe"));
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 150);
+    let first = scenario.send_to_room(R, &enters(B, "zoe"));
     assert_eq!(nicks(&first, B).len(), 100);
     let leaves = |number: usize| {
         format!(
             "<presence type='unavailable' from='person{number:04}@a.example/x' to='{R}/person{number:04}'/>"
         )
     };
-    assert_eq!(nicks(&scene.tells_room(R, &leaves(7)), B), ["person0007"]);
-    assert_eq!(nicks(&scene.tells_room(R, &leaves(120)), B), [""; 0]);
+    assert_eq!(nicks(&scenario.send_to_room(R, &leaves(7)), B), ["person0007"]);
+    assert_eq!(nicks(&scenario.send_to_room(R, &leaves(120)), B), [""; 0]);
     // The client changes its presence while it enters, and asks whether it is in the room. The room does not answer
     // "no", because the client may be in the room a moment later.
     let away = format!("<presence from='{B}' to='{R}/zoe'><show>away</show></presence>");
-    assert_eq!(scene.tells_room(R, &away).len(), 0);
+    assert_eq!(scenario.send_to_room(R, &away).len(), 0);
     let ping = format!("<iq type='get' id='p' from='{B}' to='{R}/zoe'><ping xmlns='urn:xmpp:ping'/></iq>");
-    assert!(!scene.tells_room(R, &ping)[0].is_error());
+    assert!(!scenario.send_to_room(R, &ping)[0].is_error());
     let id = first.last().and_then(Stanza::id).expect("a question");
-    let rest = scene.tells_room(R, &format!("<iq type='result' id='{id}' from='{B}' to='{R}'/>"));
+    let rest = scenario.send_to_room(R, &format!("<iq type='result' id='{id}' from='{B}' to='{R}'/>"));
     let list = nicks(&rest, B);
     assert_eq!((list.len(), list.contains(&"person0120".to_owned())), (51, false), "{list:?}");
     let shown = nicks(&rest, "person0001@a.example/x");
     assert_eq!(shown, ["zoe"], "others see him when he has the list");
-    assert!(rest.iter().any(|stanza| stanza.text_of("show").as_deref() == Some("away")));
+    assert!(rest.iter().any(|stanza| stanza.child_text("show").as_deref() == Some("away")));
 }
 
 /// A link between members is full, and refuses presence to an entering client and the ping behind it. The list then
 /// waits, and the client gets this presence a moment later.
 #[test]
 fn an_entering_client_gets_refused_presence_later() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 150);
-    let first = scene.tells_room(R, &enters(B, "zoe"));
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 150);
+    let first = scenario.send_to_room(R, &enters(B, "zoe"));
     let id = first.last().and_then(Stanza::id).expect("a question");
     let error =
         "<error type='wait'><resource-constraint xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
-    scene.tells_room(R, &format!("<presence type='error' from='{B}' to='{R}/person0007'>{error}</presence>"));
-    let next = scene.tells_room(R, &format!("<iq type='error' id='{id}' from='{B}' to='{R}'>{error}</iq>"));
+    scenario.send_to_room(
+        R,
+        &format!("<presence type='error' from='{B}' to='{R}/person0007'>{error}</presence>"),
+    );
+    let next =
+        scenario.send_to_room(R, &format!("<iq type='error' id='{id}' from='{B}' to='{R}'>{error}</iq>"));
     assert_eq!(next.len(), 0, "the next portion would be refused too");
-    const OWED: u64 = 8;
-    assert_eq!(nicks(&scene.room_timer_expires(R, OWED), B), ["person0007"]);
-    let rest = scene.tells_room(R, &format!("<iq type='result' id='{id}' from='{B}' to='{R}'/>"));
+    const PENDING_PRESENCE: u64 = 8;
+    assert_eq!(nicks(&scenario.room_timer_expires(R, PENDING_PRESENCE), B), ["person0007"]);
+    let rest = scenario.send_to_room(R, &format!("<iq type='result' id='{id}' from='{B}' to='{R}'/>"));
     assert_eq!(nicks(&rest, B).len(), 52);
 }
 
@@ -158,10 +166,11 @@ fn an_entering_client_gets_refused_presence_later() {
 #[test]
 fn entering_costs_as_much_for_each_stanza_in_any_room() {
     let cost = |count: usize| {
-        let mut scene = room(&[("presencemax", "0")], &[]);
-        scene.fills_room(R, count);
-        let (portions, allocations) = counted(|| scene.enters_large_room(R, B, &enters(B, "zoe")));
-        let sent = portions.concat().len();
+        let mut scenario = room(&[("presencemax", "0")], &[]);
+        scenario.fills_room(R, count);
+        let (batches, allocations) =
+            count_allocations(|| scenario.enters_large_room(R, B, &enters(B, "zoe")));
+        let sent = batches.concat().len();
         assert!(sent >= 2 * count, "{sent}");
         allocations as f64 / sent as f64
     };
@@ -173,29 +182,29 @@ fn entering_costs_as_much_for_each_stanza_in_any_room() {
 /// as one frame.
 #[test]
 fn a_message_to_many_is_one_text() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 1_000);
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 1_000);
     let speaks = says("1").replacen("<message ", "<message from='person0500@a.example/x' ", 1);
-    let sent = scene.tells_room(R, &speaks);
+    let sent = scenario.send_to_room(R, &speaks);
     assert_eq!(sent.len(), 1_001);
-    assert!(sent.windows(2).all(|pair| pair[0].is_same_but_to(&pair[1])));
+    assert!(sent.windows(2).all(|pair| pair[0].is_same_except_to(&pair[1])));
     // Presence has two texts: with addresses for moderators, and without for the others.
     let away =
         format!("<presence from='person0500@a.example/x' to='{R}/person0500'><show>away</show></presence>");
-    let sent = scene.tells_room(R, &away);
-    let changes = sent.windows(2).filter(|pair| !pair[0].is_same_but_to(&pair[1])).count();
+    let sent = scenario.send_to_room(R, &away);
+    let changes = sent.windows(2).filter(|pair| !pair[0].is_same_except_to(&pair[1])).count();
     assert_eq!((sent.len(), changes), (1_001, 2), "one moderator, the others, himself");
 }
 
 #[test]
 fn message_costs_the_same_in_large_rooms() {
     let [few, many] = [2_000, 50_000].map(|occupants| {
-        let mut scene = room(&[], &[]);
-        scene.fills_room(R, occupants);
+        let mut scenario = room(&[], &[]);
+        scenario.fills_room(R, occupants);
         let says = |number: usize| {
             says(&number.to_string()).replacen("<message ", &format!("<message from='{A}' "), 1)
         };
-        scene.cost_of(&Key::Room(crate::scene::bare(R)), says)
+        scenario.cost_of(&EntityKey::Room(crate::scene::bare(R)), says)
     });
     println!("a room with 2,000 occupants: {few:?}; with 50,000: {many:?}");
     assert!(many.effects <= few.effects && many.allocations <= few.allocations + 2);
@@ -204,17 +213,17 @@ fn message_costs_the_same_in_large_rooms() {
 /// The answers must fit into the room's mailbox.
 #[test]
 fn loaded_room_asks_its_occupants_in_turn() {
-    let mut scene = room(&[], &[]);
-    scene.fills_room(R, 3_000);
-    scene.room_dies(R);
+    let mut scenario = room(&[], &[]);
+    scenario.fills_room(R, 3_000);
+    scenario.room_dies(R);
     let ping = format!("<iq type='get' id='1' from='{A}' to='{R}'><ping xmlns='urn:xmpp:ping'/></iq>");
     let is_probe = |stanza: &Stanza| stanza.id().is_some_and(|id| id.starts_with("still-here-"));
-    let mut probes: Vec<Stanza> = scene.tells_room(R, &ping).into_iter().filter(is_probe).collect();
+    let mut probes: Vec<Stanza> = scenario.send_to_room(R, &ping).into_iter().filter(is_probe).collect();
     assert_eq!(probes.len(), 1_000);
     let mut asked = 0;
     while let Some(probe) = probes.pop() {
         let (id, from, to) = (probe.id().unwrap(), probe.to().unwrap(), probe.from().unwrap());
-        let answered = scene.tells_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
+        let answered = scenario.send_to_room(R, &format!("<presence id='{id}' from='{from}' to='{to}'/>"));
         probes.extend(answered.into_iter().filter(is_probe));
         asked += 1;
         assert!(probes.len() <= 1_000);
@@ -225,17 +234,17 @@ fn loaded_room_asks_its_occupants_in_turn() {
 /// A client that does not acknowledge stanzas gets only as many as it may leave unacknowledged.
 #[test]
 fn a_slow_client_gets_the_list_at_its_pace() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 700);
-    scene.enables(B, true);
-    scene.take(B);
-    scene.sends(B, &join("zoe"));
-    let mut got = scene.take(B).len();
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 700);
+    scenario.enables_sm(B, true);
+    scenario.take(B);
+    scenario.sends(B, &join("zoe"));
+    let mut got = scenario.take(B).len();
     assert!((100..=400).contains(&got), "{got}");
     for _ in 0..20 {
-        scene.flushes(B, 10_000);
-        scene.acks(B, got as u32);
-        got += scene.take(B).len();
+        scenario.flushes(B, 10_000);
+        scenario.acks(B, got as u32);
+        got += scenario.take(B).len();
     }
     assert_eq!(got, 700 + 2 + 1, "everybody, the owner, itself, the subject");
 }
@@ -243,17 +252,17 @@ fn a_slow_client_gets_the_list_at_its_pace() {
 /// Clients of other servers also get a ping after each portion. If one does not answer, it still gets the rest.
 #[test]
 fn a_foreign_client_that_does_not_answer_gets_the_whole_list() {
-    let mut scene = Scene::federated(&[A]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, &[("presencemax", "0")]);
-    scene.fills_room(R, 250);
-    scene.arrives(&enters("romeo@there.example/x", "romeo"));
-    scene.reaches("there.example");
-    let mut sent = scene.sent_away();
+    let mut scenario = Scenario::federated(&[A]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[("presencemax", "0")]);
+    scenario.fills_room(R, 250);
+    scenario.arrives(&enters("romeo@there.example/x", "romeo"));
+    scenario.reaches("there.example");
+    let mut sent = scenario.sent_to_remote();
     assert_eq!(sent.len(), 101, "a portion, and a question");
     for _ in 0..4 {
-        scene.passes(10);
-        sent.extend(scene.sent_away());
+        scenario.advance_time(10);
+        sent.extend(scenario.sent_to_remote());
     }
     let shown = sent.iter().filter(|sent| sent.starts_with("<presence")).count();
     assert_eq!(shown, 252, "all of them, ann, and himself");
@@ -264,10 +273,10 @@ fn a_foreign_client_that_does_not_answer_gets_the_whole_list() {
 /// owner knows them.
 #[test]
 fn who_is_entering_is_in_when_the_room_moves() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 250);
-    assert_eq!(nicks(&scene.tells_room(R, &enters(B, "zoe")), B).len(), 100);
-    let rest = nicks(&scene.room_retires(R), B);
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 250);
+    assert_eq!(nicks(&scenario.send_to_room(R, &enters(B, "zoe")), B).len(), 100);
+    let rest = nicks(&scenario.room_retires(R), B);
     assert_eq!((rest.len(), rest.last().map(String::as_str)), (152, Some("zoe")));
 }
 
@@ -276,35 +285,35 @@ fn who_is_entering_is_in_when_the_room_moves() {
 #[test]
 fn who_waits_to_enter_can_leave() {
     for has_left in [false, true] {
-        let mut scene = room(&[], &[]);
-        scene.room_dies(R);
-        scene.tells_room(R, &enters(B, "bob"));
+        let mut scenario = room(&[], &[]);
+        scenario.room_dies(R);
+        scenario.send_to_room(R, &enters(B, "bob"));
         let away = format!("<presence from='{B}' to='{R}/bob'><show>away</show></presence>");
-        assert_eq!(scene.tells_room(R, &away).len(), 0, "the room does not answer that he is not in it");
+        assert_eq!(scenario.send_to_room(R, &away).len(), 0, "the room does not answer that he is not in it");
         if has_left {
-            scene.tells_room(R, &format!("<presence type='unavailable' from='{B}' to='{R}/bob'/>"));
+            scenario.send_to_room(R, &format!("<presence type='unavailable' from='{B}' to='{R}/bob'/>"));
         }
-        assert_eq!(nicks(&scene.room_retires(R), B).is_empty(), has_left);
+        assert_eq!(nicks(&scenario.room_retires(R), B).is_empty(), has_left);
     }
 }
 
 /// If the room's process dies, the stored requests of entering clients are handled again.
 #[test]
 fn who_is_entering_is_in_when_the_room_dies() {
-    let mut scene = room(&[("presencemax", "0")], &[]);
-    scene.fills_room(R, 400);
-    scene.enables(B, true);
-    scene.take(B);
-    scene.sends(B, &join("zoe"));
-    let mut got = scene.take(B);
+    let mut scenario = room(&[("presencemax", "0")], &[]);
+    scenario.fills_room(R, 400);
+    scenario.enables_sm(B, true);
+    scenario.take(B);
+    scenario.sends(B, &join("zoe"));
+    let mut got = scenario.take(B);
     assert!((100..400).contains(&got.len()), "{}", got.len());
-    scene.room_dies(R);
-    scene.wakes_room(R);
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
     for _ in 0..20 {
-        scene.passes(1);
-        scene.flushes(B, 10_000);
-        scene.acks(B, got.len() as u32);
-        got.extend(scene.take(B));
+        scenario.advance_time(1);
+        scenario.flushes(B, 10_000);
+        scenario.acks(B, got.len() as u32);
+        got.extend(scenario.take(B));
     }
     assert!(got.iter().any(|got| got.contains("/zoe'") && got.contains("code='110'")), "he is in");
 }

@@ -6,75 +6,78 @@ use std::collections::BTreeSet;
 #[test]
 fn all_invitations_are_sent_or_none() {
     for (count, members) in [(60, 60), (501, 0)] {
-        let mut scene = room(&[("membersonly", "1")], &[]);
-        (0..members).for_each(|number| scene.account(&format!("{number}@a.example")));
+        let mut scenario = room(&[("membersonly", "1")], &[]);
+        (0..members).for_each(|number| scenario.account(&format!("{number}@a.example")));
         let invites: String = (0..count).map(|number| format!("<invite to='{number}@a.example'/>")).collect();
         let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'>{invites}</x>");
-        scene.sends(A, &format!("<message to='{R}'>{x}</message>"));
-        let is_refused = scene.take(A).concat().contains("The limit of invitations in a message is 500.");
-        administers(&mut scene, A, "get", "<item affiliation='member'/>");
-        assert_eq!((scene.take(A).concat().matches("<item ").count(), is_refused), (members, members == 0));
+        scenario.sends(A, &format!("<message to='{R}'>{x}</message>"));
+        let is_refused = scenario.take(A).concat().contains("The limit of invitations in a message is 500.");
+        administers(&mut scenario, A, "get", "<item affiliation='member'/>");
+        assert_eq!(
+            (scenario.take(A).concat().matches("<item ").count(), is_refused),
+            (members, members == 0)
+        );
     }
 }
 
 #[test]
 fn nicknames_of_phones_can_enter() {
     for (nick, shown) in [("Ann · work", "Ann · work"), ("Ann \u{2764}\u{fe0f}", "Ann \u{2764}")] {
-        let mut scene = room(&[], &[]);
-        scene.sends(B, &join(nick));
-        scene.gets(A, &[&format!("<presence …from='{R}/{shown}'>…")]);
+        let mut scenario = room(&[], &[]);
+        scenario.sends(B, &join(nick));
+        scenario.assert_received(A, &[&format!("<presence …from='{R}/{shown}'>…")]);
     }
 }
 
 #[test]
 fn forms_have_what_clients_look_for() {
-    let mut scene = room(&[("roomname", "Coven")], &[]);
-    scene.sends(B, &discovers_room());
-    scene.gets(B, &["<iq …<field var='muc#roomconfig_roomname'><value>Coven</value>…"]);
-    scene.sends(B, &format!("<iq type='get' id='r' to='{R}'><query xmlns='jabber:iq:register'/></iq>"));
-    scene.gets(B, &["<iq …var='muc#register_roomnick'…<required/></field>…"]);
+    let mut scenario = room(&[("roomname", "Coven")], &[]);
+    scenario.sends(B, &discovers_room());
+    scenario.assert_received(B, &["<iq …<field var='muc#roomconfig_roomname'><value>Coven</value>…"]);
+    scenario.sends(B, &format!("<iq type='get' id='r' to='{R}'><query xmlns='jabber:iq:register'/></iq>"));
+    scenario.assert_received(B, &["<iq …var='muc#register_roomnick'…<required/></field>…"]);
 }
 
 #[test]
 fn everybody_who_is_mentioned_is_notified_or_counted() {
     let mention =
         |who: &str| format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{who}'/>");
-    let mut scene = room(&[], &[]);
+    let mut scenario = room(&[], &[]);
     let members =
         "<item affiliation='member' jid='carol@a.example'/><item affiliation='member' jid='bob@b.example'/>";
-    administers(&mut scene, A, "set", members);
+    administers(&mut scenario, A, "set", members);
     let mentions =
         mention("stranger@a.example").repeat(500) + &mention("bob@b.example") + &mention("carol@a.example");
     let message = format!("<message to='{R}' type='groupchat'><body>look</body>{mentions}</message>");
     for (outbox_max, notified) in [(1_000, 2), (1, 1)] {
-        scene.hosts_mut().limits.outbox_max = outbox_max;
-        scene.room_dies(R);
-        scene.wakes_room(R);
-        scene.clear();
-        scene.sends(A, &message);
-        let got = [B, C].map(|client| scene.take(client).concat()).concat();
+        scenario.hosts_mut().limits.outbox_max = outbox_max;
+        scenario.room_dies(R);
+        scenario.wakes_room(R);
+        scenario.clear();
+        scenario.sends(A, &message);
+        let got = [B, C].map(|client| scenario.take(client).concat()).concat();
         assert_eq!(got.matches("<mentions ").count(), notified);
-        assert_eq!(scene.take(A).concat().contains("1 of the people whom you mentioned"), notified == 1);
+        assert_eq!(scenario.take(A).concat().contains("1 of the people whom you mentioned"), notified == 1);
     }
 }
 
 #[test]
 fn long_message_does_not_empty_the_history() {
-    let mut scene = room(&[], &[]);
+    let mut scenario = room(&[], &[]);
     let long =
         format!("<message to='{R}' type='groupchat'><body>{}</body></message>", "x".repeat(100 * 1024));
-    scene.sends_together(A, &[says("before"), long, says("after")]);
-    scene.sends(B, &join("bob"));
-    assert_eq!(scene.take(B).concat().matches("<body>").count(), 3);
+    scenario.sends_together(A, &[says("before"), long, says("after")]);
+    scenario.sends(B, &join("bob"));
+    assert_eq!(scenario.take(B).concat().matches("<body>").count(), 3);
 }
 
 #[test]
 fn errors_name_the_limit() {
     let status =
         format!("<presence from='{A}' to='{R}/ann'><status>{}</status></presence>", "x".repeat(8 * 1024));
-    let mut scene = room(&[], &[]);
-    scene.sends(A, &says("oops"));
-    let got = scene.take(A).concat();
+    let mut scenario = room(&[], &[]);
+    scenario.sends(A, &says("oops"));
+    let got = scenario.take(A).concat();
     let id =
         got.split_once("<stanza-id ").unwrap().1.split_once(" id='").unwrap().1.split_once('\'').unwrap().0;
     let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>");
@@ -88,7 +91,7 @@ fn errors_name_the_limit() {
     ];
     for (stanza, count, limit) in cases {
         // The store does not answer a room that runs alone, so all retractions wait.
-        let sent = (0..count).flat_map(|_| scene.tells_room(R, &stanza));
+        let sent = (0..count).flat_map(|_| scenario.send_to_room(R, &stanza));
         let errors = sent.filter(|sent| String::from_utf8_lossy(&sent.to_bytes()).contains(limit));
         assert_eq!(errors.count(), 1, "{stanza}");
     }
@@ -96,22 +99,22 @@ fn errors_name_the_limit() {
 
 #[test]
 fn all_refused_presence_is_repeated_in_portions() {
-    const OWED: u64 = 8;
-    let mut scene = room(&[], &[]);
-    scene.fills_room(R, 100);
+    const PENDING_PRESENCE: u64 = 8;
+    let mut scenario = room(&[], &[]);
+    scenario.fills_room(R, 100);
     let error =
         "<error type='wait'><resource-constraint xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
     let pair =
         |number| (format!("person{:04}@a.example/x", number % 100 + 1), format!("{R}/left{}", number / 100));
     let mut missed: BTreeSet<(String, String)> = (0..9_000).map(pair).collect();
     for (client, other) in &missed {
-        scene.tells_room(
+        scenario.send_to_room(
             R,
             &format!("<presence type='error' from='{client}' to='{other}'>{error}</presence>"),
         );
     }
     for is_done in [false, true] {
-        for stanza in scene.room_timer_expires(R, OWED) {
+        for stanza in scenario.room_timer_expires(R, PENDING_PRESENCE) {
             missed.remove(&(stanza.to().unwrap().to_string(), stanza.from().unwrap().to_string()));
         }
         assert_eq!(missed.is_empty(), is_done);
@@ -120,10 +123,10 @@ fn all_refused_presence_is_repeated_in_portions() {
 
 #[test]
 fn room_loads_every_stored_occupant() {
-    let mut scene = room(&[], &[]);
-    scene.fills_room(R, 20_001);
+    let mut scenario = room(&[], &[]);
+    scenario.fills_room(R, 20_001);
     let typing = "<composing xmlns='http://jabber.org/protocol/chatstates'/>";
-    let sent =
-        scene.tells_room(R, &format!("<message from='{A}' to='{R}' type='groupchat'>{typing}</message>"));
+    let sent = scenario
+        .send_to_room(R, &format!("<message from='{A}' to='{R}' type='groupchat'>{typing}</message>"));
     assert_eq!(sent.len(), 20_002);
 }

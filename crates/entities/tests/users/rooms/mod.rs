@@ -10,21 +10,21 @@ mod foreign;
 mod invitations;
 mod large;
 mod limits;
-mod lists_abroad;
 mod nicknames;
+mod non_occupants;
 mod occupants;
 mod owners;
 mod passing;
+mod private_messages;
 mod remote_journal;
+mod remote_lists;
 mod remote_rooms;
 mod settings;
 mod stays;
-mod strangers;
 mod subscribers;
 mod voice;
-mod whispers;
 
-use crate::Scene;
+use crate::Scenario;
 
 const R: &str = "coven@rooms.a.example";
 const A: &str = "alice@a.example/x";
@@ -45,21 +45,21 @@ fn said(to: &str, nick: &str, body: &str) -> String {
 }
 
 /// Alice creates the room with this configuration. Then the others enter.
-fn room(config: &[(&str, &str)], others: &[(&str, &str)]) -> Scene {
-    let mut scene = Scene::online(&[A, B, C]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, config);
-    entered(&mut scene, others);
-    scene
+fn room(config: &[(&str, &str)], others: &[(&str, &str)]) -> Scenario {
+    let mut scenario = Scenario::online(&[A, B, C]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, config);
+    entered(&mut scenario, others);
+    scenario
 }
 
 /// Submits the form with these fields.
-fn configures(scene: &mut Scene, client: &str, config: &[(&str, &str)]) {
-    configures_at(scene, client, R, config);
+fn configures(scenario: &mut Scenario, client: &str, config: &[(&str, &str)]) {
+    configures_at(scenario, client, R, config);
 }
 
 /// Submits the form with these fields to another room.
-fn configures_at(scene: &mut Scene, client: &str, room: &str, config: &[(&str, &str)]) {
+fn configures_at(scenario: &mut Scenario, client: &str, room: &str, config: &[(&str, &str)]) {
     let field = |(var, value): &(&str, &str)| {
         let var = if var.contains('#') { (*var).to_owned() } else { format!("muc#roomconfig_{var}") };
         format!("<field var='{var}'><value>{value}</value></field>")
@@ -67,13 +67,13 @@ fn configures_at(scene: &mut Scene, client: &str, room: &str, config: &[(&str, &
     let fields: String = config.iter().map(field).collect();
     let query = "<query xmlns='http://jabber.org/protocol/muc#owner'>";
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
-    scene.sends(client, &format!("<iq type='set' id='c' to='{room}'>{query}{form}</query></iq>"));
+    scenario.sends(client, &format!("<iq type='set' id='c' to='{room}'>{query}{form}</query></iq>"));
 }
 
 /// Sends the room a request of `muc#admin`.
-fn administers(scene: &mut Scene, client: &str, kind: &str, items: &str) {
+fn administers(scenario: &mut Scenario, client: &str, kind: &str, items: &str) {
     let query = format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{items}</query>");
-    scene.sends(client, &format!("<iq type='{kind}' id='q' to='{R}'>{query}</iq>"));
+    scenario.sends(client, &format!("<iq type='{kind}' id='q' to='{R}'>{query}</iq>"));
 }
 
 /// The successful answer to a request of `muc#admin`.
@@ -85,18 +85,18 @@ fn refused(to: &str, condition: &str) -> String {
     format!("<iq to='{to}' from='{R}' type='error' id='q'><error type='…'><{condition} …")
 }
 
-fn entered(scene: &mut Scene, clients: &[(&str, &str)]) {
+fn entered(scenario: &mut Scenario, clients: &[(&str, &str)]) {
     for (client, nick) in clients {
-        scene.sends(client, &join(nick));
+        scenario.sends(client, &join(nick));
     }
-    scene.clear();
+    scenario.clear();
 }
 
 #[test]
 fn occupant_reads_missed_messages() {
-    let mut scene = Scene::online(&[A, B, C]);
-    scene.sends(A, &join("ann"));
-    scene.gets(
+    let mut scenario = Scenario::online(&[A, B, C]);
+    scenario.sends(A, &join("ann"));
+    scenario.assert_received(
         A,
         &[
             "<presence to='alice@a.example/x' from='coven@rooms.a.example/ann'>\
@@ -108,12 +108,12 @@ fn occupant_reads_missed_messages() {
         ],
     );
     // 7.2.10: the room is locked until it is configured.
-    scene.sends(B, &join("bob"));
-    scene.gets(B, &["<presence …type='error'><error type='cancel'…><item-not-found …"]);
-    configures(&mut scene, A, &[]);
-    scene.clear();
-    scene.sends(B, &join("bob"));
-    scene.gets(
+    scenario.sends(B, &join("bob"));
+    scenario.assert_received(B, &["<presence …type='error'><error type='cancel'…><item-not-found …"]);
+    configures(&mut scenario, A, &[]);
+    scenario.clear();
+    scenario.sends(B, &join("bob"));
+    scenario.assert_received(
         B,
         &[
             "<presence to='bob@b.example/x' from='coven@rooms.a.example/ann'>…role='moderator'/></x>…",
@@ -122,24 +122,25 @@ fn occupant_reads_missed_messages() {
             "<message …><subject/></message>",
         ],
     );
-    scene.gets(A, &["<presence …from='coven@rooms.a.example/bob'>…jid='bob@b.example/x'/></x>…"]);
-    scene.sends(A, &says("1"));
-    scene.gets(A, &[&said(A, "ann", "1")]);
-    scene.gets(B, &[&said(B, "ann", "1")]);
+    scenario
+        .assert_received(A, &["<presence …from='coven@rooms.a.example/bob'>…jid='bob@b.example/x'/></x>…"]);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(A, &[&said(A, "ann", "1")]);
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
 
-    scene.sends(B, &format!("<presence type='unavailable' to='{R}/bob'><status>bye</status></presence>"));
-    scene.gets(
+    scenario.sends(B, &format!("<presence type='unavailable' to='{R}/bob'><status>bye</status></presence>"));
+    scenario.assert_received(
         B,
         &["<presence to='bob@b.example/x' from='coven@rooms.a.example/bob' type='unavailable'>\
            <status>bye</status>…role='none' jid='bob@b.example/x'/><status code='110'/></x>…"],
     );
-    scene.sends(A, &says("2"));
-    scene.restarts();
-    scene.come_online(&[A, B, C]);
-    entered(&mut scene, &[(A, "ann")]);
-    scene.sends(A, &says("3"));
-    scene.sends(B, &join("bob"));
-    let got = scene.take(B);
+    scenario.sends(A, &says("2"));
+    scenario.restarts();
+    scenario.come_online(&[A, B, C]);
+    entered(&mut scenario, &[(A, "ann")]);
+    scenario.sends(A, &says("3"));
+    scenario.sends(B, &join("bob"));
+    let got = scenario.take(B);
     assert_eq!(got.len(), 6, "{got:#?}");
     for (got, body) in got[2..].iter().zip(["1", "2", "3"]) {
         assert!(got.contains(&format!("<body>{body}</body>")) && got.contains("<delay "), "{got}");

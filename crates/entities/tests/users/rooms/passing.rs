@@ -4,13 +4,14 @@ use super::{A, B, C, R, join, room};
 
 #[test]
 fn a_private_message_reaches_one_occupant() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
-    scene.sends(B, &format!("<message type='chat' id='w' to='{R}/ann'><body>psst</body></message>"));
-    scene.gets(A, &["<message to='alice@a.example/x' from='coven@rooms.a.example/bob' type='chat' id='w'>…muc#user'/>…"]);
-    scene.gets(C, &[]);
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    scenario.sends(B, &format!("<message type='chat' id='w' to='{R}/ann'><body>psst</body></message>"));
+    scenario.assert_received(A, &["<message to='alice@a.example/x' from='coven@rooms.a.example/bob' type='chat' id='w'>…muc#user'/>…"]);
+    scenario.assert_received(C, &[]);
     let mut check = |to: &str, kind: &str, condition: &str| {
-        scene.sends(B, &format!("<message type='{kind}' id='w' to='{R}/{to}'><body>psst</body></message>"));
-        scene.gets(B, &[&format!("<message …type='error' id='w'>…<{condition} …")]);
+        scenario
+            .sends(B, &format!("<message type='{kind}' id='w' to='{R}/{to}'><body>psst</body></message>"));
+        scenario.assert_received(B, &[&format!("<message …type='error' id='w'>…<{condition} …")]);
     };
     check("dave", "chat", "item-not-found");
     check("ann", "groupchat", "bad-request");
@@ -19,198 +20,202 @@ fn a_private_message_reaches_one_occupant() {
 /// 17.4: neither occupant learns the other's address.
 #[test]
 fn room_passes_requests_and_answers() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let version = "<query xmlns='jabber:iq:version'/>";
-    scene.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
-    let got = scene.take(C).pop().expect("a request");
+    scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
+    let got = scenario.take(C).pop().expect("a request");
     assert!(
         got.starts_with("<iq to='carol@a.example/x' from='coven@rooms.a.example/bob' type='get' id='room-"),
         "{got}"
     );
     let (_, rest) = got.split_once("id='").expect("an id");
     let id = rest.split('\'').next().expect("an id");
-    scene.sends(C, &format!("<iq type='result' id='{id}' to='{R}/bob'>{version}</iq>"));
-    scene.gets(B, &["<iq to='bob@b.example/x' from='coven@rooms.a.example/carol' type='result' id='v'>…"]);
+    scenario.sends(C, &format!("<iq type='result' id='{id}' to='{R}/bob'>{version}</iq>"));
+    scenario.assert_received(
+        B,
+        &["<iq to='bob@b.example/x' from='coven@rooms.a.example/carol' type='result' id='v'>…"],
+    );
     // If the occupant leaves without an answer, the room answers with an error.
-    scene.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
-    scene.closes(C);
-    let got = scene.take(B);
+    scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
+    scenario.closes(C);
+    let got = scenario.take(B);
     assert!(got[0].contains("type='error' id='v'") && got[0].contains("recipient-unavailable"), "{got:#?}");
 }
 
 #[test]
 fn invited_person_may_enter_a_members_only_room() {
-    let mut scene = room(&[("membersonly", "1"), ("allowinvites", "0")], &[]);
+    let mut scenario = room(&[("membersonly", "1"), ("allowinvites", "0")], &[]);
     let invite = |to: &str| {
         let x = format!(
             "<x xmlns='http://jabber.org/protocol/muc#user'><invite to='{to}'><reason>come</reason></invite></x>"
         );
         format!("<message id='i' to='{R}'>{x}</message>")
     };
-    scene.closes(B);
-    scene.sends(A, &invite("bob@b.example"));
-    scene.come_online(&[B]);
-    let got = scene.log("bob@b.example");
+    scenario.closes(B);
+    scenario.sends(A, &invite("bob@b.example"));
+    scenario.come_online(&[B]);
+    let got = scenario.log("bob@b.example");
     assert!(
         got.iter().any(|got| got.contains("<invite from='coven@rooms.a.example/ann'><reason>come<")),
         "{got:#?}"
     );
-    scene.sends(B, &join("bob"));
-    assert!(scene.take(B)[0].contains("/ann'"), "he is a member");
-    scene.clear();
+    scenario.sends(B, &join("bob"));
+    assert!(scenario.take(B)[0].contains("/ann'"), "he is a member");
+    scenario.clear();
     // 9.5: a member may invite others only if the room allows it.
-    scene.sends(B, &invite("carol@a.example"));
-    scene.gets(B, &["<message …type='error' id='i'>…<forbidden …"]);
-    super::configures(&mut scene, A, &[("allowinvites", "1")]);
-    scene.clear();
-    scene.sends(B, &invite("carol@a.example"));
-    scene.gets(C, &["<message …<invite …"]);
+    scenario.sends(B, &invite("carol@a.example"));
+    scenario.assert_received(B, &["<message …type='error' id='i'>…<forbidden …"]);
+    super::configures(&mut scenario, A, &[("allowinvites", "1")]);
+    scenario.clear();
+    scenario.sends(B, &invite("carol@a.example"));
+    scenario.assert_received(C, &["<message …<invite …"]);
 }
 
 /// 7.8.2: clients encrypt for all members. So an address that does not exist does not stay on the list.
 #[test]
 fn who_cannot_be_invited_does_not_become_a_member() {
-    let mut scene = room(&[("membersonly", "1")], &[]);
+    let mut scenario = room(&[("membersonly", "1")], &[]);
     let invite = |to: &str| {
         let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><invite to='{to}'/></x>");
         format!("<message id='i' to='{R}'>{x}</message>")
     };
     let item = "<item affiliation='member' jid='nobody@a.example'/>";
-    let members = |scene: &mut crate::Scene| {
-        scene.clear();
-        super::administers(scene, A, "get", "<item affiliation='member'/>");
-        scene.take(A).concat().matches("<item ").count()
+    let members = |scenario: &mut crate::Scenario| {
+        scenario.clear();
+        super::administers(scenario, A, "get", "<item affiliation='member'/>");
+        scenario.take(A).concat().matches("<item ").count()
     };
-    scene.sends(A, &invite("nobody@a.example"));
-    let got = scene.take(A).concat();
+    scenario.sends(A, &invite("nobody@a.example"));
+    let got = scenario.take(A).concat();
     assert!(got.contains("type='error' id='i'") && got.contains("<item-not-found"), "{got}");
-    assert_eq!(members(&mut scene), 0);
+    assert_eq!(members(&mut scenario), 0);
     // Somebody whom an admin has made a member stays one.
-    super::administers(&mut scene, A, "set", item);
-    scene.sends(A, &invite("nobody@a.example"));
-    assert_eq!(members(&mut scene), 1);
+    super::administers(&mut scenario, A, "set", item);
+    scenario.sends(A, &invite("nobody@a.example"));
+    assert_eq!(members(&mut scenario), 1);
 }
 
 /// 7.9: a chat of two people continues in a room.
 #[test]
 fn an_invitation_continues_a_chat() {
-    let mut scene = room(&[("passwordprotectedroom", "1"), ("roomsecret", "cauldronburn")], &[]);
+    let mut scenario = room(&[("passwordprotectedroom", "1"), ("roomsecret", "cauldronburn")], &[]);
     let content = "<reason>Now Hecate too.</reason><continue thread='e0ffe42b'/>";
     let invite = format!("<invite to='bob@b.example/x'>{content}</invite>");
     let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'>{invite}</x>");
-    scene.sends(A, &format!("<message id='i' to='{R}'>{x}</message>"));
+    scenario.sends(A, &format!("<message id='i' to='{R}'>{x}</message>"));
     let invited = format!("<invite from='{R}/ann'>{content}</invite><password>cauldronburn</password></x>");
-    scene.gets(B, &[&format!("<message …{invited}…")]);
+    scenario.assert_received(B, &[&format!("<message …{invited}…")]);
 }
 
 /// 7.8.2: the refusal goes to the address from which the invitation was sent. Nobody can use this to find out who is
 /// in the room.
 #[test]
 fn who_declines_reaches_the_inviter_and_nobody_else() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let decline = |to: &str| {
         let decline = format!("<decline to='{to}'><reason>No time.</reason></decline>");
         format!(
             "<message id='i' to='{R}'><x xmlns='http://jabber.org/protocol/muc#user'>{decline}</x></message>"
         )
     };
-    scene.sends(C, &decline(&format!("{R}/bob")));
-    scene.gets(B, &["<message …<decline from='carol@a.example'>…"]);
-    scene.gets(C, &[]);
+    scenario.sends(C, &decline(&format!("{R}/bob")));
+    scenario.assert_received(B, &["<message …<decline from='carol@a.example'>…"]);
+    scenario.assert_received(C, &[]);
     for person in ["bob@b.example", "alice@a.example", "nobody@a.example"] {
-        scene.sends(C, &decline(person));
-        scene.gets(C, &["<message …type='error' id='i'>…<item-not-found …"]);
+        scenario.sends(C, &decline(person));
+        scenario.assert_received(C, &["<message …type='error' id='i'>…<item-not-found …"]);
     }
-    scene.gets(A, &[]);
-    scene.gets(B, &[]);
-    super::configures(&mut scene, A, &[("whois", "anyone")]);
-    scene.clear();
-    scene.sends(C, &decline("alice@a.example"));
-    scene.gets(A, &["<message …<decline from='carol@a.example'>…"]);
+    scenario.assert_received(A, &[]);
+    scenario.assert_received(B, &[]);
+    super::configures(&mut scenario, A, &[("whois", "anyone")]);
+    scenario.clear();
+    scenario.sends(C, &decline("alice@a.example"));
+    scenario.assert_received(A, &["<message …<decline from='carol@a.example'>…"]);
 }
 
 /// 7.10, 7.12: a registered nickname is reserved for one person.
 #[test]
 fn registered_nickname_is_reserved() {
-    let mut scene = room(&[], &[]);
+    let mut scenario = room(&[], &[]);
     let field = "<field var='muc#register_roomnick'><value>bob</value></field>";
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{field}</x>");
     let register = |content: &str| format!("<query xmlns='jabber:iq:register'>{content}</query>");
-    scene.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register(&form)));
-    scene.gets(B, &["<message …<status code='101'/>…", &super::done(B)]);
-    scene.sends(B, &format!("<iq type='get' id='q' to='{R}'>{}</iq>", register("")));
-    scene.gets(B, &["<iq …<registered/><username>bob</username></query></iq>"]);
-    scene.room_dies(R);
-    scene.sends(C, &join("bob"));
-    scene.gets(C, &["<presence …<conflict …"]);
+    scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register(&form)));
+    scenario.assert_received(B, &["<message …<status code='101'/>…", &super::done(B)]);
+    scenario.sends(B, &format!("<iq type='get' id='q' to='{R}'>{}</iq>", register("")));
+    scenario.assert_received(B, &["<iq …<registered/><username>bob</username></query></iq>"]);
+    scenario.room_dies(R);
+    scenario.sends(C, &join("bob"));
+    scenario.assert_received(C, &["<presence …<conflict …"]);
     let node = "<query xmlns='http://jabber.org/protocol/disco#info' node='x-roomuser-item'/>";
-    scene.sends(B, &format!("<iq type='get' id='q' to='{R}'>{node}</iq>"));
-    scene.gets(B, &["<iq …<identity category='conference' type='text' name='bob'/></query></iq>"]);
+    scenario.sends(B, &format!("<iq type='get' id='q' to='{R}'>{node}</iq>"));
+    scenario
+        .assert_received(B, &["<iq …<identity category='conference' type='text' name='bob'/></query></iq>"]);
     // XEP-0077 3.2: who is not registered cannot remove his registration.
-    scene.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
-    scene.gets(B, &["<message …<status code='101'/>…", &super::done(B)]);
-    scene.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
-    scene.gets(B, &[&super::refused(B, "registration-required")]);
+    scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
+    scenario.assert_received(B, &["<message …<status code='101'/>…", &super::done(B)]);
+    scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register("<remove/>")));
+    scenario.assert_received(B, &[&super::refused(B, "registration-required")]);
 }
 
 /// 5.2.2: members have voice. So nobody can register as a member in a moderated room.
 #[test]
 fn a_visitor_does_not_give_himself_voice() {
-    let mut scene = room(&[("moderatedroom", "1")], &[(B, "bob")]);
+    let mut scenario = room(&[("moderatedroom", "1")], &[(B, "bob")]);
     let field = "<field var='muc#register_roomnick'><value>bob</value></field>";
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{field}</x>");
     let register = format!("<query xmlns='jabber:iq:register'>{form}</query>");
-    scene.sends(B, &format!("<iq type='set' id='q' to='{R}'>{register}</iq>"));
-    scene.gets(B, &[&super::refused(B, "not-allowed")]);
-    scene.sends(B, &super::says("1"));
-    scene.gets(B, &["<message …type='error' id='1'><error type='auth'><forbidden …"]);
+    scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{register}</iq>"));
+    scenario.assert_received(B, &[&super::refused(B, "not-allowed")]);
+    scenario.sends(B, &super::says("1"));
+    scenario.assert_received(B, &["<message …type='error' id='1'><error type='auth'><forbidden …"]);
 }
 
 /// R18: the server answers the request for the person's account. The answer does not show the address.
 #[test]
 fn occupant_vcard_is_that_of_the_account() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let card = |inner: &str| format!("<vCard xmlns='vcard-temp'>{inner}</vCard>");
-    scene.sends(C, &format!("<iq type='set' id='c'>{}</iq>", card("<FN>Carol</FN>")));
-    scene.clear();
-    scene.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{}</iq>", card("")));
+    scenario.sends(C, &format!("<iq type='set' id='c'>{}</iq>", card("<FN>Carol</FN>")));
+    scenario.clear();
+    scenario.sends(B, &format!("<iq type='get' id='v' to='{R}/carol'>{}</iq>", card("")));
     let answer =
         format!("<iq to='{B}' from='{R}/carol' type='result' id='v'>{}</iq>", card("<FN>Carol</FN>"));
-    scene.gets(B, &[&answer]);
-    scene.gets(C, &[]);
+    scenario.assert_received(B, &[&answer]);
+    scenario.assert_received(C, &[]);
 }
 
 /// R27: each client gets the message, and the account's archive stores it once.
 #[test]
 fn a_private_message_is_archived_once() {
-    let mut scene = crate::Scene::archiving();
+    let mut scenario = crate::Scenario::archiving();
     let others = ["carol@a.example/y", "carol@a.example/z"];
-    scene.come_online(&[A, C, others[0], others[1]]);
+    scenario.come_online(&[A, C, others[0], others[1]]);
     for (client, nick) in [(A, "ann"), (C, "carol"), (others[0], "carol"), (others[1], "carol")] {
-        scene.sends(client, &join(nick));
-        super::configures(&mut scene, A, &[]);
+        scenario.sends(client, &join(nick));
+        super::configures(&mut scenario, A, &[]);
     }
-    scene.clear();
-    scene.sends(A, &format!("<message type='chat' id='w' to='{R}/carol'><body>psst</body></message>"));
+    scenario.clear();
+    scenario.sends(A, &format!("<message type='chat' id='w' to='{R}/carol'><body>psst</body></message>"));
     for client in [C, others[0], others[1]] {
-        let got = scene.take(client);
+        let got = scenario.take(client);
         assert_eq!(got.iter().filter(|got| got.contains("<body>psst<")).count(), 1, "{client}: {got:#?}");
     }
-    scene.passes(60);
-    let log = scene.log("carol@a.example");
+    scenario.advance_time(60);
+    let log = scenario.log("carol@a.example");
     assert_eq!(log.iter().filter(|entry| entry.contains("archive='1'")).count(), 1, "{log:#?}");
 }
 
 /// R14: an invitation that is sent directly, and not through the room (XEP-0249), also waits for an offline user.
 #[test]
 fn a_direct_invitation_waits_for_who_is_away() {
-    let mut scene = room(&[], &[]);
-    scene.closes(B);
+    let mut scenario = room(&[], &[]);
+    scenario.closes(B);
     let x = format!("<x xmlns='jabber:x:conference' jid='{R}' reason='come'/>");
-    scene.sends(A, &format!("<message to='bob@b.example'>{x}</message>"));
-    scene.connects(B);
-    scene.sends(B, "<presence/>");
-    let got = scene.take(B).concat();
+    scenario.sends(A, &format!("<message to='bob@b.example'>{x}</message>"));
+    scenario.connects(B);
+    scenario.sends(B, "<presence/>");
+    let got = scenario.take(B).concat();
     assert!(got.contains(&x), "{got}");
 }
 
@@ -218,39 +223,39 @@ fn a_direct_invitation_waits_for_who_is_away() {
 /// sender.
 #[test]
 fn answers_find_the_requests_that_they_answer() {
-    let mut scene = room(&[], &[(B, "bob"), (C, "carol")]);
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
     let version = "<query xmlns='jabber:iq:version'/>";
     let ask =
         |client: &str| (client.to_owned(), format!("<iq type='get' id='v' to='{R}/carol'>{version}</iq>"));
     for (client, request) in [A, B, A, B].map(ask) {
-        scene.sends(&client, &request);
+        scenario.sends(&client, &request);
     }
-    let asked = scene.take(C);
+    let asked = scenario.take(C);
     let ids: Vec<&str> =
         asked.iter().filter_map(|got| got.split(" id='").nth(1)?.split('\'').next()).collect();
     assert_eq!(ids.len(), 4);
     for (id, nick) in ids.iter().zip(["ann", "bob", "ann", "bob"]).rev() {
-        scene.sends(C, &format!("<iq type='result' id='{id}' to='{R}/{nick}'/>"));
+        scenario.sends(C, &format!("<iq type='result' id='{id}' to='{R}/{nick}'/>"));
         let client = if nick == "ann" { A } else { B };
-        scene.gets(client, &["<iq …/carol' type='result' id='v'/>"]);
+        scenario.assert_received(client, &["<iq …/carol' type='result' id='v'/>"]);
     }
 }
 
 /// XEP-0452 (R30): a member who is mentioned and is not in the room gets the message.
 #[test]
 fn who_is_mentioned_while_away_hears_of_it() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let items = "<item affiliation='member' nick='carol' jid='carol@a.example'/>\
                  <item affiliation='member' jid='bob@b.example'/>";
-    super::administers(&mut scene, A, "set", items);
-    scene.clear();
+    super::administers(&mut scenario, A, "set", items);
+    scenario.clear();
     let mention =
         |uri: &str| format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{uri}'/>");
     let mut mentions = |uri: &str| {
         let body = format!("<body>look</body>{}", mention(uri));
-        scene.sends(A, &format!("<message type='groupchat' id='m' to='{R}'>{body}</message>"));
-        scene.take(B);
-        scene.take(C).concat()
+        scenario.sends(A, &format!("<message type='groupchat' id='m' to='{R}'>{body}</message>"));
+        scenario.take(B);
+        scenario.take(C).concat()
     };
     for uri in ["carol@a.example", "coven@rooms.a.example/carol"] {
         let got = mentions(uri);
@@ -258,7 +263,8 @@ fn who_is_mentioned_while_away_hears_of_it() {
         assert!(got.contains(forwarded) && got.contains("<body>look<"), "{uri}: {got}");
     }
     assert_eq!(mentions("bob@b.example"), "");
-    super::configures(&mut scene, A, &[("forwardmentions", "0")]);
-    scene.sends(A, &format!("<message type='groupchat' to='{R}'>{}</message>", mention("carol@a.example")));
-    scene.gets(C, &[]);
+    super::configures(&mut scenario, A, &[("forwardmentions", "0")]);
+    scenario
+        .sends(A, &format!("<message type='groupchat' to='{R}'>{}</message>", mention("carol@a.example")));
+    scenario.assert_received(C, &[]);
 }

@@ -1,25 +1,25 @@
 //! Tests the whole configuration form, and the room's answers to service discovery.
 
 use super::{A, B, C, R, join, refused, room};
-use crate::Scene;
+use crate::Scenario;
 use std::collections::BTreeMap;
 use stentor_xml::Element;
 
 const FORMS: &str = "jabber:x:data";
 
 /// A field of the form: its type, its values and its options.
-type Field = (String, Vec<String>, Vec<String>);
+type ParsedFormField = (String, Vec<String>, Vec<String>);
 
-fn form(scene: &mut Scene) -> BTreeMap<String, Field> {
-    scene.take(A);
+fn form(scenario: &mut Scenario) -> BTreeMap<String, ParsedFormField> {
+    scenario.take(A);
     let query = "<query xmlns='http://jabber.org/protocol/muc#owner'/>";
-    scene.sends(A, &format!("<iq type='get' id='f' to='{R}'>{query}</iq>"));
-    let answer = Element::parse(&scene.take(A).concat(), "jabber:client").expect("XML");
+    scenario.sends(A, &format!("<iq type='get' id='f' to='{R}'>{query}</iq>"));
+    let answer = Element::parse(&scenario.take(A).concat(), "jabber:client").expect("XML");
     let query = answer.children().next().expect("an answer");
     let fields = query.child("x", FORMS).expect("a form").children();
     let fields = fields.filter(|field| field.attribute("type") != Some("hidden"));
-    let read = |field: stentor_xml::Node<'_>| {
-        let values = |of: stentor_xml::Node<'_>| {
+    let read = |field: stentor_xml::ElementRef<'_>| {
+        let values = |of: stentor_xml::ElementRef<'_>| {
             let values = of.children().filter(|child| child.is("value", FORMS));
             values.map(|value| value.text()).collect::<Vec<String>>()
         };
@@ -33,9 +33,9 @@ fn form(scene: &mut Scene) -> BTreeMap<String, Field> {
 /// Service discovery must have these settings under the names that apps look for.
 #[test]
 fn apps_learn_what_occupants_may_do() {
-    let mut scene = room(&[("changesubject", "1"), ("allowpm", "moderators")], &[]);
-    scene.sends(A, &super::discovers_room());
-    let got = scene.take(A).concat();
+    let mut scenario = room(&[("changesubject", "1"), ("allowpm", "moderators")], &[]);
+    scenario.sends(A, &super::discovers_room());
+    let got = scenario.take(A).concat();
     for field in ["muc#roominfo_changesubject'><value>1<", "muc#roomconfig_allowpm'><value>moderators<"] {
         assert!(got.contains(field), "{field}: {got}");
     }
@@ -44,20 +44,22 @@ fn apps_learn_what_occupants_may_do() {
 /// R12: when the room has answered the form, all settings are stored.
 #[test]
 fn every_setting_survives_the_process() {
-    let mut scene = room(&[], &[]);
-    let before = form(&mut scene);
+    let mut scenario = room(&[], &[]);
+    let before = form(&mut scenario);
     assert!(before.len() > 20, "{before:#?}");
-    let other = |(kind, values, options): &Field| match (kind.as_str(), values.first().map(String::as_str)) {
-        ("boolean", Some("1")) => vec!["0".to_owned()],
-        ("boolean", _) => vec!["1".to_owned()],
-        ("jid-multi", _) => [values.as_slice(), &["bob@b.example".to_owned()]].concat(),
-        ("list-single", now) => {
-            vec![options.iter().find(|it| Some(it.as_str()) != now).expect("another").clone()]
-        }
-        ("list-multi", _) => options.iter().take(1).cloned().collect(),
-        (_, Some(now)) if now.parse::<u32>().is_ok() => vec!["7".to_owned()],
-        _ => vec!["other".to_owned()],
-    };
+    let other =
+        |(kind, values, options): &ParsedFormField| match (kind.as_str(), values.first().map(String::as_str))
+        {
+            ("boolean", Some("1")) => vec!["0".to_owned()],
+            ("boolean", _) => vec!["1".to_owned()],
+            ("jid-multi", _) => [values.as_slice(), &["bob@b.example".to_owned()]].concat(),
+            ("list-single", now) => {
+                vec![options.iter().find(|it| Some(it.as_str()) != now).expect("another").clone()]
+            }
+            ("list-multi", _) => options.iter().take(1).cloned().collect(),
+            (_, Some(now)) if now.parse::<u32>().is_ok() => vec!["7".to_owned()],
+            _ => vec!["other".to_owned()],
+        };
     let mut wanted: BTreeMap<String, Vec<String>> =
         before.iter().map(|(name, field)| (name.clone(), other(field))).collect();
     // The same person cannot be both owner and admin.
@@ -69,16 +71,16 @@ fn every_setting_survives_the_process() {
     let fields: String = wanted.iter().map(field).collect();
     let form_of = format!("<x xmlns='{FORMS}' type='submit'>{fields}</x>");
     let query = format!("<query xmlns='http://jabber.org/protocol/muc#owner'>{form_of}</query>");
-    scene.sends(A, &format!("<iq type='set' id='q' to='{R}'>{query}</iq>"));
-    scene.room_dies(R);
+    scenario.sends(A, &format!("<iq type='set' id='q' to='{R}'>{query}</iq>"));
+    scenario.room_dies(R);
     let after: BTreeMap<String, Vec<String>> =
-        form(&mut scene).into_iter().map(|(name, (_, values, _))| (name, values)).collect();
+        form(&mut scenario).into_iter().map(|(name, (_, values, _))| (name, values)).collect();
     assert_eq!(after, wanted);
     for (name, (_, values, _)) in &before {
         assert_ne!(after.get(name), Some(values), "{name}");
     }
-    scene.sends(A, &super::discovers_room());
-    let info = scene.take(A).concat();
+    scenario.sends(A, &super::discovers_room());
+    let info = scenario.take(A).concat();
     for kind in ["passwordprotected", "hidden", "temporary", "membersonly", "moderated", "nonanonymous"] {
         assert!(info.contains(&format!("<feature var='muc_{kind}'/>")), "{kind}: {info}");
     }
@@ -87,13 +89,13 @@ fn every_setting_survives_the_process() {
 /// XEP-0030: a feature is announced if and only if it works.
 #[test]
 fn announced_features_work() {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[A, B, C]);
-    scene.sends(A, &join("ann"));
-    super::configures(&mut scene, A, &[]);
-    scene.clear();
-    scene.sends(A, &super::discovers_room());
-    let info = scene.take(A).concat();
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[A, B, C]);
+    scenario.sends(A, &join("ann"));
+    super::configures(&mut scenario, A, &[]);
+    scenario.clear();
+    scenario.sends(A, &super::discovers_room());
+    let info = scenario.take(A).concat();
     let features = info.split("<feature var='").skip(1).filter_map(|rest| rest.split('\'').next());
     let disco = "http://jabber.org/protocol/disco";
     for feature in features {
@@ -130,35 +132,35 @@ fn announced_features_work() {
             _ if feature.starts_with("muc_") => continue,
             _ => panic!("nobody has seen {feature} work"),
         };
-        scene.sends(A, &format!("<iq type='get' id='q' to='{R}'>{request}</iq>"));
-        let got = scene.take(A).concat();
+        scenario.sends(A, &format!("<iq type='get' id='q' to='{R}'>{request}</iq>"));
+        let got = scenario.take(A).concat();
         assert!(got.contains("type='result'"), "{feature}: {got}");
     }
     // XEP-0045 18.1.1: the room would list what it does not forward, but it forwards everything.
     let traffic = format!("<query xmlns='{disco}#info' node='http://jabber.org/protocol/muc#traffic'/>");
-    scene.sends(B, &format!("<iq type='get' id='q' to='{R}'>{traffic}</iq>"));
-    scene.gets(B, &[&refused(B, "service-unavailable")]);
+    scenario.sends(B, &format!("<iq type='get' id='q' to='{R}'>{traffic}</iq>"));
+    scenario.assert_received(B, &[&refused(B, "service-unavailable")]);
 }
 
 /// 10.1.3: if the creator leaves a room that he has not configured, the room ends, and he is notified.
 #[test]
 fn a_room_that_was_never_configured_ends_with_its_creator() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.sends(A, &join("ann"));
-    scene.clear();
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    scenario.clear();
     // 17.2: for others, the room does not exist.
-    scene.sends(B, &super::says("1"));
-    scene.gets(B, &["<message …type='error' id='1'><error type='cancel'…><item-not-found …"]);
-    scene.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
-    scene.gets(A, &["<presence …type='unavailable'>…<destroy/><status code='110'/></x>…"]);
-    scene.sends(B, &join("bob"));
-    assert!(scene.take(B)[0].contains("code='201'"), "it can be made anew");
+    scenario.sends(B, &super::says("1"));
+    scenario.assert_received(B, &["<message …type='error' id='1'><error type='cancel'…><item-not-found …"]);
+    scenario.sends(A, &format!("<presence type='unavailable' to='{R}/ann'/>"));
+    scenario.assert_received(A, &["<presence …type='unavailable'>…<destroy/><status code='110'/></x>…"]);
+    scenario.sends(B, &join("bob"));
+    assert!(scenario.take(B)[0].contains("code='201'"), "it can be made anew");
 }
 
 /// XEP-0317 (R28): only admins give hats. A client cannot give itself one.
 #[test]
 fn hats_are_given_by_admins() {
-    let mut scene = room(&[], &[(B, "bob")]);
+    let mut scenario = room(&[], &[(B, "bob")]);
     let command = |client: &str, name: &str, fields: &[(&str, &str)]| {
         let field =
             |(var, value): &(&str, &str)| format!("<field var='hats#{var}'><value>{value}</value></field>");
@@ -171,35 +173,35 @@ fn hats_are_given_by_admins() {
     };
     let hat = [("title", "Teacher"), ("uri", "urn:example#teacher"), ("hue", "120.0")];
     let (client, request) = command(B, "create", &hat);
-    scene.sends(&client, &request);
-    scene.gets(B, &[&refused(B, "forbidden")]);
+    scenario.sends(&client, &request);
+    scenario.assert_received(B, &[&refused(B, "forbidden")]);
     let given = [("jid", "bob@b.example"), ("uri", "urn:example#teacher")];
     for (name, fields) in [("create", &hat[..]), ("assign", &given)] {
         let (client, request) = command(A, name, fields);
-        scene.sends(&client, &request);
-        assert!(scene.take(A).concat().contains("status='completed'"), "{name}");
+        scenario.sends(&client, &request);
+        assert!(scenario.take(A).concat().contains("status='completed'"), "{name}");
     }
     let worn =
         "<hats xmlns='urn:xmpp:hats:0'><hat title='Teacher' uri='urn:example#teacher' hue='120.0'/></hats>";
-    let got = scene.take(B).concat();
+    let got = scenario.take(B).concat();
     assert!(got.contains(worn) && got.contains("code='104'"), "{got}");
-    scene.room_dies(R);
+    scenario.room_dies(R);
     let forged = "<hats xmlns='urn:xmpp:hats:0'><hat title='Head' uri='urn:example#head'/></hats>";
-    scene.sends(B, &format!("<presence to='{R}/bob'><show>away</show>{forged}</presence>"));
-    let got = scene.take(A).concat();
+    scenario.sends(B, &format!("<presence to='{R}/bob'><show>away</show>{forged}</presence>"));
+    let got = scenario.take(A).concat();
     assert!(got.contains("<show>away") && got.contains(worn) && !got.contains("Head"), "{got}");
-    scene.sends(C, &join("carol"));
-    assert_eq!(scene.take(C).concat().matches(worn).count(), 1);
+    scenario.sends(C, &join("carol"));
+    assert_eq!(scenario.take(C).concat().matches(worn).count(), 1);
     for name in ["list", "list-assigned"] {
         let (client, request) = command(A, name, &[]);
-        scene.sends(&client, &request);
-        let got = scene.take(A).concat();
+        scenario.sends(&client, &request);
+        let got = scenario.take(A).concat();
         assert!(got.contains("<value>Teacher</value>"), "{got}");
         assert_eq!(got.contains("<value>bob@b.example</value>"), name == "list-assigned");
     }
     let (client, request) = command(A, "destroy", &hat[1..2]);
-    scene.clear();
-    scene.sends(&client, &request);
-    let got = scene.take(C).concat();
+    scenario.clear();
+    scenario.sends(&client, &request);
+    let got = scenario.take(C).concat();
     assert!(got.contains("/bob'><show>away") && !got.contains("<hats"), "{got}");
 }

@@ -2,18 +2,18 @@
 
 use super::catching_up::account_is_lost;
 use super::{A, B, R, configures, join, said, says};
-use crate::Scene;
+use crate::Scenario;
 use crate::scene::{bare, key};
-use stentor_engine::{Event, Key};
-use stentor_xmpp::{Condition, Stanza};
+use stentor_engine::{EntityEvent, EntityKey};
+use stentor_xmpp::{Stanza, StanzaCondition};
 
 /// Alice and Bob are in a room of a cluster.
-fn scene() -> Scene {
-    let mut scene = Scene::clustered(&[A, B]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, &[]);
-    super::entered(&mut scene, &[(B, "bob")]);
-    scene
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::clustered(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[]);
+    super::entered(&mut scenario, &[(B, "bob")]);
+    scenario
 }
 
 fn leave() -> String {
@@ -27,10 +27,10 @@ fn destroy(from: &str) -> String {
 }
 
 /// Bob sends these stanzas, and the room does not get them. Returns them.
-fn sends_in_vain(scene: &mut Scene, stanzas: &[String]) -> Vec<Stanza> {
-    scene.cut_off = Some((Key::Room(bare(R)), Vec::new()));
-    scene.sends_together(B, stanzas);
-    scene.cut_off.take().unwrap().1
+fn sends_undelivered(scenario: &mut Scenario, stanzas: &[String]) -> Vec<Stanza> {
+    scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
+    scenario.sends_together(B, stanzas);
+    scenario.cut_off.take().unwrap().1
 }
 
 fn has_left(got: &[String]) -> bool {
@@ -39,69 +39,78 @@ fn has_left(got: &[String]) -> bool {
 
 #[test]
 fn answer_to_leaving_has_the_requests_id() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(B, &leave());
-    scene.gets(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
+    scene.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
     assert!(!scene.take(A).concat().contains("'l1'"));
 }
 
 #[test]
 fn quick_return_survives_a_move_and_leaves_no_ghost() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends_together(B, &[leave(), join("bob")]);
     scene.room_dies(R);
     scene.wakes_room(R);
     assert!(!has_left(&scene.take(B)));
     scene.sends(A, &says("1"));
-    scene.gets(B, &[&said(B, "ann", "1")]);
+    scene.assert_received(B, &[&said(B, "ann", "1")]);
     scene.closes(B);
     assert!(has_left(&scene.take(A)));
 }
 
 #[test]
 fn assigned_nickname_survives_a_move() {
-    let mut scene = super::room(&[("findnickname", "1")], &[(B, "ann")]);
-    scene.room_dies(R);
-    scene.sends(A, &says("1"));
-    scene.gets(B, &[&said(B, "ann", "1")]);
+    let mut scenario = super::room(&[("findnickname", "1")], &[(B, "ann")]);
+    scenario.room_dies(R);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
 /// Bob logs in anew while the room moves. The cluster refuses the end of his old stay, and his request to enter.
 #[test]
 fn refused_entry_is_repeated_with_the_whole_list() {
-    let mut scene = scene();
-    scene.cut_off = Some((Key::Room(bare(R)), Vec::new()));
+    let mut scene = scenario();
+    scene.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
     scene.closes(B);
     scene.connects(B);
     scene.clear();
     scene.sends(B, &join("bob"));
     for stanza in scene.cut_off.take().unwrap().1 {
-        scene.give(key(B), Event::Relay(stanza.error_reply(Condition::ResourceConstraint.into()).unwrap()));
+        scene.dispatch(
+            key(B),
+            EntityEvent::Relay(stanza.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap()),
+        );
     }
     scene.sends(A, &says("1"));
-    scene.gets(B, &[]);
-    scene.passes(2);
-    scene.gets(B, &["<presence …/ann'>…", "<presence …code='110'…", &said(B, "ann", "1"), "…<subject/>…"]);
+    scene.assert_received(B, &[]);
+    scene.advance_time(2);
+    scene.assert_received(
+        B,
+        &["<presence …/ann'>…", "<presence …code='110'…", &said(B, "ann", "1"), "…<subject/>…"],
+    );
 }
 
 #[test]
 fn late_refusal_of_an_earlier_attempt_is_hidden() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(B, &leave());
-    let first = sends_in_vain(&mut scene, &[join("bob")]).remove(0);
-    scene.passes(5);
+    let first = sends_undelivered(&mut scene, &[join("bob")]).remove(0);
+    scene.advance_time(5);
     assert!(scene.take(B).concat().contains("<subject/>"));
-    let refusal = first.error_reply(Condition::ResourceConstraint.into()).unwrap();
-    scene.give(key(B), Event::Relay(refusal.with(&first.child("x", stentor_xmpp::ns::MUC).unwrap())));
-    scene.gets(B, &[]);
+    let refusal = first.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap();
+    scene.dispatch(
+        key(B),
+        EntityEvent::Relay(refusal.with(&first.child("x", stentor_xmpp::ns::MUC).unwrap())),
+    );
+    scene.assert_received(B, &[]);
 }
 
 #[test]
 fn entry_that_is_lost_with_the_account_is_repeated() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(B, &leave());
     scene.clear();
-    assert_eq!(sends_in_vain(&mut scene, &[join("bob")]).len(), 1);
+    assert_eq!(sends_undelivered(&mut scene, &[join("bob")]).len(), 1);
     account_is_lost(&mut scene);
     let got = scene.take(B).concat();
     assert!(got.contains("/ann'") && got.contains("code='110'") && got.contains("<subject/>"), "{got}");
@@ -109,26 +118,26 @@ fn entry_that_is_lost_with_the_account_is_repeated() {
 
 #[test]
 fn lost_departure_is_repeated() {
-    let mut scene = scene();
-    assert_eq!(sends_in_vain(&mut scene, &[leave()]).len(), 1);
-    scene.passes(5);
+    let mut scene = scenario();
+    assert_eq!(sends_undelivered(&mut scene, &[leave()]).len(), 1);
+    scene.advance_time(5);
     assert!(has_left(&scene.take(A)) && has_left(&scene.take(B)));
 }
 
 #[test]
 fn refused_second_entry_keeps_the_first_stay() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(B, &join("ann"));
-    scene.gets(B, &["<presence …type='error'>…<conflict …"]);
-    scene.passes(30);
+    scene.assert_received(B, &["<presence …type='error'>…<conflict …"]);
+    scene.advance_time(30);
     scene.sends(A, &says("1"));
-    scene.gets(B, &[&said(B, "ann", "1")]);
+    scene.assert_received(B, &[&said(B, "ann", "1")]);
 }
 
 #[test]
 fn occupant_learns_of_an_end_that_he_missed() {
-    let mut scene = scene();
-    scene.tells_room(R, &destroy(A));
+    let mut scene = scenario();
+    scene.send_to_room(R, &destroy(A));
     account_is_lost(&mut scene);
     let got = scene.take(B);
     assert!(has_left(&got) && got.concat().contains("<destroy><reason>Over.</reason></destroy>"), "{got:#?}");
@@ -137,30 +146,31 @@ fn occupant_learns_of_an_end_that_he_missed() {
 
 #[test]
 fn private_message_outlives_its_room() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let whisper = format!("<message from='{A}' to='{R}/bob' type='chat'><body>psst</body></message>");
-    scene.tells_room(R, &whisper);
-    scene.tells_room(R, &destroy(A));
+    scene.send_to_room(R, &whisper);
+    scene.send_to_room(R, &destroy(A));
     scene.room_dies(R);
     scene.wakes_room(R);
-    scene.passes(60);
+    scene.advance_time(60);
     assert_eq!(scene.take(B).concat().matches("psst").count(), 1);
     assert_eq!(scene.log_of_room(R), [""; 0]);
 }
 
 #[test]
 fn read_markers_take_no_place_in_the_history() {
-    let mut scene = super::room(&[], &[]);
+    let mut scenario = super::room(&[], &[]);
     let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/><store xmlns='urn:xmpp:hints'/>";
     for number in 0..10 {
-        scene.sends(A, &says(&number.to_string()));
-        (0..40)
-            .for_each(|_| scene.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>")));
+        scenario.sends(A, &says(&number.to_string()));
+        (0..40).for_each(|_| {
+            scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"))
+        });
     }
     for _ in ["from memory", "from the log"] {
-        scene.sends(B, &join("bob"));
-        let got = scene.take(B).concat();
+        scenario.sends(B, &join("bob"));
+        let got = scenario.take(B).concat();
         assert_eq!((got.matches("<body>").count(), got.matches("<displayed").count()), (10, 0), "{got}");
-        scene.room_dies(R);
+        scenario.room_dies(R);
     }
 }

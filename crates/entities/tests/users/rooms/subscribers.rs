@@ -1,10 +1,10 @@
 //! MucSub: people get a room's messages without being in it.
 
 use super::{A, B, C, R, administers, configures, join, said, says};
-use crate::Scene;
+use crate::Scenario;
 use crate::scene::{key, webhook};
-use stentor_engine::{Command, FormatLevel};
-use stentor_entities::webhooks::Kind;
+use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_entities::webhooks::WebhookEventKind;
 
 const NS: &str = "urn:xmpp:mucsub:0";
 const BOB: &str = "bob@b.example";
@@ -18,21 +18,21 @@ fn request(attributes: &str, nodes: &[&str]) -> String {
 }
 
 /// Alice is in her room, and Bob subscribes to its messages.
-fn subscribed(mut scene: Scene, config: &[(&str, &str)]) -> Scene {
-    scene.come_online(&[A, B, C]);
-    scene.sends(A, &join("ann"));
-    configures(&mut scene, A, config);
-    scene.sends(B, &request("nick='bob'", &["messages"]));
-    scene.clear();
-    scene
+fn subscribed(mut scenario: Scenario, config: &[(&str, &str)]) -> Scenario {
+    scenario.come_online(&[A, B, C]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, config);
+    scenario.sends(B, &request("nick='bob'", &["messages"]));
+    scenario.clear();
+    scenario
 }
 
-fn scene() -> Scene {
-    subscribed(Scene::archiving(), &[])
+fn scenario() -> Scenario {
+    subscribed(Scenario::archiving(), &[])
 }
 
-fn speaks(scene: &mut Scene, texts: &[&str]) {
-    texts.iter().for_each(|text| scene.sends(A, &says(text)));
+fn speaks(scenario: &mut Scenario, texts: &[&str]) {
+    texts.iter().for_each(|text| scenario.sends(A, &says(text)));
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
@@ -40,26 +40,26 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 }
 
 /// The texts that a client got. Those that were wrapped are in brackets.
-fn texts(scene: &mut Scene, client: &str) -> String {
+fn texts(scenario: &mut Scenario, client: &str) -> String {
     let text = |it: &String| match between(it, "<body>", "</body>") {
         "" => None,
         body if it.contains("<event") => Some(format!("[{body}]")),
         body => Some(body.to_owned()),
     };
-    scene.take(client).iter().filter_map(text).collect::<Vec<_>>().join(" ")
+    scenario.take(client).iter().filter_map(text).collect::<Vec<_>>().join(" ")
 }
 
 /// The client logs in with stream management.
-fn logs_in(scene: &mut Scene, client: &str) {
-    scene.connects(client);
-    scene.enables(client, true);
-    scene.sends(client, "<presence/>");
+fn logs_in(scenario: &mut Scenario, client: &str) {
+    scenario.connects(client);
+    scenario.enables_sm(client, true);
+    scenario.sends(client, "<presence/>");
 }
 
 /// The last text and the unread count of each of Bob's chats.
-fn chats(scene: &mut Scene) -> Vec<String> {
-    scene.clear();
-    scene.sends(B, "<iq type='get' id='q'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+fn chats(scenario: &mut Scenario) -> Vec<String> {
+    scenario.clear();
+    scenario.sends(B, "<iq type='get' id='q'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
     let chat = |it: String| {
         format!(
             "{} {} {}",
@@ -68,19 +68,19 @@ fn chats(scene: &mut Scene) -> Vec<String> {
             between(&it, " unread='", "'")
         )
     };
-    scene.take(B).into_iter().filter(|it| it.contains("<entry")).map(chat).collect()
+    scenario.take(B).into_iter().filter(|it| it.contains("<entry")).map(chat).collect()
 }
 
 #[test]
 fn subscriber_gets_and_sends_wrapped_messages() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(C, &request("nick='carol'", &["messages", "system", "subject"]));
     let events =
         "<event node='urn:xmpp:mucsub:nodes:messages'/><event node='urn:xmpp:mucsub:nodes:subject'/>";
-    scene.gets(C, &[&format!("<iq to='{C}' from='{R}' type='result' id='q'><subscribe xmlns='{NS}' nick='carol'>{events}</subscribe></iq>")]);
+    scene.assert_received(C, &[&format!("<iq to='{C}' from='{R}' type='result' id='q'><subscribe xmlns='{NS}' nick='carol'>{events}</subscribe></iq>")]);
     scene.sends(B, &says("hi"));
-    scene.gets(A, &[&said(A, "bob", "hi")]);
-    scene.gets(
+    scene.assert_received(A, &[&said(A, "bob", "hi")]);
+    scene.assert_received(
         B,
         &[&format!(
             "<message to='{BOB}' from='{R}' id='…'><event xmlns='http://jabber.org/protocol/pubsub#event'>\
@@ -91,17 +91,20 @@ fn subscriber_gets_and_sends_wrapped_messages() {
     );
     scene.clear();
     scene.sends(A, &format!("<message to='{R}' type='groupchat'><subject>spells</subject></message>"));
-    scene.gets(C, &["…<items node='urn:xmpp:mucsub:nodes:subject'>…<subject>spells</subject>…"]);
+    scene.assert_received(C, &["…<items node='urn:xmpp:mucsub:nodes:subject'>…<subject>spells</subject>…"]);
     scene.sends(A, &format!("<message to='{R}/bob' type='chat' id='p'><body>psst</body></message>"));
-    scene.gets(B, &[&format!("<message to='{BOB}' from='{R}/ann' type='chat' id='p'><body>psst</body>…")]);
+    scene.assert_received(
+        B,
+        &[&format!("<message to='{BOB}' from='{R}/ann' type='chat' id='p'><body>psst</body>…")],
+    );
 }
 
 #[test]
 fn subscription_is_decided_like_an_entry() {
     let check = |config: &[(&str, &str)], attributes: &str, expected: &str| {
-        let mut scene = subscribed(Scene::archiving(), config);
+        let mut scene = subscribed(Scenario::archiving(), config);
         scene.sends(C, &request(attributes, &["messages"]));
-        scene.gets(C, &[&format!("<iq to='{C}' from='{R}' …{expected} …")]);
+        scene.assert_received(C, &[&format!("<iq to='{C}' from='{R}' …{expected} …")]);
     };
     check(&[], "", "<bad-request");
     check(&[], "nick='ann'", "<conflict");
@@ -111,23 +114,23 @@ fn subscription_is_decided_like_an_entry() {
     check(&[("roomsecret", "toad")], "nick='x'", "<not-authorized");
     check(&[("roomsecret", "toad")], "nick='x' password='toad'", "type='result'");
 
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(C, &join("bob"));
-    scene.gets(C, &["…<conflict …"]);
+    scene.assert_received(C, &["…<conflict …"]);
     scene.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
-    scene.gets(A, &["…<not-allowed …Only accounts of this server…"]);
+    scene.assert_received(A, &["…<not-allowed …Only accounts of this server…"]);
     scene.hosts_mut().level = FormatLevel::V2;
     scene.reconfigures();
     scene.sends(C, &request("nick='x'", &["messages"]));
-    scene.gets(C, &["…<not-allowed …upgrade…"]);
+    scene.assert_received(C, &["…<not-allowed …upgrade…"]);
 }
 
 #[test]
 fn first_subscriber_creates_the_room_and_lists_it() {
-    let mut scene = Scene::online(&[A, B, C]);
-    scene.sends(A, &request("nick='ann'", &["messages"]));
-    scene.sends(A, &request("nick='bob' jid='bob@b.example'", &["messages"]));
-    scene.clear();
+    let mut scenario = Scenario::online(&[A, B, C]);
+    scenario.sends(A, &request("nick='ann'", &["messages"]));
+    scenario.sends(A, &request("nick='bob' jid='bob@b.example'", &["messages"]));
+    scenario.clear();
     let list = |to: &str| format!("<iq type='get' id='q' to='{to}'><subscriptions xmlns='{NS}'/></iq>");
     for (client, to, expected) in [
         (
@@ -144,20 +147,20 @@ fn first_subscriber_creates_the_room_and_lists_it() {
         ),
         (C, "rooms.a.example", "<subscriptions xmlns='urn:xmpp:mucsub:0'/>"),
     ] {
-        scene.sends(client, &list(to));
-        scene.gets(client, &[&format!("…{expected}…")]);
+        scenario.sends(client, &list(to));
+        scenario.assert_received(client, &[&format!("…{expected}…")]);
     }
 }
 
 #[test]
 fn absent_subscriber_reads_on_without_a_copy() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(B);
-    scene.passes(30);
+    scene.advance_time(30);
     let rows = scene.rows(BOB);
     let all: Vec<_> = (0..250).map(|it| it.to_string()).collect();
     speaks(&mut scene, &all.iter().map(String::as_str).collect::<Vec<_>>());
-    scene.passes(30);
+    scene.advance_time(30);
     assert_eq!(
         (scene.rows(BOB), scene.timers_of(&scene.key_of(R))),
         (rows, 1),
@@ -173,13 +176,13 @@ fn absent_subscriber_reads_on_without_a_copy() {
 
 #[test]
 fn position_moves_only_by_acknowledgement() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(B);
     logs_in(&mut scene, B);
     let before = scene.take(B).len() as u32;
     speaks(&mut scene, &["1", "2", "3"]);
     scene.acks(B, before + 1);
-    scene.passes(10);
+    scene.advance_time(10);
     scene.restarts();
     logs_in(&mut scene, LAPTOP);
     assert_eq!(texts(&mut scene, LAPTOP), "[2] [3]");
@@ -187,7 +190,7 @@ fn position_moves_only_by_acknowledgement() {
 
 #[test]
 fn takeover_and_resumption_repeat_nothing() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(B);
     logs_in(&mut scene, B);
     let before = scene.take(B).len() as u32;
@@ -196,7 +199,7 @@ fn takeover_and_resumption_repeat_nothing() {
     scene.reloads(BOB);
     speaks(&mut scene, &["3"]);
     assert_eq!(texts(&mut scene, B), "[1] [2] [3]");
-    scene.drops(B);
+    scene.loses_connection(B);
     speaks(&mut scene, &["4"]);
     scene.resumes(B, before + 3);
     assert_eq!(texts(&mut scene, B), "[4]");
@@ -204,7 +207,7 @@ fn takeover_and_resumption_repeat_nothing() {
 
 #[test]
 fn stream_ending_after_a_takeover_passes_nothing_on() {
-    let mut scene = scene();
+    let mut scene = scenario();
     logs_in(&mut scene, LAPTOP);
     speaks(&mut scene, &["1"]);
     scene.sends(LAPTOP, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
@@ -220,7 +223,7 @@ fn stream_ending_after_a_takeover_passes_nothing_on() {
 
 #[test]
 fn lost_notice_is_repeated_after_a_crash() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(A, &request("nick='ann'", &["messages"]));
     scene.sends(A, &format!("<presence to='{R}/ann' type='unavailable'/>"));
     scene.cut_off = Some((key(BOB), Vec::new()));
@@ -228,15 +231,15 @@ fn lost_notice_is_repeated_after_a_crash() {
     scene.cut_off = None;
     scene.room_dies(R);
     scene.wakes_room(R);
-    scene.passes(1);
+    scene.advance_time(1);
     assert_eq!(texts(&mut scene, B), "[1]");
-    scene.passes(30);
+    scene.advance_time(30);
     assert_eq!(texts(&mut scene, B), "");
 }
 
 #[test]
 fn client_that_enters_changes_at_one_position() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.closes(B);
     speaks(&mut scene, &["1"]);
     scene.connects(B);
@@ -263,20 +266,20 @@ fn client_that_enters_changes_at_one_position() {
 
 #[test]
 fn each_end_fixes_the_last_message() {
-    let check = |config: &[(&str, &str)], end: fn(&mut Scene), expected: &str| {
-        let mut scene = subscribed(Scene::archiving(), config);
-        scene.sends(B, "<presence type='unavailable'/>");
-        speaks(&mut scene, &["before"]);
-        end(&mut scene);
-        speaks(&mut scene, &["after"]);
-        scene.passes(30);
-        scene.sends(B, "<presence/>");
-        assert_eq!(texts(&mut scene, B), expected);
-        scene.sends(B, &says("mine"));
-        scene.gets(B, &["…type='error'…"]);
-        scene.passes(30);
+    let check = |config: &[(&str, &str)], end: fn(&mut Scenario), expected: &str| {
+        let mut scenario = subscribed(Scenario::archiving(), config);
+        scenario.sends(B, "<presence type='unavailable'/>");
+        speaks(&mut scenario, &["before"]);
+        end(&mut scenario);
+        speaks(&mut scenario, &["after"]);
+        scenario.advance_time(30);
+        scenario.sends(B, "<presence/>");
+        assert_eq!(texts(&mut scenario, B), expected);
+        scenario.sends(B, &says("mine"));
+        scenario.assert_received(B, &["…type='error'…"]);
+        scenario.advance_time(30);
         assert!(
-            !scene.memory.rows().any(|it| format!("{it:?}").contains("subscription ")),
+            !scenario.memory.rows().any(|it| format!("{it:?}").contains("subscription ")),
             "a record is left"
         );
     };
@@ -292,7 +295,7 @@ fn each_end_fixes_the_last_message() {
         |it| it.sends(B, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='{NS}'/></iq>")),
         "[before]",
     );
-    let destroy = |it: &mut Scene| {
+    let destroy = |it: &mut Scenario| {
         let query = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
         it.sends(A, &format!("<iq type='set' id='d' to='{R}'>{query}</iq>"));
     };
@@ -301,8 +304,8 @@ fn each_end_fixes_the_last_message() {
 
 #[test]
 fn next_holder_of_a_name_inherits_no_subscription() {
-    let mut scene = scene();
-    scene.commands(key(BOB), Command::RemoveAccount);
+    let mut scene = scenario();
+    scene.commands(key(BOB), EntityCommand::RemoveAccount);
     scene.come_online(&[B]);
     speaks(&mut scene, &["1"]);
     scene.sends(C, &join("bob"));
@@ -311,40 +314,40 @@ fn next_holder_of_a_name_inherits_no_subscription() {
 
 #[test]
 fn reader_hears_of_messages_that_left_the_log() {
-    let mut scene = subscribed(Scene::archiving_for(1), &[]);
-    scene.closes(B);
-    speaks(&mut scene, &["old"]);
-    scene.passes(3 * 86_400);
-    scene.expires();
-    speaks(&mut scene, &["new"]);
-    logs_in(&mut scene, B);
+    let mut scenario = subscribed(Scenario::archiving_for(1), &[]);
+    scenario.closes(B);
+    speaks(&mut scenario, &["old"]);
+    scenario.advance_time(3 * 86_400);
+    scenario.expires();
+    speaks(&mut scenario, &["new"]);
+    logs_in(&mut scenario, B);
     assert_eq!(
-        texts(&mut scene, B),
+        texts(&mut scenario, B),
         format!("[new] Messages of {R} have left its history before you got them.")
     );
 }
 
 #[test]
 fn room_subscribes_its_members() {
-    let mut scene = super::room(&[], &[]);
-    administers(&mut scene, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
-    configures(&mut scene, A, &[(SUBSCRIBES_MEMBERS, "1")]);
-    speaks(&mut scene, &["1"]);
-    administers(&mut scene, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
-    administers(&mut scene, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
-    speaks(&mut scene, &["2"]);
-    assert_eq!([A, B, C].map(|client| texts(&mut scene, client)), ["1 2", "[1]", "[2]"]);
+    let mut scenario = super::room(&[], &[]);
+    administers(&mut scenario, A, "set", "<item affiliation='member' jid='bob@b.example'/>");
+    configures(&mut scenario, A, &[(SUBSCRIBES_MEMBERS, "1")]);
+    speaks(&mut scenario, &["1"]);
+    administers(&mut scenario, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
+    administers(&mut scenario, A, "set", "<item affiliation='none' jid='bob@b.example'/>");
+    speaks(&mut scenario, &["2"]);
+    assert_eq!([A, B, C].map(|client| texts(&mut scenario, client)), ["1 2", "[1]", "[2]"]);
 }
 
 #[test]
 fn unstored_events_reach_only_connected_clients() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene
         .sends(B, &request("nick='bob'", &["messages", "presence", "subscribers", "config", "affiliations"]));
     let typing = format!(
         "<message to='{R}' type='groupchat'><composing xmlns='http://jabber.org/protocol/chatstates'/></message>"
     );
-    let happens = |scene: &mut Scene| {
+    let happens = |scene: &mut Scenario| {
         scene.clear();
         scene.sends(A, &typing);
         scene.sends(A, &format!("<presence to='{R}/ann'><show>away</show></presence>"));
@@ -353,7 +356,7 @@ fn unstored_events_reach_only_connected_clients() {
         administers(scene, A, "set", "<item affiliation='member' jid='carol@a.example'/>");
     };
     happens(&mut scene);
-    scene.gets(
+    scene.assert_received(
         B,
         &[
             "…nodes:messages'><item><message …<composing …",
@@ -371,12 +374,12 @@ fn unstored_events_reach_only_connected_clients() {
 
 #[test]
 fn list_of_chats_counts_in_the_room() {
-    let mut scene = scene();
+    let mut scene = scenario();
     speaks(&mut scene, &["1", "2"]);
     assert_eq!(chats(&mut scene), [format!("{R} 2 2")]);
-    scene.passes(1);
+    scene.advance_time(1);
     scene.sends(C, "<message to='bob@b.example' type='chat' id='c'><body>c</body></message>");
-    scene.passes(1);
+    scene.advance_time(1);
     speaks(&mut scene, &["3", "4"]);
     let id = between(&scene.take(B).into_iter().find(|it| it.contains(">3<")).unwrap(), "<item id='", "'")
         .to_owned();
@@ -391,8 +394,8 @@ fn list_of_chats_counts_in_the_room() {
 
 #[test]
 fn webhook_names_absent_subscribers() {
-    let mut scene = scene();
-    scene.has_webhooks(&[webhook("all", &[Kind::RoomMessageOffline])]);
+    let mut scene = scenario();
+    scene.has_webhooks(&[webhook("all", &[WebhookEventKind::RoomMessageOffline])]);
     speaks(&mut scene, &["1"]);
     scene.sends(B, &says("own"));
     let absent: Vec<_> = scene.receives("all").iter().map(|it| it["data"]["absent"].to_string()).collect();

@@ -1,63 +1,73 @@
 //! Measures the cost of one stanza for a room or a node with many receivers.
 
-use super::Scene;
+use super::Scenario;
 use std::time::{Duration, Instant};
-use stentor_engine::{Batch, Collection, Effects, Entity, Epoch, Event, Expect, Key, Write, WriteSet};
-use stentor_entities::Resident;
+use stentor_engine::{
+    Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, Precondition, StoreWrite, WriteBatch,
+    WriteSet,
+};
+use stentor_entities::AnyEntity;
 use stentor_xmpp::Stanza;
 
 /// The least of five stanzas. Only the counts are for assertions.
 #[derive(Debug)]
-pub(crate) struct Cost {
+pub(crate) struct StanzaCost {
     pub(crate) effects: usize,
     pub(crate) allocations: usize,
     time: Duration,
 }
 
-impl Scene {
+impl Scenario {
     /// Stores so many subscribers of a node, as it would have spread them over its relays.
     pub(crate) fn fills_node(&mut self, node: &str, count: usize) {
-        let owner = Key::Node(super::bare(node));
+        let owner = EntityKey::Node(super::bare(node));
         self.dies(&owner);
         let put = |number: usize| {
             let relay =
                 (number / 1_000).checked_sub(1).map(|it| format!(r#","relay":{it}"#)).unwrap_or_default();
-            Write::Put {
+            StoreWrite::Put {
                 collection: Collection("subscribers"),
                 key: format!("person{number}@a.example").into(),
                 value: format!(r#"{{"v":1,"approved":true,"delivers":true{relay}}}"#).into(),
-                expect: Expect::Any,
+                expect: Precondition::Any,
             }
         };
         self.batches += 1;
-        let set =
-            WriteSet { owner, epoch: Epoch(1), ticket: 1, writes: (0..count).map(put).collect(), tie: None };
-        assert!(self.memory.commit(&Batch { number: self.batches, sets: vec![set] }).is_empty());
+        let set = WriteSet {
+            owner,
+            epoch: Epoch(1),
+            ticket: 1,
+            writes: (0..count).map(put).collect(),
+            offer_role: None,
+        };
+        assert!(self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] }).is_empty());
     }
 
     /// The entity is lost, with all that it has in memory.
-    pub(crate) fn dies(&mut self, key: &Key) {
+    pub(crate) fn dies(&mut self, key: &EntityKey) {
         self.shells.remove(key);
         self.timers.retain(|(_, owner, _)| owner != key);
     }
 
     /// Loads a copy of an entity, and gives it stanzas. Its effects are dropped.
-    pub(crate) fn cost_of(&self, key: &Key, xml: impl Fn(usize) -> String) -> Cost {
-        let (mut entity, queries) = Resident::new(key.clone(), Epoch(1), &self.hosts);
+    pub(crate) fn cost_of(&self, key: &EntityKey, xml: impl Fn(usize) -> String) -> StanzaCost {
+        let (mut entity, queries) = AnyEntity::new(key.clone(), Epoch(1), &self.hosts);
         let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();
-        entity.loaded(self.now, rows, &mut Effects::new());
+        entity.on_loaded(self.now, rows, &mut Effects::new());
         let costs = (0..5).map(|number| {
-            let (event, mut effects) = (Event::Relay(Stanza::parse(&xml(number)).unwrap()), Effects::new());
+            let (event, mut effects) =
+                (EntityEvent::Relay(Stanza::parse(&xml(number)).unwrap()), Effects::new());
             let start = Instant::now();
-            let ((), allocations) = crate::counting::counted(|| entity.handle(self.now, event, &mut effects));
+            let ((), allocations) =
+                crate::counting::count_allocations(|| entity.handle(self.now, event, &mut effects));
             assert!(!effects.writes().is_empty(), "{effects:?}");
-            Cost {
-                effects: effects.sent().len() + effects.writes().len(),
+            StanzaCost {
+                effects: effects.outgoing().len() + effects.writes().len(),
                 allocations,
                 time: start.elapsed(),
             }
         });
-        let least = |one: Cost, other: Cost| Cost {
+        let least = |one: StanzaCost, other: StanzaCost| StanzaCost {
             effects: one.effects.min(other.effects),
             allocations: one.allocations.min(other.allocations),
             time: one.time.min(other.time),

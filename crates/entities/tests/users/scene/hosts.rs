@@ -2,14 +2,14 @@
 
 use super::START;
 use stentor_entities::{
-    Archive, CallServer, CallServers, DomainRecord, Domains, Host, Hosts, NodeLimits, Profile, State,
-    UploadLimits, UserLimits, Web,
+    ArchiveRetention, DomainRecord, DomainState, DomainTable, HostProfile, Hosts, IceServer, IceServers,
+    NodeLimits, PublicHttpConfig, UploadLimits, UserLimits, VirtualHost,
 };
-use stentor_upload::SlotKey;
+use stentor_upload::UploadSigningKey;
 
 /// Two hosts that keep messages, and one that keeps none and has an upload service. `b.example` has an XMPP address for
 /// reports of abuse.
-pub(super) fn hosts(limits: UserLimits, archive: Archive) -> Hosts {
+pub(super) fn hosts(limits: UserLimits, archive: ArchiveRetention) -> Hosts {
     let abuse = |domain: &str| match domain {
         "b.example" => "xmpp:abuse@b.example",
         _ => "mailto:abuse@a.example",
@@ -17,50 +17,51 @@ pub(super) fn hosts(limits: UserLimits, archive: Archive) -> Hosts {
     let host = |domain: &str, keep, file_bytes_max| {
         let contacts = vec![("abuse-addresses".to_owned(), vec![abuse(domain).to_owned()])];
         let uploads = UploadLimits { file_bytes_max, ..UploadLimits::default() };
-        Host::new(domain, Profile { keep, archive, contacts, uploads, ..Profile::default() })
+        VirtualHost::new(domain, HostProfile { keep, archive, contacts, uploads, ..HostProfile::default() })
     };
     let hosts =
         vec![host("a.example", true, 0), host("b.example", true, 0), host("memory.example", false, 1_000)];
     let mut hosts = Hosts::new(hosts, limits, "1.2.3", START - 3_600_000);
-    hosts.web = Some(Web { url: "https://{domain}".into(), key: SlotKey::derive(b"secret") });
-    let server = |kind: &str| CallServer {
+    hosts.web =
+        Some(PublicHttpConfig { url: "https://{domain}".into(), key: UploadSigningKey::derive(b"secret") });
+    let server = |kind: &str| IceServer {
         kind: kind.into(),
         host: "turn.a.example".into(),
         port: 3_478,
         transport: "udp".into(),
     };
     hosts.calls =
-        CallServers { servers: vec![server("stun"), server("turn")], secret: Some((*b"secret").into()) };
+        IceServers { servers: vec![server("stun"), server("turn")], secret: Some((*b"secret").into()) };
     hosts
 }
 
-impl super::Scene {
+impl super::Scenario {
     /// Changes the settings of `a.example`, for entities that are loaded later.
-    pub(crate) fn changes_profile(&mut self, change: impl Fn(&mut Profile)) {
-        let hosts = self.hosts.domains.listed().map(|served| {
-            let mut profile = Profile::clone(served.profile);
+    pub(crate) fn changes_profile(&mut self, change: impl Fn(&mut HostProfile)) {
+        let hosts = self.hosts.domains.configured().map(|served| {
+            let mut profile = HostProfile::clone(served.profile);
             if *served.host.domain == *"a.example" {
                 change(&mut profile);
             }
-            Host::new(&served.host.domain, profile)
+            VirtualHost::new(&served.host.domain, profile)
         });
-        self.hosts_mut().domains = Domains::new(hosts.collect());
+        self.hosts_mut().domains = DomainTable::new(hosts.collect());
     }
 
     /// Serves further hosts, for entities that are loaded later.
-    pub(crate) fn adds_hosts(&mut self, domains: impl Iterator<Item = String>) {
-        let hosts = self.hosts.domains.listed().map(|served| served.host.clone());
-        let further = domains.map(|domain| Host::new(&domain, Profile::default()));
-        self.hosts_mut().domains = Domains::new(hosts.chain(further).collect());
+    pub(crate) fn adds_hosts(&mut self, domain_table: impl Iterator<Item = String>) {
+        let hosts = self.hosts.domains.configured().map(|served| served.host.clone());
+        let further = domain_table.map(|domain| VirtualHost::new(&domain, HostProfile::default()));
+        self.hosts_mut().domains = DomainTable::new(hosts.chain(further).collect());
     }
 
     /// Stores a domain in this state, as a tenant by itself.
-    pub(crate) fn stores_domain(&mut self, domain: &str, state: State) {
+    pub(crate) fn stores_domain(&mut self, domain: &str, state: DomainState) {
         let mut record = DomainRecord::new(domain, "default", None);
         record.state = state;
         let domains = &mut self.hosts_mut().domains;
-        domains.set_profiles([("default".into(), Profile::default())]);
-        domains.store(&record);
+        domains.set_profiles([("default".into(), HostProfile::default())]);
+        domains.apply_record(&record);
         self.reconfigures();
     }
 

@@ -1,26 +1,27 @@
 //! Other servers, all reached by one connection.
 
-use super::Scene;
+use super::Scenario;
 use stentor_engine::{
-    Ask, Command, Delivery, Event, Key, Lost, PeerLink, PeerNews, PeerOrder, Reply, ToSession,
+    CommandReply, EntityCommand, EntityEvent, EntityKey, InboundDelivery, PeerCommand, PeerConnectionId,
+    PeerDisconnect, PeerEvent, RequestId, ToSession,
 };
-use stentor_entities::{Dispatch, Federation, Hosts, Incoming};
-use stentor_xmpp::{BareJid, Condition, Stanza};
+use stentor_entities::{FederationConfig, Hosts, InboundDispatch, InboundQueue};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 
-impl Scene {
-    /// Like [`Scene::online`], with connections to other servers.
+impl Scenario {
+    /// Like [`Scenario::online`], with connections to other servers.
     pub(crate) fn federated(clients: &[&str]) -> Self {
         Self::federated_as(false, clients)
     }
 
     /// The same, in a cluster or not.
     pub(crate) fn federated_as(is_clustered: bool, clients: &[&str]) -> Self {
-        let mut scene = Self::new();
-        scene.hosts_mut().is_clustered = is_clustered;
-        let federation = Federation { wait_milliseconds_max: 600_000, takes_strangers: true };
-        scene.hosts_mut().federation = Some(federation);
-        scene.come_online(clients);
-        scene
+        let mut scenario = Self::new();
+        scenario.hosts_mut().is_clustered = is_clustered;
+        let federation = FederationConfig { wait_milliseconds_max: 600_000, accepts_non_contacts: true };
+        scenario.hosts_mut().federation = Some(federation);
+        scenario.come_online(clients);
+        scenario
     }
 
     /// The settings. They can be changed only before an entity is loaded.
@@ -29,43 +30,49 @@ impl Scene {
     }
 
     /// Completes the connection to this domain that an entity has asked for.
-    pub(crate) fn reaches(&mut self, domain: &str) -> PeerLink {
+    pub(crate) fn reaches(&mut self, domain: &str) -> PeerConnectionId {
         self.opens(domain, true)
     }
 
     /// The same, if an entity has asked for one.
     pub(crate) fn reaches_if_asked(&mut self, domain: &str) {
-        if let [PeerOrder::Connect(..)] = *self.orders {
+        if let [PeerCommand::Connect(..)] = *self.peer_commands {
             self.reaches(domain);
         }
     }
 
     /// The same for a server that does not count stanzas (XEP-0198).
-    pub(crate) fn reaches_unmanaged(&mut self, domain: &str) -> PeerLink {
+    pub(crate) fn reaches_unmanaged(&mut self, domain: &str) -> PeerConnectionId {
         self.opens(domain, false)
     }
 
-    fn opens(&mut self, domain: &str, is_managed: bool) -> PeerLink {
-        let link = match self.orders.as_slice() {
-            [PeerOrder::Connect(link, _)] => *link,
-            orders => panic!("{orders:?}"),
+    fn opens(&mut self, domain: &str, is_managed: bool) -> PeerConnectionId {
+        let link = match self.peer_commands.as_slice() {
+            [PeerCommand::Connect(link, _)] => *link,
+            peer_commands => panic!("{peer_commands:?}"),
         };
-        self.orders.clear();
-        self.peer = Some((Key::Domain(BareJid::parse(domain).unwrap()), link, 0));
-        self.hears(domain, PeerNews::Ready { link, is_managed, stanza_bytes_max: None });
+        self.peer_commands.clear();
+        self.peer = Some((EntityKey::Domain(BareJid::parse(domain).unwrap()), link, 0));
+        self.peer_event(domain, PeerEvent::Ready { link, is_managed, stanza_bytes_max: None });
         link
     }
 
     /// Lets the connection to this domain fail, if an entity has asked for one.
     pub(crate) fn fails_to_reach(&mut self, domain: &str) {
-        if let [PeerOrder::Connect(link, _)] = *std::mem::take(&mut self.orders) {
-            self.hears(domain, PeerNews::Lost(link, Lost::Failed(Condition::RemoteServerTimeout.into())));
+        if let [PeerCommand::Connect(link, _)] = *std::mem::take(&mut self.peer_commands) {
+            self.peer_event(
+                domain,
+                PeerEvent::Disconnected(
+                    link,
+                    PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into()),
+                ),
+            );
         }
     }
 
     /// Reports an event of the connection to this domain.
-    pub(crate) fn hears(&mut self, domain: &str, news: PeerNews) {
-        self.give(Key::Domain(BareJid::parse(domain).unwrap()), Event::Peer(news));
+    pub(crate) fn peer_event(&mut self, domain: &str, news: PeerEvent) {
+        self.dispatch(EntityKey::Domain(BareJid::parse(domain).unwrap()), EntityEvent::Peer(news));
     }
 
     /// Delivers a stanza from a user of another server.
@@ -75,36 +82,36 @@ impl Scene {
         let all = incoming.dispatch(0);
         assert!(!all.is_empty(), "nobody takes {xml}");
         for dispatch in all {
-            assert_eq!(self.dispatches(dispatch), Reply::Done, "{xml}");
+            assert_eq!(self.dispatches(dispatch), CommandReply::Done, "{xml}");
         }
     }
 
     /// True if the client's session would read another stanza.
     pub(crate) fn reads(&mut self, client: &str) -> bool {
-        self.clients.get_mut(client).unwrap().attached().room() > 0
+        self.clients.get_mut(client).unwrap().attached().remaining_capacity() > 0
     }
 
     /// A new stream from another server.
-    pub(crate) fn stream(&mut self) -> Incoming {
+    pub(crate) fn stream(&mut self) -> InboundQueue {
         self.serial += 1;
-        Incoming::new(self.serial)
+        InboundQueue::new(self.serial)
     }
 
     /// The stream brings a stanza, which is not passed on yet.
-    pub(crate) fn brings(&self, incoming: &mut Incoming, xml: &str) {
-        incoming.take(&self.hosts, Stanza::parse(xml).unwrap());
+    pub(crate) fn brings(&self, inbound_queue: &mut InboundQueue, xml: &str) {
+        inbound_queue.push(&self.hosts, Stanza::parse(xml).unwrap());
     }
 
     /// Passes a stanza of a stream on, and returns the answer.
-    pub(crate) fn dispatches(&mut self, dispatch: Dispatch) -> Reply {
+    pub(crate) fn dispatches(&mut self, dispatch: InboundDispatch) -> CommandReply {
         match dispatch {
-            Dispatch::Deliver(key, delivery) => {
-                self.give(key, Event::Command(Ask(1), Command::Deliver(delivery)));
+            InboundDispatch::Deliver(key, delivery) => {
+                self.dispatch(key, EntityEvent::Command(RequestId(1), EntityCommand::Deliver(delivery)));
                 self.replies.pop().expect("a reply")
             }
-            Dispatch::Relay(key, stanza) => {
-                self.give(key, Event::Relay(stanza));
-                Reply::Done
+            InboundDispatch::Relay(key, stanza) => {
+                self.dispatch(key, EntityEvent::Relay(stanza));
+                CommandReply::Done
             }
         }
     }
@@ -121,7 +128,10 @@ impl Scene {
     pub(crate) fn delivers(&mut self, account: &str, xml: &str) {
         self.serial += 1;
         let (stream, stanza) = (self.serial, Stanza::parse(xml).unwrap());
-        self.command(account, Command::Deliver(Delivery { stream, number: 1, previous: None, stanza }));
+        self.command(
+            account,
+            EntityCommand::Deliver(InboundDelivery { stream, number: 1, previous: None, stanza }),
+        );
     }
 
     /// The stanzas that were sent to components.
@@ -134,21 +144,21 @@ impl Scene {
     }
 
     /// The stanzas that were sent to other servers. These acknowledge them.
-    pub(crate) fn sent_away(&mut self) -> Vec<String> {
+    pub(crate) fn sent_to_remote(&mut self) -> Vec<String> {
         let sent = self.sent_unacknowledged();
         if let Some((domain, link, count)) = self.peer.as_mut().filter(|_| !sent.is_empty()) {
             *count += sent.len() as u64;
-            let handled = Event::Peer(PeerNews::Handled(*link, *count));
+            let handled = EntityEvent::Peer(PeerEvent::Handled(*link, *count));
             let domain = domain.clone();
-            self.give(domain, handled);
+            self.dispatch(domain, handled);
         }
         sent
     }
 
     /// The stanzas that were sent to other servers, which do not acknowledge them.
     pub(crate) fn sent_unacknowledged(&mut self) -> Vec<String> {
-        let sent = self.orders.drain(..).filter_map(|order| match order {
-            PeerOrder::Send(_, stanza) => {
+        let sent = self.peer_commands.drain(..).filter_map(|order| match order {
+            PeerCommand::Send(_, stanza) => {
                 let mut bytes = Vec::new();
                 stanza.write_to(&mut bytes);
                 Some(String::from_utf8(bytes).unwrap())

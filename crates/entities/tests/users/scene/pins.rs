@@ -10,7 +10,9 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::{LazyLock, Mutex, PoisonError};
-use stentor_engine::{Event, Key, Output, Reply, Sent, Write, WriteSet};
+use stentor_engine::{
+    CommandReply, EntityEvent, EntityKey, OutgoingEffect, ShellOutput, StoreWrite, WriteSet,
+};
 use stentor_xmpp::Stanza;
 
 /// The effects of one scene that count. Scenes with more only repeat themselves.
@@ -19,18 +21,18 @@ const EFFECTS_MAX: usize = 2_000;
 /// The scenes whose effects are pinned. Backends and phones see their order, and no answer to a client shows it.
 const PINNED: [&str; 4] = ["webhooks::", "listeners::push::", "listeners::sleeping::", "listeners::groups::"];
 
-static FORMATS: LazyLock<Golden> = LazyLock::new(|| Golden::read("formats.txt"));
-static EFFECTS: LazyLock<Golden> = LazyLock::new(|| Golden::read("effects.txt"));
+static FORMATS: LazyLock<GoldenFile> = LazyLock::new(|| GoldenFile::read("formats.txt"));
+static EFFECTS: LazyLock<GoldenFile> = LazyLock::new(|| GoldenFile::read("effects.txt"));
 
 thread_local! {
     /// The scenes that this thread's test has ended.
-    static SCENES: Cell<usize> = const { Cell::new(0) };
+    static SCENARIOS: Cell<usize> = const { Cell::new(0) };
 }
 
 /// A file whose lines have a name, a tab and a value.
-struct Golden(String, Mutex<BTreeMap<String, String>>);
+struct GoldenFile(String, Mutex<BTreeMap<String, String>>);
 
-impl Golden {
+impl GoldenFile {
     fn read(name: &str) -> Self {
         let path = format!("{}/tests/golden/{name}", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -55,24 +57,24 @@ impl Golden {
 
 /// What a scene has done so far.
 #[derive(Default)]
-pub(super) struct Pins {
+pub(super) struct GoldenRecorder {
     effects: String,
     count: usize,
     /// The first example of each format.
     formats: BTreeMap<String, String>,
 }
 
-impl Pins {
-    pub(super) fn note(&mut self, key: &Key, output: &Output) {
+impl GoldenRecorder {
+    pub(super) fn record(&mut self, key: &EntityKey, output: &ShellOutput) {
         self.count += 1;
         if self.count > EFFECTS_MAX {
             return;
         }
         match output {
             // The token of a timer never leaves its entity.
-            Output::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
+            ShellOutput::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
             // The tie is the shell's doing, and no effect of the entity.
-            Output::Write(WriteSet { owner, epoch, ticket, writes, tie: _ }) => {
+            ShellOutput::Write(WriteSet { owner, epoch, ticket, writes, offer_role: _ }) => {
                 let fields =
                     format!("owner: {owner:?}, epoch: {epoch:?}, ticket: {ticket}, writes: {writes:?}");
                 writeln!(self.effects, "{} Write(WriteSet {{ {fields} }})", key.jid()).unwrap();
@@ -80,16 +82,21 @@ impl Pins {
             output => writeln!(self.effects, "{} {output:?}", key.jid()).unwrap(),
         }
         match output {
-            Output::Write(set) => set.writes.iter().for_each(|write| self.note_write(key, write)),
-            Output::Sent(Sent::Event(_, Event::Forward(forward))) => self.note_stanza(&forward.stanza),
-            Output::Sent(Sent::Event(_, Event::Relay(stanza)) | Sent::Reply(_, Reply::Answer(stanza))) => {
-                self.note_stanza(stanza);
+            ShellOutput::Write(set) => set.writes.iter().for_each(|write| self.record_write(key, write)),
+            ShellOutput::Send(OutgoingEffect::Event(_, EntityEvent::Forward(forward))) => {
+                self.record_stanza(&forward.stanza)
+            }
+            ShellOutput::Send(
+                OutgoingEffect::Event(_, EntityEvent::Relay(stanza))
+                | OutgoingEffect::Reply(_, CommandReply::Response(stanza)),
+            ) => {
+                self.record_stanza(stanza);
             }
             _ => {}
         }
     }
 
-    fn note_stanza(&mut self, stanza: &Stanza) {
+    fn record_stanza(&mut self, stanza: &Stanza) {
         for child in stanza.children().filter(|child| child.namespace.starts_with("urn:stentor:")) {
             let element = stanza.element(child);
             let names = element.root().attributes().map(|it| it.name);
@@ -98,16 +105,16 @@ impl Pins {
         }
     }
 
-    fn note_write(&mut self, key: &Key, write: &Write) {
+    fn record_write(&mut self, key: &EntityKey, write: &StoreWrite) {
         let owner = format!("{key:?}");
         let owner = owner.split('(').next().unwrap();
         match write {
-            Write::Put { collection, key, value, .. } => {
+            StoreWrite::Put { collection, key, value, .. } => {
                 let is_single = ["state", "room", "account"].contains(&collection.0);
                 let name = key.split([' ', ':', '/']).next().filter(|_| is_single).unwrap_or_default();
                 self.add(format!("{owner} record {} {name}", collection.0), value);
             }
-            Write::Append(entry) => {
+            StoreWrite::Append(entry) => {
                 let head = String::from_utf8_lossy(&entry.value);
                 let names = head.split('>').next().unwrap().split(' ').filter_map(|it| it.split_once('='));
                 let names: Vec<&str> = names.map(|(name, _)| name).collect();
@@ -125,7 +132,7 @@ impl Pins {
     }
 }
 
-impl Drop for Pins {
+impl Drop for GoldenRecorder {
     fn drop(&mut self) {
         if std::thread::panicking() {
             return;
@@ -134,17 +141,17 @@ impl Drop for Pins {
         // The folder is left out, so that a file of tests can move.
         let mut path = thread.name().unwrap().rsplit("::");
         let (test, file) = (path.next().unwrap(), path.next().unwrap_or_default());
-        let scene = format!("{file}::{test} {}", SCENES.replace(SCENES.get() + 1));
+        let scenario = format!("{file}::{test} {}", SCENARIOS.replace(SCENARIOS.get() + 1));
         if let Some(folder) = std::env::var_os("STENTOR_EFFECTS") {
-            std::fs::write(std::path::Path::new(&folder).join(&scene), &self.effects).unwrap();
+            std::fs::write(std::path::Path::new(&folder).join(&scenario), &self.effects).unwrap();
         }
-        let by = format!("{scene}\t");
+        let by = format!("{scenario}\t");
         for (name, bytes) in &self.formats {
             FORMATS.check(name, format!("{by}{bytes}"), |known| known.starts_with(&by));
         }
         if PINNED.iter().any(|subject| thread.name().unwrap().starts_with(subject)) {
             let digest = data_encoding::HEXLOWER.encode(&Sha256::digest(&self.effects));
-            EFFECTS.check(&scene, format!("{digest:.16}"), |_| true);
+            EFFECTS.check(&scenario, format!("{digest:.16}"), |_| true);
         }
     }
 }

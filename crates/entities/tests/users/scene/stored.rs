@@ -1,33 +1,42 @@
 //! The rows that entities have in the store.
 
 use super::key;
-use stentor_engine::{Batch, Collection, Epoch, Expect, Key, LogId, Query, Rows, Write, WriteSet};
+use stentor_engine::{
+    Collection, EntityKey, Epoch, LogId, Precondition, QueryResult, StoreQuery, StoreWrite, WriteBatch,
+    WriteSet,
+};
 
-impl super::Scene {
+impl super::Scenario {
     /// Stores a record that an earlier version wrote. `place` has the record's collection and key.
     pub(crate) fn stores(&mut self, owner: &str, place: (&'static str, &str), value: &str) {
         let (collection, key) = (Collection(place.0), place.1.into());
         self.writes(
             owner,
-            vec![Write::Put { collection, key, value: value.to_owned().into(), expect: Expect::Any }],
+            vec![StoreWrite::Put {
+                collection,
+                key,
+                value: value.to_owned().into(),
+                expect: Precondition::Any,
+            }],
         );
     }
 
     /// Replaces a part of the last entry of an account's log.
     pub(crate) fn changes_last_entry(&mut self, owner: &str, from: &str, to: &str) {
-        let Rows::Log(rows) = self.memory.query(&key(owner), &Query::LogBefore { before: None, limit: 1 })
+        let QueryResult::Log(query_result) =
+            self.memory.query(&key(owner), &StoreQuery::LogBefore { before: None, limit: 1 })
         else {
             panic!("the log cannot be read");
         };
-        let row = rows.first().unwrap();
+        let row = query_result.first().unwrap();
         let value = String::from_utf8_lossy(&row.value).replace(from, to);
-        self.writes(owner, vec![Write::Amend { id: row.id, value: Some(value.into()) }]);
+        self.writes(owner, vec![StoreWrite::Amend { id: row.id, value: Some(value.into()) }]);
     }
 
-    fn writes(&mut self, owner: &str, writes: Vec<Write>) {
-        let set = WriteSet { owner: key(owner), epoch: Epoch(1), ticket: 0, writes, tie: None };
+    fn writes(&mut self, owner: &str, writes: Vec<StoreWrite>) {
+        let set = WriteSet { owner: key(owner), epoch: Epoch(1), ticket: 0, writes, offer_role: None };
         self.batches += 1;
-        let refused = self.memory.commit(&Batch { number: self.batches, sets: vec![set] });
+        let refused = self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] });
         assert!(refused.is_empty(), "{refused:?}");
     }
 
@@ -35,14 +44,17 @@ impl super::Scene {
     /// outlives an account, so that the next one cannot repeat its ids.
     pub(crate) fn rows(&self, owner: &str) -> usize {
         let rows = self.memory.rows().filter(|row| *row.owner.address == *owner);
-        rows.filter(|row| !matches!(row.row, stentor_store::Row::Tail(_))).count()
+        rows.filter(|row| !matches!(row.row, stentor_store::StoredRow::Tail(_))).count()
     }
 
     /// The number of publish-subscribe services that are loaded.
     pub(crate) fn loaded_node_services(&self) -> usize {
         let domains =
-            self.shells.keys().filter(|key| !matches!(key, Key::Node(_))).map(|key| key.jid().domain());
-        domains.filter(|domain| self.hosts.has_nodes(domain)).collect::<std::collections::BTreeSet<_>>().len()
+            self.shells.keys().filter(|key| !matches!(key, EntityKey::Node(_))).map(|key| key.jid().domain());
+        domains
+            .filter(|domain| self.hosts.is_pubsub_service(domain))
+            .collect::<std::collections::BTreeSet<_>>()
+            .len()
     }
 
     /// Number of records that this owner has in this collection.
@@ -50,10 +62,10 @@ impl super::Scene {
         self.records_of(&key(owner), collection)
     }
 
-    pub(crate) fn records_of(&self, owner: &Key, collection: Collection) -> usize {
-        match self.memory.query(owner, &Query::Records { collection, after: None, limit: 10_000 }) {
-            Rows::Records(records) => records.len(),
-            rows => panic!("{rows:?}"),
+    pub(crate) fn records_of(&self, owner: &EntityKey, collection: Collection) -> usize {
+        match self.memory.query(owner, &StoreQuery::Records { collection, after: None, limit: 10_000 }) {
+            QueryResult::Records(records) => records.len(),
+            query_result => panic!("{query_result:?}"),
         }
     }
 
@@ -62,11 +74,11 @@ impl super::Scene {
         self.log_of(&key(owner))
     }
 
-    pub(crate) fn log_of(&self, owner: &Key) -> Vec<String> {
-        let query = Query::LogAfter { after: LogId(0), limit: 10_000 };
+    pub(crate) fn log_of(&self, owner: &EntityKey) -> Vec<String> {
+        let query = StoreQuery::LogAfter { after: LogId(0), limit: 10_000 };
         match self.memory.query(owner, &query) {
-            Rows::Log(rows) => {
-                rows.iter().map(|row| String::from_utf8_lossy(&row.value).into_owned()).collect()
+            QueryResult::Log(query_result) => {
+                query_result.iter().map(|row| String::from_utf8_lossy(&row.value).into_owned()).collect()
             }
             _ => Vec::new(),
         }

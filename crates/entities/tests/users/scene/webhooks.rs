@@ -1,22 +1,24 @@
 //! Webhooks, and a receiver that takes their events as a member does.
 
-use super::Scene;
+use super::Scenario;
 use serde_json::{Value, json};
-use stentor_engine::{Ask, Command, Event, Key, Query, Reply, Rows, Slot};
-use stentor_entities::webhooks::backlog::{Batch, Head};
-use stentor_entities::webhooks::{Kind, QUEUES, Webhook, queue_key};
-use stentor_store::{Having, List};
+use stentor_engine::{
+    CommandReply, EntityCommand, EntityEvent, EntityKey, QueryResult, RequestId, Slot, StoreQuery,
+};
+use stentor_entities::webhooks::backlog::{QueueHead, WebhookBatch};
+use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEventKind, queue_key};
+use stentor_store::{OwnerList, PreloadReason};
 
 /// The size of a batch.
 const BYTES: u64 = 80 * 1024;
 
 /// The settings of a webhook that gets these kinds of events from all domains, without text.
-pub(crate) fn webhook(name: &str, kinds: &[Kind]) -> Webhook {
+pub(crate) fn webhook(name: &str, kinds: &[WebhookEventKind]) -> Webhook {
     let (name, kinds) = (name.to_owned(), kinds.to_vec());
     Webhook { name, kinds, domains: [].into(), has_text: false, backlog_bytes_max: 1 << 30 }
 }
 
-impl Scene {
+impl Scenario {
     /// Reloads the settings with these webhooks.
     pub(crate) fn has_webhooks(&mut self, webhooks: &[Webhook]) {
         self.hosts_mut().webhooks = webhooks.into();
@@ -26,49 +28,58 @@ impl Scene {
     /// Takes all events that wait for a webhook, queue by queue.
     pub(crate) fn receives(&mut self, webhook: &str) -> Vec<Value> {
         let mut events = Vec::new();
-        for queue in (0..QUEUES).map(|number| queue_key(webhook, number).unwrap()) {
+        for queue in (0..QUEUE_COUNT).map(|number| queue_key(webhook, number).unwrap()) {
             while let Some(batch) = self.next_batch(&queue) {
                 assert!(json!(batch.events).to_string().len() < 99_000, "a body has less than 100 kB");
                 events.extend(batch.events.iter().map(|event| json!(event)));
-                assert_eq!(self.asks_entity(queue.clone(), batch.settle().command()), Some(Reply::Done));
+                assert_eq!(
+                    self.command_entity(queue.clone(), batch.settle_request().command()),
+                    Some(CommandReply::Done)
+                );
             }
         }
         events
     }
 
-    fn next_batch(&self, queue: &Key) -> Option<Batch> {
+    fn next_batch(&self, queue: &EntityKey) -> Option<WebhookBatch> {
         let rows = self.rows_of(queue, &self.head(queue).batch_queries(100, BYTES));
-        Batch::read(queue, &rows, BYTES, self.now.unix)
+        WebhookBatch::from_rows(queue, &rows, BYTES, self.now.unix)
     }
 
-    fn rows_of(&self, owner: &Key, queries: &[Query]) -> Vec<Rows> {
+    fn rows_of(&self, owner: &EntityKey, queries: &[StoreQuery]) -> Vec<QueryResult> {
         queries.iter().map(|query| self.memory.query(owner, query)).collect()
     }
 
-    fn head(&self, queue: &Key) -> Head {
-        Head::read(&self.rows_of(queue, &Head::queries())).unwrap()
+    fn head(&self, queue: &EntityKey) -> QueueHead {
+        QueueHead::from_rows(&self.rows_of(queue, &QueueHead::queries())).unwrap()
     }
 
     /// The number of events that wait for a webhook, their bytes, and the number of dropped ones.
     pub(crate) fn backlog(&self, webhook: &str) -> [u64; 3] {
-        let heads = || (0..QUEUES).map(|number| self.head(&queue_key(webhook, number).unwrap()));
-        [Head::events, Head::bytes, Head::dropped].map(|figure| heads().map(|head| figure(&head)).sum())
+        let heads = || (0..QUEUE_COUNT).map(|number| self.head(&queue_key(webhook, number).unwrap()));
+        [QueueHead::event_count, QueueHead::bytes, QueueHead::dropped_count]
+            .map(|stat| heads().map(|head| stat(&head)).sum())
     }
 
     /// Sends a command to any entity. Returns its answer, if there is one already.
-    pub(crate) fn asks_entity(&mut self, key: Key, command: Command) -> Option<Reply> {
+    pub(crate) fn command_entity(&mut self, key: EntityKey, command: EntityCommand) -> Option<CommandReply> {
         self.replies.clear();
-        self.give(key, Event::Command(Ask(1), command));
+        self.dispatch(key, EntityEvent::Command(RequestId(1), command));
         self.replies.pop()
     }
 
     /// The process crashes. The next one loads only the entities that the store lists as having something to send.
     pub(crate) fn crashes(&mut self) {
         self.restarts();
-        for mark in
-            self.memory.marks(&List::InSlots(Having::Sending, Slot::all().collect()), None, usize::MAX)
-        {
-            self.asks_entity(Key::from_parts(mark.owner.kind, &mark.owner.address).unwrap(), Command::Settle);
+        for mark in self.memory.index_entries(
+            &OwnerList::InSlots(PreloadReason::Sending, Slot::all().collect()),
+            None,
+            usize::MAX,
+        ) {
+            self.command_entity(
+                EntityKey::from_parts(mark.owner.kind, &mark.owner.address).unwrap(),
+                EntityCommand::Flush,
+            );
         }
     }
 

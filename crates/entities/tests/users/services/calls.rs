@@ -1,18 +1,18 @@
 //! XEP-0215: servers for calls.
 
-use crate::Scene;
+use crate::Scenario;
 
 const ALICE: &str = "alice@a.example/x";
 
-fn ask(scene: &mut Scene, payload: &str) -> String {
-    scene.sends(ALICE, &format!("<iq type='get' id='1' to='a.example'>{payload}</iq>"));
-    scene.take(ALICE).pop().expect("an answer")
+fn ask(scenario: &mut Scenario, payload: &str) -> String {
+    scenario.sends(ALICE, &format!("<iq type='get' id='1' to='a.example'>{payload}</iq>"));
+    scenario.take(ALICE).pop().expect("an answer")
 }
 
 #[test]
 fn turn_server_has_a_temporary_password() {
-    let mut scene = Scene::online(&[ALICE]);
-    let all = ask(&mut scene, "<services xmlns='urn:xmpp:extdisco:2'/>");
+    let mut scenario = Scenario::online(&[ALICE]);
+    let all = ask(&mut scenario, "<services xmlns='urn:xmpp:extdisco:2'/>");
     assert!(
         all.contains("<service type='stun' host='turn.a.example' port='3478' transport='udp'/>"),
         "{all}"
@@ -20,31 +20,32 @@ fn turn_server_has_a_temporary_password() {
     // The scene starts at 1,700,000,000 seconds. The password is valid for one week.
     let turn = "<service type='turn' host='turn.a.example' port='3478' transport='udp' username='1700604800:";
     assert!(all.contains(turn) && all.contains("expires='2023-11-21T22:13:20.000Z'"), "{all}");
-    let only = ask(&mut scene, "<services xmlns='urn:xmpp:extdisco:2' type='turn'/>");
+    let only = ask(&mut scenario, "<services xmlns='urn:xmpp:extdisco:2' type='turn'/>");
     assert!(only.contains(turn) && !only.contains("type='stun'"), "{only}");
     let one = "<credentials xmlns='urn:xmpp:extdisco:2'><service host='HOST' type='turn'/></credentials>";
-    assert!(ask(&mut scene, &one.replace("HOST", "turn.a.example")).contains(turn));
-    assert!(ask(&mut scene, &one.replace("HOST", "elsewhere.example")).contains("<item-not-found"));
+    assert!(ask(&mut scenario, &one.replace("HOST", "turn.a.example")).contains(turn));
+    assert!(ask(&mut scenario, &one.replace("HOST", "elsewhere.example")).contains("<item-not-found"));
 }
 
 #[test]
 fn password_of_a_guest_lasts_an_hour() {
     const GUEST: &str = "guest-00112233445566778899aabbccddeeff@a.example/x";
-    let mut scene = Scene::new();
-    scene.lets_in_guests();
-    scene.connects(GUEST);
-    scene.sends(GUEST, "<iq type='get' id='1' to='a.example'><services xmlns='urn:xmpp:extdisco:2'/></iq>");
-    let got = scene.take(GUEST).concat();
+    let mut scenario = Scenario::new();
+    scenario.lets_in_guests();
+    scenario.connects(GUEST);
+    scenario
+        .sends(GUEST, "<iq type='get' id='1' to='a.example'><services xmlns='urn:xmpp:extdisco:2'/></iq>");
+    let got = scenario.take(GUEST).concat();
     assert!(got.contains("username='1700003600:"), "{got}");
 }
 
 /// 3.3
 #[test]
 fn request_for_credentials_needs_host_and_type() {
-    let mut scene = Scene::online(&[ALICE]);
+    let mut scenario = Scenario::online(&[ALICE]);
     for service in ["host='x'", "host='turn.a.example'", "type='turn'"] {
         let got = ask(
-            &mut scene,
+            &mut scenario,
             &format!("<credentials xmlns='urn:xmpp:extdisco:2'><service {service}/></credentials>"),
         );
         assert!(got.contains("<error type='modify'") && got.contains("<bad-request "), "{service}: {got}");

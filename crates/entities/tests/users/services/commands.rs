@@ -1,7 +1,7 @@
 //! XEP-0050: tests the commands that the server offers to accounts.
 
-use crate::Scene;
-use stentor_engine::{Command, Reply};
+use crate::Scenario;
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Stanza};
 
@@ -11,29 +11,29 @@ const JULIET: &str = "juliet@b.example/x";
 const COMMANDS: &str = "http://jabber.org/protocol/commands";
 
 /// Sends a request of an operator or a session to an account or a host.
-fn operates(scene: &mut Scene, whom: &str, kind: IqType, payload: &Element) -> Stanza {
+fn operates(scenario: &mut Scenario, whom: &str, kind: IqType, payload: &Element) -> Stanza {
     let mut request = Stanza::iq(kind, "1");
     request.push(payload);
-    match scene.command(whom, Command::Request(request)) {
-        Reply::Answer(answer) => answer,
+    match scenario.command(whom, EntityCommand::Request(request)) {
+        CommandReply::Response(answer) => answer,
         other => panic!("{other:?}"),
     }
 }
 
 /// Adds an installation that has logged in. Its resources end in `resource`.
-fn logs_in(scene: &mut Scene, id: &str, resource: &str) {
+fn logs_in(scenario: &mut Scenario, id: &str, resource: &str) {
     let login =
         ElementBuilder::new("login", "urn:stentor:clients:1").attr("id", id).attr("resource", resource);
     let login = login.attr("software", "Conversations").attr("device", "Pixel <8>").build();
-    assert_eq!(operates(scene, "romeo@a.example", IqType::Set, &login).iq_type(), IqType::Result);
+    assert_eq!(operates(scenario, "romeo@a.example", IqType::Set, &login).iq_type(), IqType::Result);
 }
 
-fn runs(scene: &mut Scene, command: &str, inside: &str) -> String {
-    scene.sends(
+fn runs(scenario: &mut Scenario, command: &str, inside: &str) -> String {
+    scenario.sends(
         ROMEO,
         &format!("<iq type='set' to='a.example' id='exec1'><command xmlns='{COMMANDS}' {command}>{inside}</command></iq>"),
     );
-    scene.take(ROMEO).concat()
+    scenario.take(ROMEO).concat()
 }
 
 /// The examples of the specification, with the commands of this server.
@@ -86,10 +86,10 @@ fn commands_are_found_and_run_as_specified() {
         ("4.4 item-not-found", "set", run("node='nothing'"), vec!["<item-not-found "]),
         ("4.4 no node", "set", run(""), vec!["<bad-request "]),
     ];
-    let mut scene = Scene::online(&[ROMEO]);
+    let mut scenario = Scenario::online(&[ROMEO]);
     for (section, kind, payload, expected) in table {
-        scene.sends(ROMEO, &format!("<iq type='{kind}' to='a.example' id='1'>{payload}</iq>"));
-        let got = scene.take(ROMEO).concat();
+        scenario.sends(ROMEO, &format!("<iq type='{kind}' to='a.example' id='1'>{payload}</iq>"));
+        let got = scenario.take(ROMEO).concat();
         for part in expected {
             assert!(got.contains(part), "{section}: {got} has no {part}");
         }
@@ -98,10 +98,10 @@ fn commands_are_found_and_run_as_specified() {
 
 #[test]
 fn person_removes_a_device() {
-    let mut scene = Scene::online(&[ROMEO, OTHER]);
-    logs_in(&mut scene, "phone", "balcony");
-    scene.clear();
-    let list = runs(&mut scene, "node='urn:stentor:devices#list'", "");
+    let mut scenario = Scenario::online(&[ROMEO, OTHER]);
+    logs_in(&mut scenario, "phone", "balcony");
+    scenario.clear();
+    let list = runs(&mut scenario, "node='urn:stentor:devices#list'", "");
     let rows = ["<value>orchard (this one)</value>", "<value>Conversations on Pixel &lt;8&gt;</value>"];
     assert!(rows.iter().all(|row| list.contains(row)), "{list}");
     let form = |device: &str| {
@@ -110,39 +110,39 @@ fn person_removes_a_device() {
         )
     };
     let remove = "node='urn:stentor:devices#remove' sessionid='s'";
-    let got = runs(&mut scene, remove, &form("nobody"));
+    let got = runs(&mut scenario, remove, &form("nobody"));
     assert!(got.contains("<bad-payload "), "{got}");
-    let got = runs(&mut scene, remove, &form("phone"));
+    let got = runs(&mut scenario, remove, &form("phone"));
     assert!(got.contains("status='completed'") && got.contains("<note type='info'>"), "{got}");
-    assert!(scene.take(OTHER).contains(&"end: not-authorized".to_owned()));
+    assert!(scenario.take(OTHER).contains(&"end: not-authorized".to_owned()));
     // The client that removes itself gets the answer before its stream ends.
-    let got = runs(&mut scene, remove, &form("/orchard"));
+    let got = runs(&mut scenario, remove, &form("/orchard"));
     assert!(got.contains("status='completed'") && got.ends_with("end: not-authorized"), "{got}");
 }
 
 #[test]
 fn person_invites_a_contact() {
-    let mut scene = Scene::online(&[ROMEO, JULIET]);
+    let mut scenario = Scenario::online(&[ROMEO, JULIET]);
     let invite = "node='urn:xmpp:invite#invite'";
-    let got = runs(&mut scene, invite, "");
+    let got = runs(&mut scenario, invite, "");
     let uri = "<value>xmpp:romeo@a.example?roster;preauth=";
     assert!(got.contains(uri) && !got.contains("ibr=y") && !got.contains("landing-url"), "{got}");
     let (_, token) = got.split_once("preauth=").unwrap();
     let (token, _) = token.split_once('<').unwrap();
-    scene.sends(
+    scenario.sends(
         JULIET,
         &format!("<presence to='romeo@a.example' type='subscribe'><preauth xmlns='urn:xmpp:pars:0' token='{token}'/></presence>"),
     );
-    let got = scene.take(JULIET).concat();
+    let got = scenario.take(JULIET).concat();
     assert!(got.contains("type='subscribed'"), "{got}");
 }
 
 #[test]
 fn guest_of_a_user_may_have_an_account() {
-    let mut scene = Scene::online(&[ROMEO, JULIET]);
-    scene.lets_users_invite();
+    let mut scenario = Scenario::online(&[ROMEO, JULIET]);
+    scenario.lets_users_invite();
     let invite = "node='urn:xmpp:invite#invite'";
-    let got = runs(&mut scene, invite, "");
+    let got = runs(&mut scenario, invite, "");
     let (_, token) =
         got.split_once("<value>https://a.example/invite/a.example/").unwrap_or_else(|| panic!("{got}"));
     let (token, _) = token.split_once('<').unwrap();
@@ -151,54 +151,54 @@ fn guest_of_a_user_may_have_an_account() {
         "{got}"
     );
     let claim = ElementBuilder::new("claim", "urn:stentor:invitations:1").attr("token", token);
-    let claimed = operates(&mut scene, "a.example", IqType::Set, &claim.attr("name", "mercutio").build());
+    let claimed = operates(&mut scenario, "a.example", IqType::Set, &claim.attr("name", "mercutio").build());
     let claimed = claimed.payload().unwrap();
     assert_eq!(claimed.attribute("contact"), Some("romeo@a.example"));
     // An account can have only a limited number of open invitations.
-    let answers: Vec<String> = (0..20).map(|_| runs(&mut scene, invite, "")).collect();
+    let answers: Vec<String> = (0..20).map(|_| runs(&mut scenario, invite, "")).collect();
     let refused = answers.iter().filter(|answer| answer.contains("<resource-constraint ")).count();
     assert_eq!(refused, 1, "{answers:?}");
     // Clients cannot send this request to the host themselves.
     let order = "<invite xmlns='urn:stentor:invitations:1' token='mine' ends='9999999999999'/>";
     for client in [ROMEO, JULIET] {
-        scene.sends(client, &format!("<iq type='set' to='a.example' id='1'>{order}</iq>"));
-        let got = scene.take(client).concat();
+        scenario.sends(client, &format!("<iq type='set' to='a.example' id='1'>{order}</iq>"));
+        let got = scenario.take(client).concat();
         assert!(got.contains("<service-unavailable "), "{got}");
     }
 }
 
 #[test]
 fn disabled_account_lets_nobody_in_and_keeps_its_mail() {
-    let mut scene = Scene::online(&[ROMEO, JULIET]);
-    logs_in(&mut scene, "phone", "orchard");
+    let mut scenario = Scenario::online(&[ROMEO, JULIET]);
+    logs_in(&mut scenario, "phone", "orchard");
     let disable = ElementBuilder::new("disable", "urn:stentor:clients:1").attr("reason", "not paid").build();
     let state = ElementBuilder::new("state", "urn:stentor:clients:1").build();
-    operates(&mut scene, "romeo@a.example", IqType::Set, &disable);
-    assert!(scene.take(ROMEO).contains(&"end: not-authorized".to_owned()));
+    operates(&mut scenario, "romeo@a.example", IqType::Set, &disable);
+    assert!(scenario.take(ROMEO).contains(&"end: not-authorized".to_owned()));
     for restarts in [false, true] {
         if restarts {
-            scene.restarts();
+            scenario.restarts();
         }
-        scene.connects(ROMEO);
-        scene.gets(ROMEO, &["no resource: not-allowed"]);
-        let told = operates(&mut scene, "romeo@a.example", IqType::Get, &state).payload().unwrap();
+        scenario.connects(ROMEO);
+        scenario.assert_received(ROMEO, &["no resource: not-allowed"]);
+        let told = operates(&mut scenario, "romeo@a.example", IqType::Get, &state).payload().unwrap();
         assert_eq!(told.attribute("reason"), Some("not paid"));
     }
-    scene.come_online(&[JULIET]);
-    scene.sends(JULIET, "<message to='romeo@a.example' type='chat' id='m'><body>Romeo?</body></message>");
-    scene.gets(JULIET, &[]);
+    scenario.come_online(&[JULIET]);
+    scenario.sends(JULIET, "<message to='romeo@a.example' type='chat' id='m'><body>Romeo?</body></message>");
+    scenario.assert_received(JULIET, &[]);
     let enable = ElementBuilder::new("enable", "urn:stentor:clients:1").build();
-    operates(&mut scene, "romeo@a.example", IqType::Set, &enable);
-    scene.connects(ROMEO);
-    scene.sends(ROMEO, "<presence/>");
-    assert!(scene.take(ROMEO).concat().contains("<body>Romeo?</body>"));
+    operates(&mut scenario, "romeo@a.example", IqType::Set, &enable);
+    scenario.connects(ROMEO);
+    scenario.sends(ROMEO, "<presence/>");
+    assert!(scenario.take(ROMEO).concat().contains("<body>Romeo?</body>"));
 }
 
 /// 3.3
 #[test]
 fn each_session_has_its_own_id() {
-    let mut scene = Scene::online(&[ROMEO]);
-    scene.sends(
+    let mut scenario = Scenario::online(&[ROMEO]);
+    scenario.sends(
         ROMEO,
         "<presence to='r@rooms.a.example/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>",
     );
@@ -210,8 +210,8 @@ fn each_session_has_its_own_id() {
     for (to, node) in table {
         let [first, second, given] = ["", "", "sessionid='mine'"].map(|session| {
             let command = format!("<command xmlns='{COMMANDS}' node='{node}' action='cancel' {session}/>");
-            scene.sends(ROMEO, &format!("<iq type='set' id='k' to='{to}'>{command}</iq>"));
-            scene.take(ROMEO).pop().expect("an answer")
+            scenario.sends(ROMEO, &format!("<iq type='set' id='k' to='{to}'>{command}</iq>"));
+            scenario.take(ROMEO).pop().expect("an answer")
         });
         assert!(first != second && given.contains("sessionid='mine'"), "{first} {second} {given}");
     }

@@ -1,48 +1,48 @@
 //! Answers of the server for itself and for accounts: XEP-0012, 0030, 0092, 0115, 0157, 0199, 0202.
 
-use crate::{Scene, error};
+use crate::{Scenario, error};
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@b.example/x";
 
 /// The payload of a result, or type and condition of an error.
-type Expected<'a> = Result<&'a str, (&'a str, &'a str)>;
+type ExpectedIqResult<'a> = Result<&'a str, (&'a str, &'a str)>;
 
 #[track_caller]
-fn check(scene: &mut Scene, to: &str, kind: &str, payload: &str, expected: Expected) {
+fn check(scenario: &mut Scenario, to: &str, kind: &str, payload: &str, expected: ExpectedIqResult) {
     let (attribute, from) = if to.is_empty() {
         (String::new(), String::new())
     } else {
         (format!(" to='{to}'"), format!(" from='{to}'"))
     };
-    scene.sends(A, &format!("<iq type='{kind}' id='1'{attribute}>{payload}</iq>"));
+    scenario.sends(A, &format!("<iq type='{kind}' id='1'{attribute}>{payload}</iq>"));
     let head = |kind: &str| format!("<iq to='alice@a.example/x'{from} type='{kind}' id='1'");
     let expected = match expected {
         Ok("") => format!("{}/>", head("result")),
         Ok(payload) => format!("{}>{payload}</iq>", head("result")),
         Err((kind, condition)) => error(&format!("{}>", head("error")), kind, condition),
     };
-    scene.gets(A, &[&expected]);
+    scenario.assert_received(A, &[&expected]);
 }
 
-const UNAVAILABLE: Expected = Err(("cancel", "service-unavailable"));
-const NOT_ALLOWED: Expected = Err(("cancel", "not-allowed"));
+const UNAVAILABLE: ExpectedIqResult = Err(("cancel", "service-unavailable"));
+const NOT_ALLOWED: ExpectedIqResult = Err(("cancel", "not-allowed"));
 
 /// All occupants of a room do this when somebody enters.
 #[test]
 fn many_ask_at_once() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.sends(A, "<iq type='set' id='s'><vCard xmlns='vcard-temp'><FN>Alice</FN></vCard></iq>");
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.sends(A, "<iq type='set' id='s'><vCard xmlns='vcard-temp'><FN>Alice</FN></vCard></iq>");
     let ask =
         |id: usize| format!("<iq type='get' id='{id}' to='alice@a.example'><vCard xmlns='vcard-temp'/></iq>");
-    scene.sends_together(B, &(0..300).map(ask).collect::<Vec<_>>());
-    let got = scene.take(B);
+    scenario.sends_together(B, &(0..300).map(ask).collect::<Vec<_>>());
+    let got = scenario.take(B);
     assert_eq!(got.iter().filter(|answer| answer.contains("<FN>Alice</FN>")).count(), 300);
 }
 
 #[test]
 fn server_answers_standard_requests() {
-    let rows: &[(&str, &str, &str, Expected)] = &[
+    let rows: &[(&str, &str, &str, ExpectedIqResult)] = &[
         // XEP-0199 4.1, 4.2: a ping is a get, never a set.
         ("", "get", "<ping xmlns='urn:xmpp:ping'/>", Ok("")),
         ("alice@a.example", "get", "<ping xmlns='urn:xmpp:ping'/>", Ok("")),
@@ -119,14 +119,14 @@ fn server_answers_standard_requests() {
         ("", "get", "<anything xmlns='anything'/>", UNAVAILABLE),
         ("a.example", "set", "<anything xmlns='anything'/>", UNAVAILABLE),
     ];
-    let mut scene = Scene::online(&[A]);
+    let mut scenario = Scenario::online(&[A]);
     for (to, kind, payload, expected) in rows {
-        check(&mut scene, to, kind, payload, *expected);
+        check(&mut scenario, to, kind, payload, *expected);
     }
     for kind in ["result", "error"] {
         for to in ["", " to='a.example'", " to='alice@a.example'"] {
-            scene.sends(A, &format!("<iq type='{kind}' id='1'{to}/>"));
-            scene.gets(A, &[]);
+            scenario.sends(A, &format!("<iq type='{kind}' id='1'{to}/>"));
+            scenario.assert_received(A, &[]);
         }
     }
 }
@@ -136,11 +136,14 @@ fn server_answers_standard_requests() {
 fn stranger_gets_no_items() {
     for account in ["alice@a.example", "nobody@a.example"] {
         for node in ["", " node='n'"] {
-            let mut scene = Scene::online(&[A, B]);
+            let mut scenario = Scenario::online(&[A, B]);
             let query = format!("<query xmlns='http://jabber.org/protocol/disco#items'{node}/>");
-            scene.sends(B, &format!("<iq type='get' id='1' to='{account}'>{query}</iq>"));
+            scenario.sends(B, &format!("<iq type='get' id='1' to='{account}'>{query}</iq>"));
             let empty = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
-            scene.gets(B, &[&format!("<iq to='{B}' from='{account}' type='result' id='1'>{empty}</iq>")]);
+            scenario.assert_received(
+                B,
+                &[&format!("<iq to='{B}' from='{account}' type='result' id='1'>{empty}</iq>")],
+            );
         }
     }
 }
@@ -148,12 +151,12 @@ fn stranger_gets_no_items() {
 /// XEP-0030 3, XEP-0157 2: the server lists each feature once, and the contact addresses of the host.
 #[test]
 fn the_server_describes_itself() {
-    let mut scene = Scene::online(&[A]);
-    scene.sends(
+    let mut scenario = Scenario::online(&[A]);
+    scenario.sends(
         A,
         "<iq type='get' id='1' to='b.example'><query xmlns='http://jabber.org/protocol/disco#info'/></iq>",
     );
-    let got = scene.take(A).pop().unwrap();
+    let got = scenario.take(A).pop().unwrap();
     let features: Vec<&str> =
         got.split("<feature var='").skip(1).filter_map(|f| f.split('\'').next()).collect();
     for feature in [
@@ -183,15 +186,15 @@ fn the_server_describes_itself() {
 #[test]
 fn capabilities_node_has_the_servers_features() {
     let contacts = vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])];
-    let host = stentor_entities::Profile { contacts, ..Default::default() };
+    let host = stentor_entities::HostProfile { contacts, ..Default::default() };
     let caps = stentor_entities::server_caps(&host);
     assert_eq!(caps.attribute("hash"), Some("sha-1"));
     let node = format!("{}#{}", caps.attribute("node").unwrap(), caps.attribute("ver").unwrap());
-    let mut scene = Scene::online(&[A]);
+    let mut scenario = Scenario::online(&[A]);
     let mut ask = |node: &str| {
         let query = format!("<query xmlns='http://jabber.org/protocol/disco#info'{node}/>");
-        scene.sends(A, &format!("<iq type='get' id='1' to='a.example'>{query}</iq>"));
-        scene.take(A).pop().unwrap()
+        scenario.sends(A, &format!("<iq type='get' id='1' to='a.example'>{query}</iq>"));
+        scenario.take(A).pop().unwrap()
     };
     let node = format!(" node='{node}'");
     assert_eq!(ask(&node).replace(&node, ""), ask(""));
@@ -201,21 +204,21 @@ fn capabilities_node_has_the_servers_features() {
 /// XEP-0012 3: contacts who see an account's presence can ask how long it has been away, and with which status.
 #[test]
 fn last_activity() {
-    let mut scene = Scene::online(&[A, B]);
-    scene.befriends("alice@a.example", "bob@b.example");
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.befriends("alice@a.example", "bob@b.example");
     let ask = "<query xmlns='jabber:iq:last'/>";
-    check(&mut scene, "bob@b.example", "get", ask, Ok("<query xmlns='jabber:iq:last' seconds='0'/>"));
-    scene.sends(B, "<presence type='unavailable'><status>home</status></presence>");
-    scene.closes(B);
-    scene.clear();
-    scene.passes(903);
+    check(&mut scenario, "bob@b.example", "get", ask, Ok("<query xmlns='jabber:iq:last' seconds='0'/>"));
+    scenario.sends(B, "<presence type='unavailable'><status>home</status></presence>");
+    scenario.closes(B);
+    scenario.clear();
+    scenario.advance_time(903);
     let away = Ok("<query xmlns='jabber:iq:last' seconds='903'>home</query>");
-    check(&mut scene, "bob@b.example", "get", ask, away);
-    scene.restarts();
-    scene.come_online(&[A]);
+    check(&mut scenario, "bob@b.example", "get", ask, away);
+    scenario.restarts();
+    scenario.come_online(&[A]);
     let away = Ok("<query xmlns='jabber:iq:last' seconds='904'>home</query>");
-    check(&mut scene, "bob@b.example", "get", ask, away);
-    scene.account("carol@b.example");
-    check(&mut scene, "carol@b.example", "get", ask, UNAVAILABLE);
-    check(&mut scene, "nobody@b.example", "get", ask, UNAVAILABLE);
+    check(&mut scenario, "bob@b.example", "get", ask, away);
+    scenario.account("carol@b.example");
+    check(&mut scenario, "carol@b.example", "get", ask, UNAVAILABLE);
+    check(&mut scenario, "nobody@b.example", "get", ask, UNAVAILABLE);
 }

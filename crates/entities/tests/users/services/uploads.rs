@@ -1,16 +1,16 @@
 //! XEP-0363: the upload service as clients see it.
 
-use crate::Scene;
+use crate::Scenario;
 use std::time::Duration;
-use stentor_upload::{Slot, SlotKey};
+use stentor_upload::{UploadSigningKey, UploadSlot};
 
 const CAROL: &str = "carol@memory.example/x";
 const ALICE: &str = "alice@a.example/x";
 
 /// The answer of the service to this client.
-fn ask(scene: &mut Scene, client: &str, to: &str, payload: &str) -> String {
-    scene.sends(client, &format!("<iq type='get' id='1' to='{to}'>{payload}</iq>"));
-    scene.take(client).pop().expect("an answer")
+fn ask(scenario: &mut Scenario, client: &str, to: &str, payload: &str) -> String {
+    scenario.sends(client, &format!("<iq type='get' id='1' to='{to}'>{payload}</iq>"));
+    scenario.take(client).pop().expect("an answer")
 }
 
 fn request(name: &str, size: &str) -> String {
@@ -19,13 +19,13 @@ fn request(name: &str, size: &str) -> String {
 
 #[test]
 fn clients_discover_the_upload_service() {
-    let mut scene = Scene::online(&[CAROL]);
+    let mut scenario = Scenario::online(&[CAROL]);
     let items = "<query xmlns='http://jabber.org/protocol/disco#items'/>";
     let item = "<item jid='upload.memory.example' name='HTTP File Upload'/>";
-    assert!(ask(&mut scene, CAROL, "memory.example", items).contains(item));
-    assert!(!ask(&mut scene, CAROL, "a.example", items).contains("upload."));
+    assert!(ask(&mut scenario, CAROL, "memory.example", items).contains(item));
+    assert!(!ask(&mut scenario, CAROL, "a.example", items).contains("upload."));
     let info = ask(
-        &mut scene,
+        &mut scenario,
         CAROL,
         "upload.memory.example",
         "<query xmlns='http://jabber.org/protocol/disco#info'/>",
@@ -41,24 +41,29 @@ fn clients_discover_the_upload_service() {
 
 #[test]
 fn upload_slot_is_verified_by_its_key() {
-    let mut scene = Scene::online(&[CAROL]);
-    let answer = ask(&mut scene, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
+    let mut scenario = Scenario::online(&[CAROL]);
+    let answer = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
     let url = answer.split("<get url='https://memory.example/upload/").nth(1).expect("an address");
     let name = url.strip_suffix("/a%20b.jpg'/></slot></iq>").expect("the file's name");
     let put = answer.split("?slot=").nth(1).expect("a ticket");
     let ticket = put.split('\'').next().expect("its end");
-    let slot = Slot::check(ticket, name, &SlotKey::derive(b"secret"), Duration::from_millis(scene.now.unix));
+    let slot = UploadSlot::verify(
+        ticket,
+        name,
+        &UploadSigningKey::derive(b"secret"),
+        Duration::from_millis(scenario.now.unix),
+    );
     let slot = slot.expect("a slot that is valid");
     assert_eq!((slot.account.as_str(), slot.bytes), ("carol@memory.example", 23));
-    let another = ask(&mut scene, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
+    let another = ask(&mut scenario, CAROL, "upload.memory.example", &request("a b.jpg", "23"));
     assert!(!another.contains(name), "each slot has a name of its own");
 }
 
 #[test]
 fn invalid_upload_request_is_refused() {
-    let mut scene = Scene::online(&[CAROL, ALICE]);
+    let mut scenario = Scenario::online(&[CAROL, ALICE]);
     let mut check = |client: &str, request: &str, expected: &str| {
-        let answer = ask(&mut scene, client, "upload.memory.example", request);
+        let answer = ask(&mut scenario, client, "upload.memory.example", request);
         assert!(answer.contains(expected), "{request}: {answer}");
     };
     check(CAROL, &request("a.jpg", "1001"), "<max-file-size>1000</max-file-size>");

@@ -1,7 +1,7 @@
 //! XEP-0198, the part of the user: counts, resumption, stanzas that a client never acknowledged, and limits.
 
-use crate::Scene;
-use stentor_engine::Command;
+use crate::Scenario;
+use stentor_engine::EntityCommand;
 use stentor_entities::UserLimits;
 
 const A: &str = "alice@a.example/x";
@@ -13,27 +13,27 @@ fn message(to: &str, id: &str) -> String {
 }
 
 /// The bodies of the messages that the client got.
-fn bodies(scene: &mut Scene, client: &str) -> Vec<String> {
-    let got = scene.take(client);
+fn bodies(scenario: &mut Scenario, client: &str) -> Vec<String> {
+    let got = scenario.take(client);
     got.iter().filter_map(|m| Some(m.split("<body>").nth(1)?.split('<').next()?.to_owned())).collect()
 }
 
-fn scene() -> Scene {
-    let mut scene = Scene::online(&[A, B]);
-    scene.enables(A, true);
-    scene
+fn scenario() -> Scenario {
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.enables_sm(A, true);
+    scenario
 }
 
 /// 4, 5: exactly the unacknowledged stanzas are sent again, in order. The counts continue.
 #[test]
 fn unacknowledged_stanzas_are_sent_again_after_resumption() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for id in ["1", "2", "3"] {
         scene.sends(B, &message("alice@a.example", id));
     }
     scene.sends(A, &message("bob@b.example", "a"));
     scene.take(A);
-    scene.drops(A);
+    scene.loses_connection(A);
     scene.sends(B, &message("alice@a.example", "4"));
     scene.sends(B, "<presence to='alice@a.example'/>");
     scene.resumes(A, 1);
@@ -43,10 +43,10 @@ fn unacknowledged_stanzas_are_sent_again_after_resumption() {
     assert!(got[3].contains("<body>4</body>") && got[4].starts_with("<presence "), "{got:?}");
     scene.acks(A, 5);
     scene.sends(A, &message("bob@b.example", "b"));
-    scene.asks(A);
-    scene.gets(A, &["handled 4"]);
+    scene.requests_ack(A);
+    scene.assert_received(A, &["handled 4"]);
     assert_eq!(bodies(&mut scene, B), ["a", "b"]);
-    scene.passes(10);
+    scene.advance_time(10);
     assert_eq!(scene.log("alice@a.example"), Vec::<String>::new());
 }
 
@@ -54,26 +54,26 @@ fn unacknowledged_stanzas_are_sent_again_after_resumption() {
 #[test]
 fn impossible_count_ends_the_stream() {
     for h in [2, u32::MAX] {
-        let mut scene = scene();
+        let mut scene = scenario();
         scene.sends(B, &message("alice@a.example", "1"));
         scene.take(A);
         scene.acks(A, h);
-        scene.gets(A, &["end: undefined-condition"]);
+        scene.assert_received(A, &["end: undefined-condition"]);
     }
     // A count that goes back.
-    let mut scene = scene();
+    let mut scene = scenario();
     for id in ["1", "2"] {
         scene.sends(B, &message("alice@a.example", id));
     }
     scene.take(A);
     scene.acks(A, 2);
-    scene.gets(A, &[]);
+    scene.assert_received(A, &[]);
     scene.acks(A, 1);
-    scene.gets(A, &["end: undefined-condition"]);
+    scene.assert_received(A, &["end: undefined-condition"]);
     // An impossible count in a resumption leaves the stream unchanged.
-    scene.drops(A);
+    scene.loses_connection(A);
     scene.resumes(A, 3);
-    scene.gets(A, &["not resumed, handled 0"]);
+    scene.assert_received(A, &["not resumed, handled 0"]);
 }
 
 /// 5: the time for a resumption has run out. The messages go to other clients of the account, or wait for the next
@@ -86,7 +86,7 @@ fn messages_of_an_expired_stream_go_elsewhere() {
         ("alice@a.example/x", true),
         ("alice@a.example/x", false),
     ] {
-        let mut scene = scene();
+        let mut scene = scenario();
         if has_other {
             // This client becomes available later, so it has not got the messages yet.
             scene.connects(A2);
@@ -96,20 +96,20 @@ fn messages_of_an_expired_stream_go_elsewhere() {
         }
         scene.acks(A, 1);
         scene.clear();
-        scene.drops(A);
-        scene.passes(599);
+        scene.loses_connection(A);
+        scene.advance_time(599);
         if has_other {
             scene.sends(A2, "<presence/>");
             assert_eq!(bodies(&mut scene, A2), ["2", "3"], "it need not wait");
         }
-        scene.passes(2);
+        scene.advance_time(2);
         if !has_other {
             scene.come_online(&[A2]);
             scene.sends(A2, "<presence/>");
         }
         scene.resumes(A, 1);
-        scene.gets(A, &["not resumed, handled 0"]);
-        scene.passes(10);
+        scene.assert_received(A, &["not resumed, handled 0"]);
+        scene.advance_time(10);
         assert_eq!(scene.log("alice@a.example"), Vec::<String>::new(), "{to}: taken by the other");
     }
 }
@@ -117,22 +117,22 @@ fn messages_of_an_expired_stream_go_elsewhere() {
 /// Section 5: a request was sent to a client that never came back. Its sender gets an error.
 #[test]
 fn requests_that_nobody_took() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let ask = |id: &str| format!("<iq type='get' id='{id}' to='{A}'><query xmlns='jabber:iq:version'/></iq>");
     scene.sends(B, &ask("1"));
     scene.acks(A, 1);
-    scene.drops(A);
+    scene.loses_connection(A);
     scene.sends(B, &ask("2"));
-    scene.passes(599);
-    scene.gets(B, &[]);
-    scene.passes(2);
-    scene.gets(B, &["<iq …type='error' id='2'>…<service-unavailable …"]);
+    scene.advance_time(599);
+    scene.assert_received(B, &[]);
+    scene.advance_time(2);
+    scene.assert_received(B, &["<iq …type='error' id='2'>…<service-unavailable …"]);
 }
 
 /// A message to a certain resource goes to no other while that resource is connected, even if it reads slowly.
 #[test]
 fn named_messages_wait_for_their_resource() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(A, "<presence><priority>-1</priority></presence>");
     scene.come_online(&[A2]);
     for n in 0..300 {
@@ -151,16 +151,16 @@ fn named_messages_wait_for_their_resource() {
 /// The previous connection had asked for a page of the log. The page still arrives after the resumption.
 #[test]
 fn requested_page_survives_a_resumption() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for n in 0..400 {
         scene.sends(B, &message("alice@a.example", &n.to_string()));
         if n % 100 == 99 {
-            scene.drops(A);
+            scene.loses_connection(A);
             scene.resumes(A, 0);
         }
     }
     scene.clear();
-    scene.drops(A);
+    scene.loses_connection(A);
     scene.resumes(A, 0);
     let mut got = bodies(&mut scene, A);
     for flushed in 1..20 {
@@ -175,25 +175,25 @@ fn requested_page_survives_a_resumption() {
 /// no count.
 #[test]
 fn failed_resumption_reports_the_exact_count() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(A, &message("bob@b.example", "1"));
     scene.sends(A, "<presence><show>away</show></presence>");
-    scene.asks(A);
+    scene.requests_ack(A);
     scene.take(A);
     scene.restarts();
     scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 2"]);
-    scene.enables(B, true);
+    scene.assert_received(A, &["not resumed, handled 2"]);
+    scene.enables_sm(B, true);
     scene.come_online(&[A]);
-    scene.enables(A, true);
+    scene.enables_sm(A, true);
     scene.closes(A);
     scene.connects(A);
     scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 0"]);
-    scene.passes(25 * 3_600);
+    scene.assert_received(A, &["not resumed, handled 0"]);
+    scene.advance_time(25 * 3_600);
     scene.restarts();
     scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled unknown"]);
+    scene.assert_received(A, &["not resumed, handled unknown"]);
 }
 
 /// Messages that are kept wait in the log until the client acknowledges. Other stanzas cannot wait, so too many of
@@ -202,49 +202,49 @@ fn failed_resumption_reports_the_exact_count() {
 fn too_many_unacknowledged_stanzas_end_the_stream() {
     for resume in [true, false] {
         let limits = UserLimits { unacknowledged_stanzas_max: 10, ..UserLimits::default() };
-        let mut scene = Scene::with(limits);
-        scene.come_online(&[A, B]);
-        scene.enables(A, resume);
+        let mut scenario = Scenario::with_limits(limits);
+        scenario.come_online(&[A, B]);
+        scenario.enables_sm(A, resume);
         for n in 0..11 {
-            scene.sends(B, &message("alice@a.example", &n.to_string()));
+            scenario.sends(B, &message("alice@a.example", &n.to_string()));
         }
-        let got = scene.take(A);
+        let got = scenario.take(A);
         assert_eq!(got.iter().filter(|line| line.contains("<body>")).count(), 10, "{got:?}");
-        scene.acks(A, 1);
-        let got = scene.take(A);
+        scenario.acks(A, 1);
+        let got = scenario.take(A);
         assert!(got.len() == 1 && got[0].contains("<body>10</body>"), "{got:?}");
-        scene.sends(B, &headline());
-        let got = scene.take(A);
+        scenario.sends(B, &headline());
+        let got = scenario.take(A);
         assert_eq!(got.len(), 1, "one that is not kept, beside ten that are: {got:?}");
         for _ in 0..160 {
-            scene.sends(B, &headline());
+            scenario.sends(B, &headline());
         }
-        let got = scene.take(A);
+        let got = scenario.take(A);
         assert_eq!(got.iter().filter(|line| *line == "end: resource-constraint").count(), 1, "{got:?}");
-        scene.drops(A);
-        scene.passes(1);
-        scene.come_online(&[A2]);
-        scene.passes(10);
-        assert_eq!(scene.log("alice@a.example"), Vec::<String>::new());
+        scenario.loses_connection(A);
+        scenario.advance_time(1);
+        scenario.come_online(&[A2]);
+        scenario.advance_time(10);
+        assert_eq!(scenario.log("alice@a.example"), Vec::<String>::new());
     }
     // The client is away.
     let limits = UserLimits { unacknowledged_bytes_max: 1_000, ..UserLimits::default() };
-    let mut scene = Scene::with(limits);
-    scene.come_online(&[A, B]);
-    scene.enables(A, true);
-    scene.drops(A);
+    let mut scenario = Scenario::with_limits(limits);
+    scenario.come_online(&[A, B]);
+    scenario.enables_sm(A, true);
+    scenario.loses_connection(A);
     for _ in 0..11 {
-        scene.sends(B, &headline());
+        scenario.sends(B, &headline());
     }
-    scene.passes(1);
-    scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 0"]);
+    scenario.advance_time(1);
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["not resumed, handled 0"]);
 }
 
 /// The stanzas of a big room, or a page of the archive, arrive before the client can acknowledge anything.
 #[test]
 fn a_burst_ends_no_stream() {
-    let mut scene = scene();
+    let mut scene = scenario();
     let long = headline().replace("<body>news", &format!("<body>{}", "news".repeat(10_000)));
     for _ in 0..10 {
         scene.sends(B, &long);
@@ -260,55 +260,55 @@ fn headline() -> String {
 /// XEP-0198 5: a newer connection takes over the stream, unless an operator has ended it.
 #[test]
 fn newer_connection_takes_over_the_stream() {
-    let mut scene = Scene::online(&[A]);
-    scene.enables(A, true);
-    scene.resumes(A, 0);
-    scene.gets(A, &["resumed, handled 0, acknowledged 0"]);
+    let mut scenario = Scenario::online(&[A]);
+    scenario.enables_sm(A, true);
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["resumed, handled 0, acknowledged 0"]);
     assert_eq!(
-        scene.command("alice@a.example", Command::Kick(None, "go".into())),
-        stentor_engine::Reply::Done
+        scenario.command("alice@a.example", EntityCommand::Kick(None, "go".into())),
+        stentor_engine::CommandReply::Done
     );
-    scene.gets(A, &["end: reset"]);
-    scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 0"]);
+    scenario.assert_received(A, &["end: reset"]);
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["not resumed, handled 0"]);
 }
 
 /// A host with `keep = false` stores only messages that a client has not acknowledged when its stream ends.
 #[test]
 fn host_without_storage_keeps_undelivered_messages() {
     const M: &str = "mia@memory.example/x";
-    let mut scene = Scene::online(&[M, "ned@memory.example/x"]);
-    scene.enables(M, true);
-    scene.sends("ned@memory.example/x", &message("mia@memory.example", "1"));
-    assert_eq!(scene.log("mia@memory.example").len() + scene.log("ned@memory.example").len(), 0);
-    scene.closes(M);
-    assert_eq!(scene.log("mia@memory.example").len(), 1);
-    scene.connects("mia@memory.example/y");
-    scene.sends("mia@memory.example/y", "<presence/>");
-    assert_eq!(bodies(&mut scene, "mia@memory.example/y"), ["1"]);
+    let mut scenario = Scenario::online(&[M, "ned@memory.example/x"]);
+    scenario.enables_sm(M, true);
+    scenario.sends("ned@memory.example/x", &message("mia@memory.example", "1"));
+    assert_eq!(scenario.log("mia@memory.example").len() + scenario.log("ned@memory.example").len(), 0);
+    scenario.closes(M);
+    assert_eq!(scenario.log("mia@memory.example").len(), 1);
+    scenario.connects("mia@memory.example/y");
+    scenario.sends("mia@memory.example/y", "<presence/>");
+    assert_eq!(bodies(&mut scenario, "mia@memory.example/y"), ["1"]);
 }
 
 /// The gate refused a stanza, so the user never got it. Later stanzas must not make it count as handled.
 #[test]
 fn lost_stanza_is_not_counted_as_handled() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(A, &message("bob@b.example", "1"));
     scene.loses(A, &message("bob@b.example", "2"));
     scene.sends(A, &message("bob@b.example", "3"));
     scene.take(B);
-    scene.gets(A, &["end: resource-constraint"]);
-    scene.drops(A);
+    scene.assert_received(A, &["end: resource-constraint"]);
+    scene.loses_connection(A);
     scene.resumes(A, 0);
-    scene.gets(A, &["resumed, handled 1, acknowledged 0"]);
+    scene.assert_received(A, &["resumed, handled 1, acknowledged 0"]);
     scene.sends(A, &message("bob@b.example", "2"));
-    scene.gets(A, &[]);
+    scene.assert_received(A, &[]);
     assert_eq!(bodies(&mut scene, B), ["2"]);
 }
 
 /// A single server that stops normally keeps its streams for the next process. Clients notice only a lost connection.
 #[test]
 fn stream_survives_a_planned_restart() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for id in ["1", "2"] {
         scene.sends(B, &message("alice@a.example", id));
     }
@@ -329,13 +329,13 @@ fn stream_survives_a_planned_restart() {
 
 #[test]
 fn contacts_learn_of_clients_lost_in_a_restart() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.befriends("alice@a.example", "bob@b.example");
     scene.restarts_as_planned();
     scene.come_online(&[B]);
     // The next process loads every user with a stream that can be resumed.
-    assert_eq!(scene.command("alice@a.example", Command::Settle), stentor_engine::Reply::Done);
+    assert_eq!(scene.command("alice@a.example", EntityCommand::Flush), stentor_engine::CommandReply::Done);
     scene.clear();
-    scene.passes(601);
-    scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
+    scene.advance_time(601);
+    scene.assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
 }

@@ -1,8 +1,8 @@
 //! Streams that have ended or belong to another session, while their old session does not know it yet. Then the
 //! user's owner dies.
 
-use crate::scene::{Scene, key};
-use stentor_engine::Event;
+use crate::scene::{Scenario, key};
+use stentor_engine::EntityEvent;
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@b.example/x";
@@ -18,41 +18,41 @@ fn chat(to: &str, body: &str) -> String {
 #[test]
 fn old_session_cannot_reclaim_a_resumed_stream() {
     for is_bound_anew in [false, true] {
-        let mut scene = Scene::clustered(&[A]);
-        scene.enables(A, true);
-        let (session, attach) = scene.would_attach(A);
+        let mut scenario = Scenario::clustered(&[A]);
+        scenario.enables_sm(A, true);
+        let (session, attach) = scenario.would_attach(A);
         if is_bound_anew {
-            scene.connects(A)
+            scenario.connects(A)
         } else {
-            scene.resumes(A, 0)
+            scenario.resumes(A, 0)
         }
-        scene.moves(ALICE);
-        scene.give(key(ALICE), Event::Session(session, attach));
-        scene.gathered(ALICE);
-        scene.clear();
-        scene.resumes(A, 0);
-        scene.gets(A, &["not resumed, handled 0"]);
+        scenario.moves(ALICE);
+        scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+        scenario.gathered(ALICE);
+        scenario.clear();
+        scenario.resumes(A, 0);
+        scenario.assert_received(A, &["not resumed, handled 0"]);
     }
 }
 
 #[test]
 fn stanzas_after_the_reported_count_are_dropped() {
-    let mut scene = Scene::clustered(&[A, B]);
-    scene.enables(A, true);
-    scene.sends(A, &chat(BOB, "1"));
-    scene.loses(A, &chat(BOB, "2"));
-    let (session, attach) = scene.would_attach(A);
-    scene.clear();
+    let mut scenario = Scenario::clustered(&[A, B]);
+    scenario.enables_sm(A, true);
+    scenario.sends(A, &chat(BOB, "1"));
+    scenario.loses(A, &chat(BOB, "2"));
+    let (session, attach) = scenario.would_attach(A);
+    scenario.clear();
     // The session's member cannot be reached for too long. The client connects to another member.
-    scene.moves(ALICE);
-    scene.passes(12);
-    scene.gathered(ALICE);
-    scene.resumes(A, 0);
-    scene.gets(A, &["not resumed, handled 1"]);
-    scene.moves(ALICE);
-    scene.give(key(ALICE), Event::Session(session, attach));
-    scene.gathered(ALICE);
-    let told = scene.take(B);
+    scenario.moves(ALICE);
+    scenario.advance_time(12);
+    scenario.gathered(ALICE);
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["not resumed, handled 1"]);
+    scenario.moves(ALICE);
+    scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+    scenario.gathered(ALICE);
+    let told = scenario.take(B);
     assert!(!told.iter().any(|told| told.contains("<body>2<")), "its client sends it again: {told:?}");
 }
 
@@ -61,24 +61,24 @@ fn stanzas_after_the_reported_count_are_dropped() {
 #[test]
 fn stanzas_of_an_unknown_stream_are_dropped() {
     for is_lost_again in [false, true] {
-        let mut scene = Scene::clustered(&[A, B]);
-        scene.enables(A, true);
-        scene.loses(A, &chat(BOB, "1"));
-        let (session, attach) = scene.would_attach(A);
-        scene.moves(ALICE);
-        scene.passes(12);
-        scene.gathered(ALICE);
-        scene.clear();
-        scene.resumes(A, 0);
-        scene.gets(A, &["not resumed, handled unknown"]);
+        let mut scenario = Scenario::clustered(&[A, B]);
+        scenario.enables_sm(A, true);
+        scenario.loses(A, &chat(BOB, "1"));
+        let (session, attach) = scenario.would_attach(A);
+        scenario.moves(ALICE);
+        scenario.advance_time(12);
+        scenario.gathered(ALICE);
+        scenario.clear();
+        scenario.resumes(A, 0);
+        scenario.assert_received(A, &["not resumed, handled unknown"]);
         if is_lost_again {
-            scene.moves(ALICE);
-            scene.gathered(ALICE);
+            scenario.moves(ALICE);
+            scenario.gathered(ALICE);
         }
-        scene.give(key(ALICE), Event::Session(session, attach));
-        let told = scene.take(B);
+        scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+        let told = scenario.take(B);
         assert!(!told.iter().any(|told| told.contains("<body>1<")), "its client sends it again: {told:?}");
-        scene.resumes(A, 0);
-        scene.gets(A, &["not resumed, handled unknown"]);
+        scenario.resumes(A, 0);
+        scenario.assert_received(A, &["not resumed, handled unknown"]);
     }
 }

@@ -1,8 +1,8 @@
 //! A member dies, and another takes over. When the new owner loads a user, it does not know which sessions are
 //! attached.
 
-use crate::scene::{Scene, key};
-use stentor_engine::{Event, FromSession, SessionKey};
+use crate::scene::{Scenario, key};
+use stentor_engine::{EntityEvent, FromSession, SessionKey};
 
 const A: &str = "alice@a.example/x";
 const A2: &str = "alice@a.example/y";
@@ -14,95 +14,95 @@ fn chat(to: &str, body: &str) -> String {
     format!("<message type='chat' to='{to}' id='{body}'><body>{body}</body></message>")
 }
 
-fn friends() -> Scene {
-    let mut scene = Scene::online(&[A, B]);
-    scene.befriends(ALICE, BOB);
-    scene
+fn friends() -> Scenario {
+    let mut scenario = Scenario::online(&[A, B]);
+    scenario.befriends(ALICE, BOB);
+    scenario
 }
 
 #[test]
 fn contacts_do_not_notice_a_takeover() {
-    let mut scene = friends();
-    scene.come_online(&[A2]);
-    scene.enables(A, true);
-    scene.clear();
-    scene.moves(ALICE);
-    scene.attaches(A);
+    let mut scenario = friends();
+    scenario.come_online(&[A2]);
+    scenario.enables_sm(A, true);
+    scenario.clear();
+    scenario.moves(ALICE);
+    scenario.attaches(A);
     // Events that depend on the attached clients wait, however long that takes.
-    scene.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
-    scene.sends(B, &chat(ALICE, "1"));
-    scene.passes(11);
-    scene.gets(B, &[]);
-    scene.gets(A, &[]);
-    scene.attaches(A2);
-    scene.gathered(ALICE);
-    scene.gets(
+    scenario.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
+    scenario.sends(B, &chat(ALICE, "1"));
+    scenario.advance_time(11);
+    scenario.assert_received(B, &[]);
+    scenario.assert_received(A, &[]);
+    scenario.attaches(A2);
+    scenario.gathered(ALICE);
+    scenario.assert_received(
         B,
         &[
             "<presence to='bob@b.example/x' from='alice@a.example/x'/>",
             "<presence to='bob@b.example/x' from='alice@a.example/y'/>",
         ],
     );
-    scene.gets(A, &["<message …<body>1</body>…</message>"]);
-    scene.gets(A2, &["<message …<body>1</body>…</message>"]);
+    scenario.assert_received(A, &["<message …<body>1</body>…</message>"]);
+    scenario.assert_received(A2, &["<message …<body>1</body>…</message>"]);
 }
 
 #[test]
 fn unconfirmed_stanzas_are_handled_after_gathering() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    scene.loses(A, &chat(BOB, "1"));
-    scene.loses(A, "<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
-    scene.moves(ALICE);
-    scene.attaches(A);
-    scene.gets(B, &[]);
-    scene.gets(A, &[]);
-    scene.gathered(ALICE);
-    scene.gets(B, &["…<body>1<…"]);
-    scene.gets(A, &["<iq …type='result' id='p'/>"]);
-    scene.asks(A);
-    scene.gets(A, &["handled 4"]);
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    scenario.loses(A, &chat(BOB, "1"));
+    scenario.loses(A, "<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
+    scenario.moves(ALICE);
+    scenario.attaches(A);
+    scenario.assert_received(B, &[]);
+    scenario.assert_received(A, &[]);
+    scenario.gathered(ALICE);
+    scenario.assert_received(B, &["…<body>1<…"]);
+    scenario.assert_received(A, &["<iq …type='result' id='p'/>"]);
+    scenario.requests_ack(A);
+    scenario.assert_received(A, &["handled 4"]);
 }
 
 #[test]
 fn reloaded_user_still_waits_for_gathering() {
-    let mut scene = friends();
-    scene.moves(ALICE);
-    scene.attaches(A);
-    scene.reloads(ALICE);
-    scene.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
-    scene.passes(11);
-    scene.gets(B, &[]);
-    scene.gathered(ALICE);
-    scene.gets(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
+    let mut scenario = friends();
+    scenario.moves(ALICE);
+    scenario.attaches(A);
+    scenario.reloads(ALICE);
+    scenario.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
+    scenario.advance_time(11);
+    scenario.assert_received(B, &[]);
+    scenario.gathered(ALICE);
+    scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
 }
 
 /// The member with the first session hangs. The session attaches only after the slot has moved twice, to members
 /// whose clocks are behind.
 #[test]
 fn newer_session_keeps_the_resource() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    let (session, attach) = scene.would_attach(A);
-    scene.moves(ALICE);
-    scene.gathered(ALICE);
-    scene.connects(A);
-    scene.sends(A, "<presence/>");
-    scene.clear();
-    scene.give(key(ALICE), Event::Session(session, attach));
-    scene.sends(A, "<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
-    scene.gets(A, &["<iq …type='result' id='p'/>"]);
-    scene.gets(B, &[]);
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    let (session, attach) = scenario.would_attach(A);
+    scenario.moves(ALICE);
+    scenario.gathered(ALICE);
+    scenario.connects(A);
+    scenario.sends(A, "<presence/>");
+    scenario.clear();
+    scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+    scenario.sends(A, "<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
+    scenario.assert_received(A, &["<iq …type='result' id='p'/>"]);
+    scenario.assert_received(B, &[]);
 }
 
 #[test]
 fn late_session_learns_which_resources_have_gone() {
-    let mut scene = Scene::clustered(&[A, A2]);
-    scene.clear();
-    scene.moves(ALICE);
-    scene.gathered(ALICE);
-    scene.attaches(A2);
-    scene.gets(
+    let mut scenario = Scenario::clustered(&[A, A2]);
+    scenario.clear();
+    scenario.moves(ALICE);
+    scenario.gathered(ALICE);
+    scenario.attaches(A2);
+    scenario.assert_received(
         A2,
         &[
             "<presence …from='alice@a.example/y'/>",
@@ -113,19 +113,19 @@ fn late_session_learns_which_resources_have_gone() {
 
 #[test]
 fn repeated_attachment_delivers_nothing_twice() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    let (session, again) = scene.would_attach(A);
-    scene.moves(ALICE);
-    scene.attaches(A);
-    scene.gathered(ALICE);
-    scene.sends(B, &chat(ALICE, "1"));
-    scene.gets(A, &["<message …<body>1</body>…</message>"]);
-    scene.give(key(ALICE), Event::Session(session, again));
-    scene.gets(A, &[]);
-    scene.gets(B, &[]);
-    scene.sends(B, &chat(ALICE, "2"));
-    scene.gets(A, &["<message …<body>2</body>…</message>"]);
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    let (session, again) = scenario.would_attach(A);
+    scenario.moves(ALICE);
+    scenario.attaches(A);
+    scenario.gathered(ALICE);
+    scenario.sends(B, &chat(ALICE, "1"));
+    scenario.assert_received(A, &["<message …<body>1</body>…</message>"]);
+    scenario.dispatch(key(ALICE), EntityEvent::Session(session, again));
+    scenario.assert_received(A, &[]);
+    scenario.assert_received(B, &[]);
+    scenario.sends(B, &chat(ALICE, "2"));
+    scenario.assert_received(A, &["<message …<body>2</body>…</message>"]);
 }
 
 /// Both the previous owner and the member of the session hand over the same stream as resumable. They may do so in
@@ -133,14 +133,14 @@ fn repeated_attachment_delivers_nothing_twice() {
 #[test]
 fn stream_handed_over_twice_counts_once() {
     for is_first in [true, false] {
-        let mut scene = friends();
-        scene.enables(A, true);
-        scene.sends(B, &chat(ALICE, "1"));
-        let (session, less) = scene.would_attach(A);
-        scene.sends(B, &chat(ALICE, "2"));
-        let (_, more) = scene.would_attach(A);
-        scene.clear();
-        scene.moves(ALICE);
+        let mut scenario = friends();
+        scenario.enables_sm(A, true);
+        scenario.sends(B, &chat(ALICE, "1"));
+        let (session, less) = scenario.would_attach(A);
+        scenario.sends(B, &chat(ALICE, "2"));
+        let (_, more) = scenario.would_attach(A);
+        scenario.clear();
+        scenario.moves(ALICE);
         let mut told = [(session, less), (SessionKey { serial: 1_000, ..session }, more)];
         if is_first {
             told.reverse();
@@ -148,17 +148,17 @@ fn stream_handed_over_twice_counts_once() {
         for (session, attach) in told {
             let FromSession::Attach(stream) = &attach else { panic!("{attach:?}") };
             let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
-            scene.give(key(ALICE), Event::Session(session, attach));
-            scene.give(key(ALICE), Event::Session(session, lost));
+            scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+            scenario.dispatch(key(ALICE), EntityEvent::Session(session, lost));
         }
-        scene.gathered(ALICE);
-        scene.resumes(A, 0);
-        let told = scene.take(A);
+        scenario.gathered(ALICE);
+        scenario.resumes(A, 0);
+        let told = scenario.take(A);
         let messages: Vec<_> = told.iter().filter(|told| told.starts_with("<message")).collect();
         assert_eq!(messages.len(), 2, "{told:?}");
         assert!(told.first().is_some_and(|told| told.starts_with("resumed")), "{told:?}");
-        scene.passes(5);
-        let told = scene.take(B);
+        scenario.advance_time(5);
+        let told = scenario.take(B);
         assert!(told.iter().all(|presence| !presence.contains("unavailable")), "{told:?}");
     }
 }
@@ -168,31 +168,31 @@ fn stream_handed_over_twice_counts_once() {
 #[test]
 fn delivered_message_stays_for_the_other_client() {
     for is_managed in [true, false] {
-        let mut scene = friends();
+        let mut scenario = friends();
         if is_managed {
-            scene.enables(A, true);
+            scenario.enables_sm(A, true);
         }
-        scene.come_online(&[A2]);
-        scene.enables(A2, true);
-        scene.clear();
-        let (session, attach) = scene.would_attach(A2);
-        scene.sends(B, &chat(ALICE, "1"));
-        scene.gets(A, &["<message …<body>1</body>…</message>"]);
+        scenario.come_online(&[A2]);
+        scenario.enables_sm(A2, true);
+        scenario.clear();
+        let (session, attach) = scenario.would_attach(A2);
+        scenario.sends(B, &chat(ALICE, "1"));
+        scenario.assert_received(A, &["<message …<body>1</body>…</message>"]);
         if is_managed {
-            scene.acks(A, 2);
+            scenario.acks(A, 2);
         }
-        scene.clear();
-        scene.passes(10);
-        scene.moves(ALICE);
-        scene.attaches(A);
-        scene.give(key(ALICE), Event::Session(session, attach));
-        scene.gathered(ALICE);
-        scene.gets(A, &[]);
-        scene.gets(A2, &["<message …<body>1</body>…<delay …</message>"]);
+        scenario.clear();
+        scenario.advance_time(10);
+        scenario.moves(ALICE);
+        scenario.attaches(A);
+        scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+        scenario.gathered(ALICE);
+        scenario.assert_received(A, &[]);
+        scenario.assert_received(A2, &["<message …<body>1</body>…<delay …</message>"]);
         // The message leaves the log when both clients have it.
-        scene.acks(A2, 1);
-        scene.passes(10);
-        assert_eq!(scene.log(ALICE), Vec::<String>::new());
+        scenario.acks(A2, 1);
+        scenario.advance_time(10);
+        assert_eq!(scenario.log(ALICE), Vec::<String>::new());
     }
 }
 
@@ -201,155 +201,156 @@ fn delivered_message_stays_for_the_other_client() {
 #[test]
 fn acknowledged_message_is_not_sent_again() {
     for is_managed in [true, false] {
-        let mut scene = friends();
-        scene.enables(A, true);
-        scene.drops(A);
-        scene.come_online(&[A2]);
+        let mut scenario = friends();
+        scenario.enables_sm(A, true);
+        scenario.loses_connection(A);
+        scenario.come_online(&[A2]);
         if is_managed {
-            scene.enables(A2, true);
+            scenario.enables_sm(A2, true);
         }
         for body in ["1", "2", "3"] {
-            scene.sends(B, &chat(ALICE, body));
+            scenario.sends(B, &chat(ALICE, body));
         }
         if is_managed {
-            scene.acks(A2, 2);
+            scenario.acks(A2, 2);
         }
-        scene.passes(3);
-        scene.closes(A2);
-        assert_eq!(scene.log(ALICE).len(), 3, "they stay for the first");
-        scene.moves(ALICE);
-        scene.gathered(ALICE);
-        scene.clear();
-        scene.connects(A2);
-        scene.sends(A2, "<presence/>");
-        let mut got = scene.take(A2);
+        scenario.advance_time(3);
+        scenario.closes(A2);
+        assert_eq!(scenario.log(ALICE).len(), 3, "they stay for the first");
+        scenario.moves(ALICE);
+        scenario.gathered(ALICE);
+        scenario.clear();
+        scenario.connects(A2);
+        scenario.sends(A2, "<presence/>");
+        let mut got = scenario.take(A2);
         got.retain(|stanza| stanza.starts_with("<message"));
         // The last message was not acknowledged.
         assert_eq!(got.len(), usize::from(is_managed), "{got:?}");
         assert!(got.iter().all(|message| message.contains("<body>3</body>")), "{got:?}");
-        scene.passes(10);
-        assert_eq!(scene.log(ALICE), Vec::<String>::new());
+        scenario.advance_time(10);
+        assert_eq!(scenario.log(ALICE), Vec::<String>::new());
     }
 }
 
 /// The user had ended the older session, but was lost before the message left.
 #[test]
 fn contacts_do_not_notice_a_replaced_session() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    let (session, attach) = scene.would_attach(A);
-    scene.connects(A);
-    scene.sends(A, "<presence/>");
-    scene.clear();
-    scene.moves(ALICE);
-    scene.give(key(ALICE), Event::Session(session, attach));
-    scene.attaches(A);
-    scene.gathered(ALICE);
-    scene.gets(B, &[]);
-    scene.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
-    scene.gets(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    let (session, attach) = scenario.would_attach(A);
+    scenario.connects(A);
+    scenario.sends(A, "<presence/>");
+    scenario.clear();
+    scenario.moves(ALICE);
+    scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
+    scenario.attaches(A);
+    scenario.gathered(ALICE);
+    scenario.assert_received(B, &[]);
+    scenario.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
+    scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
 }
 
 #[test]
 fn unknown_session_attaches_when_it_sends() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    scene.moves(ALICE);
-    scene.gathered(ALICE);
-    scene.clear();
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    scenario.moves(ALICE);
+    scenario.gathered(ALICE);
+    scenario.clear();
     // The first stanza makes the session attach. It is handled exactly once.
-    scene.sends(A, &chat(BOB, "1"));
-    scene.asks(A);
-    let got: Vec<_> = scene.take(B).into_iter().filter(|stanza| stanza.starts_with("<message")).collect();
+    scenario.sends(A, &chat(BOB, "1"));
+    scenario.requests_ack(A);
+    let got: Vec<_> = scenario.take(B).into_iter().filter(|stanza| stanza.starts_with("<message")).collect();
     assert_eq!(got.len(), 1, "{got:?}");
     // The session attached late. Contacts may have been told that it had gone. So its presence is sent again, and the
     // client sees it too.
-    scene.gets(A, &["<presence …from='alice@a.example/x'/>", "handled 3"]);
-    scene.sends(B, &chat(ALICE, "2"));
-    scene.gets(A, &["…<body>2<…"]);
+    scenario.assert_received(A, &["<presence …from='alice@a.example/x'/>", "handled 3"]);
+    scenario.sends(B, &chat(ALICE, "2"));
+    scenario.assert_received(A, &["…<body>2<…"]);
 }
 
 #[test]
 fn abandoned_session_ends_when_it_sends() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    let (session, _) = scene.would_attach(A);
-    scene.give(key(ALICE), Event::Session(session, FromSession::Gone));
-    scene.sends(A, &chat(BOB, "1"));
-    scene.gets(A, &["end: connection-timeout"]);
-    scene.gets(B, &[]);
-    scene.resumes(A, 0);
-    scene.gets(A, &["resumed, handled 0, acknowledged 0"]);
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    let (session, _) = scenario.would_attach(A);
+    scenario.dispatch(key(ALICE), EntityEvent::Session(session, FromSession::Aborted));
+    scenario.sends(A, &chat(BOB, "1"));
+    scenario.assert_received(A, &["end: connection-timeout"]);
+    scenario.assert_received(B, &[]);
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["resumed, handled 0, acknowledged 0"]);
 }
 
 #[test]
 fn streams_of_a_dead_member_can_be_resumed() {
-    let mut scene = friends();
-    scene.come_online(&[A2]);
-    scene.enables(A, true);
-    scene.clear();
-    scene.member_goes(ALICE);
+    let mut scenario = friends();
+    scenario.come_online(&[A2]);
+    scenario.enables_sm(A, true);
+    scenario.clear();
+    scenario.member_dies(ALICE);
     // The stream that cannot be resumed has ended.
-    scene.gets(B, &["<presence …from='alice@a.example/y' …type='unavailable'/>"]);
-    scene.sends(B, &chat(ALICE, "1"));
-    scene.resumes(A, 0);
-    scene.gets(A, &["resumed, …", "<presence …type='unavailable'/>", "…<body>1<…"]);
+    scenario.assert_received(B, &["<presence …from='alice@a.example/y' …type='unavailable'/>"]);
+    scenario.sends(B, &chat(ALICE, "1"));
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["resumed, …", "<presence …type='unavailable'/>", "…<body>1<…"]);
 }
 
 #[test]
 fn dead_members_sessions_are_not_awaited() {
-    let mut scene = friends();
-    scene.vanishes(A);
-    scene.reloads(ALICE);
-    scene.gets(B, &[]);
-    scene.member_goes(ALICE);
-    scene.gets(B, &["<presence …from='alice@a.example/x' …type='unavailable'/>"]);
+    let mut scenario = friends();
+    scenario.vanishes(A);
+    scenario.reloads(ALICE);
+    scenario.assert_received(B, &[]);
+    scenario.member_dies(ALICE);
+    scenario.assert_received(B, &["<presence …from='alice@a.example/x' …type='unavailable'/>"]);
 }
 
 /// The slot moves twice, as when several members are added.
 #[test]
 fn resumable_stream_moves_with_its_user() {
-    let mut scene = friends();
-    scene.enables(A, true);
-    scene.sends(A, &chat(BOB, "a"));
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    scenario.sends(A, &chat(BOB, "a"));
     for body in ["1", "2", "3"] {
-        scene.sends(B, &chat(ALICE, body));
+        scenario.sends(B, &chat(ALICE, body));
     }
-    scene.acks(A, 1);
-    scene.drops(A);
-    scene.sends(B, &chat(ALICE, "4"));
-    scene.clear();
-    scene.is_given_away(ALICE);
-    scene.sends(B, &chat(ALICE, "5"));
-    scene.is_given_away(ALICE);
-    scene.gets(B, &[]);
-    scene.resumes(A, 2);
-    let got = scene.take(A);
+    scenario.acks(A, 1);
+    scenario.loses_connection(A);
+    scenario.sends(B, &chat(ALICE, "4"));
+    scenario.clear();
+    scenario.hands_over_and_attaches(ALICE);
+    scenario.sends(B, &chat(ALICE, "5"));
+    scenario.hands_over_and_attaches(ALICE);
+    scenario.assert_received(B, &[]);
+    scenario.resumes(A, 2);
+    let got = scenario.take(A);
     assert_eq!(got.first().map(String::as_str), Some("resumed, handled 1, acknowledged 2"));
     let bodies: Vec<_> = got.iter().filter_map(|stanza| stanza.split("<body>").nth(1)?.get(..1)).collect();
     assert_eq!(bodies, ["3", "4", "5"], "{got:?}");
-    scene.acks(A, 5);
-    scene.passes(11);
-    assert_eq!(scene.log(ALICE), Vec::<String>::new(), "nothing comes again");
+    scenario.acks(A, 5);
+    scenario.advance_time(11);
+    assert_eq!(scenario.log(ALICE), Vec::<String>::new(), "nothing comes again");
 
     // The stream moves once more, and nobody resumes it.
-    scene.sends(B, &chat(ALICE, "6"));
-    scene.drops(A);
-    scene.clear();
-    scene.is_given_away(ALICE);
-    scene.passes(601);
-    scene.gets(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
+    scenario.sends(B, &chat(ALICE, "6"));
+    scenario.loses_connection(A);
+    scenario.clear();
+    scenario.hands_over_and_attaches(ALICE);
+    scenario.advance_time(601);
+    scenario
+        .assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
 }
 
 #[test]
 fn unmanaged_sender_survives_a_planned_move() {
     let (alice, bob) = ("alice@a.example/x", "bob@b.example/x");
-    let mut scene = Scene::online(&[alice, bob]);
+    let mut scenario = Scenario::online(&[alice, bob]);
     let message = format!("<message to='{bob}' type='chat'><body>hi</body></message>");
-    scene.sends(alice, &message);
-    scene.is_given("alice@a.example");
-    scene.attaches(alice);
-    scene.gathered("alice@a.example");
-    scene.sends(alice, &message);
-    scene.gets(bob, &["<message…hi…"; 2]);
+    scenario.sends(alice, &message);
+    scenario.hands_over("alice@a.example");
+    scenario.attaches(alice);
+    scenario.gathered("alice@a.example");
+    scenario.sends(alice, &message);
+    scenario.assert_received(bob, &["<message…hi…"; 2]);
 }

@@ -2,15 +2,15 @@
 
 use super::*;
 use serde_json::json;
-use stentor_entities::protocol::{Internal, accounts::Disable};
+use stentor_entities::protocol::{InternalElement, accounts::DisableAccount};
 
-fn scene() -> Scene {
-    verona(&[Kind::MessageOffline])
+fn scenario() -> Scenario {
+    webhook_scenario(&[WebhookEventKind::MessageOffline])
 }
 
 #[test]
 fn message_for_offline_user_has_one_event() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.sends(JULIET, &chat(ROMEOS, 1));
     let events = scene.receives(HOOK);
     let (id, archive_id) = (each(&events, "/id")[0], each(&events, "/data/archive_id")[0]);
@@ -19,36 +19,36 @@ fn message_for_offline_user_has_one_event() {
     let expected = json!({ "id": id, "type": "message.offline", "timestamp": time, "domain": "b.example", "data": data });
     assert_eq!(events, [expected]);
 
-    scene.passes(60);
+    scene.advance_time(60);
     scene.crashes();
     scene.connects(ROMEO);
-    scene.enables(ROMEO, true);
+    scene.enables_sm(ROMEO, true);
     scene.sends(ROMEO, "<presence/>");
     assert!(scene.take(ROMEO).concat().contains(&format!("id='{archive_id}'")));
-    scene.drops(ROMEO);
-    scene.passes(3_600);
+    scene.loses_connection(ROMEO);
+    scene.advance_time(3_600);
     has_events(&mut scene, &[]);
 }
 
 #[test]
 fn delivered_message_has_no_event() {
-    let mut scene = scene();
+    let mut scene = scenario();
     comes_managed(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
-    scene.passes(9);
+    scene.advance_time(9);
     scene.acks(ROMEO, 1);
     scene.closes(ROMEO);
     scene.come_online(&[ROMEO]);
     scene.sends(JULIET, &chat(ROMEOS, 2));
     scene.closes(ROMEO);
-    scene.passes(60);
+    scene.advance_time(60);
     scene.crashes();
     has_events(&mut scene, &[]);
 }
 
 #[test]
 fn only_what_a_person_would_read_has_an_event() {
-    let mut scene = scene();
+    let mut scene = scenario();
     for payload in [
         "<composing xmlns='http://jabber.org/protocol/chatstates'/>",
         "<received xmlns='urn:xmpp:receipts' id='1'/>",
@@ -62,32 +62,32 @@ fn only_what_a_person_would_read_has_an_event() {
 
 #[test]
 fn disabled_account_has_no_event() {
-    let mut scene = scene();
-    scene.command(ROMEOS, stentor_engine::Command::Request(Disable { reason: None }.to_iq()));
+    let mut scene = scenario();
+    scene.command(ROMEOS, stentor_engine::EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
     scene.sends(JULIET, &chat(ROMEOS, 1));
-    scene.passes(60);
+    scene.advance_time(60);
     has_events(&mut scene, &[]);
 }
 
 #[test]
 fn blocked_sender_causes_no_event() {
-    let mut scene = scene();
+    let mut scene = scenario();
     comes_managed(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     let item = "<item jid='juliet@a.example'/>";
     scene
         .sends(ROMEO, &format!("<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'>{item}</block></iq>"));
-    scene.drops(ROMEO);
+    scene.loses_connection(ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 2));
-    scene.passes(60);
+    scene.advance_time(60);
     has_events(&mut scene, &[]);
 }
 
 #[test]
 fn sleeping_stream_counts_as_absent() {
-    let mut scene = scene();
+    let mut scene = scenario();
     comes_managed(&mut scene, ROMEO);
-    scene.drops(ROMEO);
+    scene.loses_connection(ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.sends(JULIET, &chat(ROMEO, 2));
     has_events(&mut scene, &["1", "2"]);
@@ -95,29 +95,29 @@ fn sleeping_stream_counts_as_absent() {
     scene.come_online(&["romeo@b.example/laptop"]);
     scene.sends(JULIET, &chat(ROMEOS, 3));
     scene.sends(JULIET, &chat(ROMEO, 4));
-    scene.passes(3_600);
+    scene.advance_time(3_600);
     has_events(&mut scene, &["4"]);
 }
 
 #[test]
 fn unstored_message_for_sleeping_stream_has_one_event() {
-    let mut scene = scene();
+    let mut scene = scenario();
     scene.come_online(&["nurse@memory.example/a"]);
     comes_managed(&mut scene, ROMEO);
-    scene.drops(ROMEO);
+    scene.loses_connection(ROMEO);
     scene.sends("nurse@memory.example/a", &chat(ROMEOS, 1));
     has_events(&mut scene, &["1"]);
-    scene.passes(3_600);
+    scene.advance_time(3_600);
     has_events(&mut scene, &[]);
 }
 
 #[test]
 fn unacknowledged_messages_have_events_once_in_order() {
-    type Way = (&'static str, fn(&mut Scene));
+    type Way = (&'static str, fn(&mut Scenario));
     let ways: [Way; 5] = [
-        ("the connection breaks", |scene| scene.drops(ROMEO)),
+        ("the connection breaks", |scene| scene.loses_connection(ROMEO)),
         ("the stream is closed", |scene| scene.closes(ROMEO)),
-        ("the client falls silent", |scene| scene.passes(15)),
+        ("the client falls silent", |scene| scene.advance_time(15)),
         ("the server crashes", |scene| scene.crashes()),
         ("another member takes over", |scene| {
             scene.moves(ROMEOS);
@@ -125,16 +125,16 @@ fn unacknowledged_messages_have_events_once_in_order() {
         }),
     ];
     for (way, vanish) in ways {
-        let mut scene = scene();
+        let mut scene = scenario();
         // The store knows that the account has nothing to send, so no start would load it.
         scene.sends(JULIET, &chat(ROMEOS, "old"));
         has_events(&mut scene, &["old"]);
-        scene.passes(60);
+        scene.advance_time(60);
         comes_managed(&mut scene, ROMEO);
         // More than are read at once.
         (0..=120).for_each(|id| scene.sends(JULIET, &chat(ROMEOS, id)));
         scene.acks(ROMEO, 1);
-        scene.passes(3);
+        scene.advance_time(3);
         has_events(&mut scene, &[]);
         vanish(&mut scene);
         let events = scene.receives(HOOK);
@@ -143,7 +143,7 @@ fn unacknowledged_messages_have_events_once_in_order() {
             (1..=120).map(|id| id.to_string()).collect::<Vec<_>>(),
             "{way}"
         );
-        scene.passes(3_600);
+        scene.advance_time(3_600);
         scene.crashes();
         scene.come_online(&[ROMEO]);
         let again = scene.receives(HOOK);
@@ -153,13 +153,13 @@ fn unacknowledged_messages_have_events_once_in_order() {
 
 #[test]
 fn takeover_makes_no_event_for_attached_client() {
-    let mut scene = scene();
+    let mut scene = scenario();
     comes_managed(&mut scene, ROMEO);
     scene.sends(JULIET, &chat(ROMEOS, 1));
     scene.moves(ROMEOS);
     scene.attaches(ROMEO);
     scene.gathered(ROMEOS);
     scene.acks(ROMEO, 1);
-    scene.passes(60);
+    scene.advance_time(60);
     has_events(&mut scene, &[]);
 }

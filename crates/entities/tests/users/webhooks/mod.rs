@@ -5,10 +5,10 @@ mod kinds;
 mod queues;
 mod rooms;
 
-use crate::Scene;
+use crate::Scenario;
 use crate::scene::webhook;
 use serde_json::Value;
-use stentor_entities::webhooks::Kind;
+use stentor_entities::webhooks::WebhookEventKind;
 
 const JULIET: &str = "juliet@a.example/balcony";
 const ROMEO: &str = "romeo@b.example/phone";
@@ -17,16 +17,16 @@ const ROMEOS: &str = "romeo@b.example";
 const HOOK: &str = "backend";
 
 /// Juliet is online, Romeo is not, and a webhook gets these kinds of events from now on.
-fn verona(kinds: &[Kind]) -> Scene {
-    let mut scene = Scene::archiving();
-    scene.come_online(&[JULIET]);
-    scene.account(ROMEOS);
-    scene.has_webhooks(&[webhook(HOOK, kinds)]);
-    scene
+fn webhook_scenario(kinds: &[WebhookEventKind]) -> Scenario {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[JULIET]);
+    scenario.account(ROMEOS);
+    scenario.has_webhooks(&[webhook(HOOK, kinds)]);
+    scenario
 }
 
-fn all_kinds() -> Vec<Kind> {
-    Kind::NAMED.iter().map(|(_, kind)| *kind).collect()
+fn all_kinds() -> Vec<WebhookEventKind> {
+    WebhookEventKind::NAMED.iter().map(|(_, kind)| *kind).collect()
 }
 
 fn chat(to: &str, id: impl std::fmt::Display) -> String {
@@ -40,13 +40,13 @@ fn each<'a>(events: &'a [Value], path: &str) -> Vec<&'a str> {
 
 /// Takes the events, and checks the ids of their messages.
 #[track_caller]
-fn has_events(scene: &mut Scene, expected: &[&str]) {
-    assert_eq!(each(&scene.receives(HOOK), "/data/message_id"), expected);
+fn has_events(scenario: &mut Scenario, expected: &[&str]) {
+    assert_eq!(each(&scenario.receives(HOOK), "/data/message_id"), expected);
 }
 
 /// The client comes online with a stream that can be resumed. Its queue has nothing that a test has sent.
-fn comes_managed(scene: &mut Scene, client: &str) {
-    scene.come_online(&[client]);
-    scene.enables(client, true);
-    scene.clear();
+fn comes_managed(scenario: &mut Scenario, client: &str) {
+    scenario.come_online(&[client]);
+    scenario.enables_sm(client, true);
+    scenario.clear();
 }

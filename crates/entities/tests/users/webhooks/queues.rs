@@ -1,12 +1,12 @@
 //! The way of events from their source into a queue, and the limits of both.
 
 use super::*;
-use stentor_engine::Reply;
-use stentor_entities::webhooks::backlog::Request;
-use stentor_entities::webhooks::{QUEUES, Webhook, queue_key};
+use stentor_engine::CommandReply;
+use stentor_entities::webhooks::backlog::WebhookQueueRequest;
+use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, queue_key};
 
-fn sends_all(scene: &mut Scene, ids: std::ops::Range<u64>) {
-    ids.for_each(|id| scene.sends(JULIET, &chat(ROMEOS, id)));
+fn sends_all(scenario: &mut Scenario, ids: std::ops::Range<u64>) {
+    ids.for_each(|id| scenario.sends(JULIET, &chat(ROMEOS, id)));
 }
 
 fn numbers(events: &[Value]) -> Vec<u64> {
@@ -15,104 +15,106 @@ fn numbers(events: &[Value]) -> Vec<u64> {
 
 #[test]
 fn repeat_after_a_crash_has_the_same_id() {
-    let mut scene = verona(&[Kind::MessageSent]);
-    sends_all(&mut scene, 0..3);
-    let first = scene.receives(HOOK);
-    scene.crashes();
-    assert_eq!((numbers(&first), scene.receives(HOOK)), (vec![0, 1, 2], first));
+    let mut scenario = webhook_scenario(&[WebhookEventKind::MessageSent]);
+    sends_all(&mut scenario, 0..3);
+    let first = scenario.receives(HOOK);
+    scenario.crashes();
+    assert_eq!((numbers(&first), scenario.receives(HOOK)), (vec![0, 1, 2], first));
 }
 
 #[test]
 fn event_never_overtakes_a_lost_one() {
-    let mut scene = verona(&[Kind::MessageSent]);
-    sends_all(&mut scene, 0..2);
-    scene.loses_forwards = true;
-    sends_all(&mut scene, 2..4);
-    scene.loses_forwards = false;
-    scene.queues_die();
-    sends_all(&mut scene, 4..6);
-    scene.passes(60);
-    assert_eq!(numbers(&scene.receives(HOOK)), [0, 1, 2, 3, 4, 5]);
+    let mut scenario = webhook_scenario(&[WebhookEventKind::MessageSent]);
+    sends_all(&mut scenario, 0..2);
+    scenario.loses_forwards = true;
+    sends_all(&mut scenario, 2..4);
+    scenario.loses_forwards = false;
+    scenario.queues_die();
+    sends_all(&mut scenario, 4..6);
+    scenario.advance_time(60);
+    assert_eq!(numbers(&scenario.receives(HOOK)), [0, 1, 2, 3, 4, 5]);
 }
 
 #[test]
 fn events_take_no_room_from_messages() {
     let limits =
         stentor_entities::UserLimits { outbox_max: 4, outbox_bytes_max: 4_000, ..Default::default() };
-    let mut scene = Scene::with(limits);
-    scene.come_online(&[JULIET, ROMEO]);
-    scene.enables(JULIET, false);
-    scene.has_webhooks(&[webhook(HOOK, &[Kind::MessageSent])]);
+    let mut scenario = Scenario::with_limits(limits);
+    scenario.come_online(&[JULIET, ROMEO]);
+    scenario.enables_sm(JULIET, false);
+    scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageSent])]);
     // Messages to oneself need no forward, so only events pile up.
-    scene.loses_forwards = true;
-    (0..200).for_each(|id| scene.sends(JULIET, &chat("juliet@a.example", id)));
-    scene.clear();
-    scene.sends(JULIET, &chat(ROMEOS, 200));
-    scene.asks(JULIET);
-    assert!(scene.take(JULIET).iter().any(|got| got.starts_with("handled")), "it is acknowledged at once");
-    scene.loses_forwards = false;
-    scene.passes(10);
-    assert!(scene.take(ROMEO).concat().contains("secret 200"));
-    assert_eq!(numbers(&scene.receives(HOOK)), Vec::from_iter(0..=200));
+    scenario.loses_forwards = true;
+    (0..200).for_each(|id| scenario.sends(JULIET, &chat("juliet@a.example", id)));
+    scenario.clear();
+    scenario.sends(JULIET, &chat(ROMEOS, 200));
+    scenario.requests_ack(JULIET);
+    assert!(scenario.take(JULIET).iter().any(|got| got.starts_with("handled")), "it is acknowledged at once");
+    scenario.loses_forwards = false;
+    scenario.advance_time(10);
+    assert!(scenario.take(ROMEO).concat().contains("secret 200"));
+    assert_eq!(numbers(&scenario.receives(HOOK)), Vec::from_iter(0..=200));
 }
 
 #[test]
 fn full_backlog_drops_the_oldest_and_counts_them() {
-    let mut scene = verona(&[]);
+    let mut scenario = webhook_scenario(&[]);
     let bytes_max = 8 * 1024;
     let small = Webhook {
-        backlog_bytes_max: bytes_max * u64::from(QUEUES),
-        ..webhook(HOOK, &[Kind::MessageOffline])
+        backlog_bytes_max: bytes_max * u64::from(QUEUE_COUNT),
+        ..webhook(HOOK, &[WebhookEventKind::MessageOffline])
     };
-    scene.has_webhooks(&[small]);
+    scenario.has_webhooks(&[small]);
     for round in [0, 100] {
-        sends_all(&mut scene, round..round + 50);
-        scene.passes(60);
-        scene.crashes();
-        scene.come_online(&[JULIET]);
-        sends_all(&mut scene, round + 50..round + 100);
-        let [waiting, bytes, dropped] = scene.backlog(HOOK);
+        sends_all(&mut scenario, round..round + 50);
+        scenario.advance_time(60);
+        scenario.crashes();
+        scenario.come_online(&[JULIET]);
+        sends_all(&mut scenario, round + 50..round + 100);
+        let [waiting, bytes, dropped] = scenario.backlog(HOOK);
         assert!(
             (bytes_max - 500..=bytes_max).contains(&bytes) && waiting + dropped == 100,
             "{waiting} {bytes} {dropped}"
         );
-        let events = scene.receives(HOOK);
+        let events = scenario.receives(HOOK);
         assert_eq!(
             (&events[0]["type"], &events[0]["data"]["count"]),
             (&"webhook.dropped".into(), &dropped.into())
         );
         assert_eq!(numbers(&events), Vec::from_iter(round + dropped..round + 100));
-        assert_eq!(scene.backlog(HOOK), [0; 3]);
+        assert_eq!(scenario.backlog(HOOK), [0; 3]);
     }
-    scene.gets(JULIET, &[]);
+    scenario.assert_received(JULIET, &[]);
 }
 
 #[test]
 fn backlog_outlives_its_webhook_for_a_day() {
-    let mut scene = verona(&[Kind::MessageOffline]);
-    sends_all(&mut scene, 0..3);
-    scene.passes(60);
+    let mut scenario = webhook_scenario(&[WebhookEventKind::MessageOffline]);
+    sends_all(&mut scenario, 0..3);
+    scenario.advance_time(60);
     for hours in [23, 23, 25] {
-        scene.has_webhooks(&[]);
-        scene.crashes();
-        scene.passes(hours * 3_600);
-        assert_eq!(scene.backlog(HOOK)[0], if hours < 24 { 3 } else { 0 });
-        scene.has_webhooks(&[webhook(HOOK, &[Kind::MessageOffline])]);
-        scene.passes(3_600);
+        scenario.has_webhooks(&[]);
+        scenario.crashes();
+        scenario.advance_time(hours * 3_600);
+        assert_eq!(scenario.backlog(HOOK)[0], if hours < 24 { 3 } else { 0 });
+        scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageOffline])]);
+        scenario.advance_time(3_600);
     }
-    assert!(scene.limits_reached.concat().contains("no webhook backend for a day"));
-    assert_eq!(scene.receives(HOOK)[0]["data"]["count"], 3);
-    scene.come_online(&[JULIET]);
-    sends_all(&mut scene, 3..4);
-    has_events(&mut scene, &["3"]);
+    assert!(scenario.limits_reached.concat().contains("no webhook backend for a day"));
+    assert_eq!(scenario.receives(HOOK)[0]["data"]["count"], 3);
+    scenario.come_online(&[JULIET]);
+    sends_all(&mut scenario, 3..4);
+    has_events(&mut scenario, &["3"]);
 }
 
 #[test]
 fn only_a_queue_with_events_answers_at_once() {
-    let mut scene = verona(&[Kind::MessageOffline]);
-    sends_all(&mut scene, 0..1);
-    scene.passes(60);
-    scene.restarts();
-    let mut wait = |number| scene.asks_entity(queue_key(HOOK, number).unwrap(), Request::Wait.command());
-    assert_eq!((0..QUEUES).filter_map(&mut wait).collect::<Vec<_>>(), [Reply::Done]);
+    let mut scenario = webhook_scenario(&[WebhookEventKind::MessageOffline]);
+    sends_all(&mut scenario, 0..1);
+    scenario.advance_time(60);
+    scenario.restarts();
+    let mut wait = |number| {
+        scenario.command_entity(queue_key(HOOK, number).unwrap(), WebhookQueueRequest::Wait.command())
+    };
+    assert_eq!((0..QUEUE_COUNT).filter_map(&mut wait).collect::<Vec<_>>(), [CommandReply::Done]);
 }

@@ -14,42 +14,43 @@ use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use stentor_outbound::StatusCode;
 use stentor_outbound::header::{CONTENT_LENGTH, LAST_MODIFIED};
-use stentor_transfer::PART_BYTES;
+use stentor_transfer::CHUNK_BYTES;
 
-use super::ReadKey;
-use super::body::Body;
-use super::s3::{BucketError, S3, body};
-use super::storage::{Doing, File, NOTES, Refusal, Storage, path};
+use super::AccessKeyReader;
+use super::body::UploadBody;
+use super::s3::{BucketError, S3Client, body};
+use super::storage::{NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile, path};
 
 /// The headers of a request that the S3 server obeys.
-const ASKED: [&str; 5] = ["range", "if-match", "if-none-match", "if-modified-since", "if-unmodified-since"];
+const FORWARDED_REQUEST_HEADERS: [&str; 5] =
+    ["range", "if-match", "if-none-match", "if-modified-since", "if-unmodified-since"];
 
 /// The headers of its answer that are passed on.
-const ANSWERED: [&str; 4] = ["accept-ranges", "content-range", "etag", "last-modified"];
+const FORWARDED_RESPONSE_HEADERS: [&str; 4] = ["accept-ranges", "content-range", "etag", "last-modified"];
 
 /// The bucket.
 pub(super) struct BucketStorage {
-    pub(super) s3: S3,
-    pub(super) read_key: Option<ReadKey>,
+    pub(super) s3: S3Client,
+    pub(super) read_key: Option<AccessKeyReader>,
 }
 
-impl Storage for BucketStorage {
-    fn store<'a>(&'a self, file: &'a File, body: Body) -> Doing<'a, ()> {
+impl UploadStorage for BucketStorage {
+    fn store<'a>(&'a self, file: &'a UploadedFile, body: UploadBody) -> StorageFuture<'a, ()> {
         Box::pin(self.store(file, body))
     }
 
-    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse> {
+    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> StorageFuture<'a, HttpResponse> {
         Box::pin(self.serve(name, request))
     }
 
-    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>> {
+    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>> {
         Box::pin(async move {
             let Some(object) = path(name) else { return Ok(None) };
             let answer = self.s3.head(&object, &[]).await?;
             if answer.status() == StatusCode::NOT_FOUND {
                 return Ok(None);
             }
-            let answer = self.s3.accepted(answer).await?;
+            let answer = self.s3.check_status(answer).await?;
             let time =
                 answer.headers().get(LAST_MODIFIED).and_then(|it| it.to_str().ok()?.parse::<HttpDate>().ok());
             let since = |time| SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH).ok();
@@ -57,31 +58,31 @@ impl Storage for BucketStorage {
         })
     }
 
-    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>> {
         Box::pin(async move {
-            let range = format!("bytes={offset}-{}", offset.saturating_add(PART_BYTES as u64 - 1));
-            let object = path(name).ok_or(Refusal::Missing)?;
+            let range = format!("bytes={offset}-{}", offset.saturating_add(CHUNK_BYTES as u64 - 1));
+            let object = path(name).ok_or(UploadError::NotFound)?;
             let answer = self.s3.get(&object, &[("range", range.as_bytes())]).await?;
             match answer.status() {
-                StatusCode::NOT_FOUND => Err(Refusal::Missing),
+                StatusCode::NOT_FOUND => Err(UploadError::NotFound),
                 StatusCode::RANGE_NOT_SATISFIABLE => Ok(Vec::new()),
                 _ => {
-                    let parts = body(self.s3.accepted(answer).await?).map_ok(Vec::from);
-                    parts.try_concat().await.map_err(|_| Refusal::BrokenOff)
+                    let parts = body(self.s3.check_status(answer).await?).map_ok(Vec::from);
+                    parts.try_concat().await.map_err(|_| UploadError::Interrupted)
                 }
             }
         })
     }
 
-    fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {
-        Box::pin(self.list(owner(account), read_marker).try_concat())
+    fn account_files<'a>(&'a self, account: &'a str) -> StorageFuture<'a, Vec<UploadedFile>> {
+        Box::pin(self.list(owner(account), parse_marker).try_concat())
     }
 
-    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>> {
-        self.list(OWNERS.to_owned(), read_marker)
+    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<UploadedFile>, UploadError>> {
+        self.list(OWNERS.to_owned(), parse_marker)
     }
 
-    fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()> {
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
         Box::pin(async {
             for object in path(&file.name).into_iter().chain([marker(file)]) {
                 self.s3.remove(&object).await?;
@@ -90,15 +91,15 @@ impl Storage for BucketStorage {
         })
     }
 
-    fn note(&self, path: String) -> Doing<'_, ()> {
+    fn create_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(async move { Ok(self.s3.create(&format!("{NOTES}/{path}")).await?) })
     }
 
-    fn forget(&self, path: String) -> Doing<'_, ()> {
+    fn remove_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(async move { Ok(self.s3.remove(&format!("{NOTES}/{path}")).await?) })
     }
 
-    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>> {
+    fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>> {
         let prefix = format!("{NOTES}/{folder}/");
         self.list(prefix.clone(), move |object| object.strip_prefix(&prefix).map(str::to_owned))
     }
@@ -111,20 +112,20 @@ impl Storage for BucketStorage {
 }
 
 impl BucketStorage {
-    async fn store(&self, file: &File, mut body: Body) -> Result<(), Refusal> {
-        let object = path(&file.name).ok_or(Refusal::Exists)?;
+    async fn store(&self, file: &UploadedFile, mut body: UploadBody) -> Result<(), UploadError> {
+        let object = path(&file.name).ok_or(UploadError::AlreadyExists)?;
         // Attempts at two members at the same time can both succeed. Only the owner of the slot can make them.
         let existing = self.s3.head(&object, &[]).await?;
         if existing.status() != StatusCode::NOT_FOUND {
-            self.s3.accepted(existing).await?;
-            return Err(Refusal::Exists);
+            self.s3.check_status(existing).await?;
+            return Err(UploadError::AlreadyExists);
         }
         // In this order, every file can be found by its owner.
         self.s3.create(&marker(file)).await?;
         let stored = self.s3.store(&object, file.bytes, &mut body).await;
         let may_exist = match &stored {
             Ok(()) => true,
-            Err(Refusal::Bucket(BucketError::Unavailable { .. })) => body.is_complete(),
+            Err(UploadError::Bucket(BucketError::Unavailable { .. })) => body.is_complete(),
             Err(_) => false,
         };
         if !may_exist {
@@ -134,10 +135,10 @@ impl BucketStorage {
         stored
     }
 
-    async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, Refusal> {
-        let object = path(name).ok_or(Refusal::Missing)?;
+    async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, UploadError> {
+        let object = path(name).ok_or(UploadError::NotFound)?;
         let asked = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let asked: Vec<_> = asked.filter(|(name, _)| ASKED.contains(name)).collect();
+        let asked: Vec<_> = asked.filter(|(name, _)| FORWARDED_REQUEST_HEADERS.contains(name)).collect();
         let answer = match *request.method() {
             Method::HEAD => self.s3.head(&object, &asked).await?,
             _ => self.s3.get(&object, &asked).await?,
@@ -146,7 +147,7 @@ impl BucketStorage {
         // actix-web has its own version of the types of HTTP.
         let passed_on = http::StatusCode::from_u16(status.as_u16()).unwrap_or(http::StatusCode::BAD_GATEWAY);
         let mut response = HttpResponse::build(passed_on);
-        for name in ANSWERED {
+        for name in FORWARDED_RESPONSE_HEADERS {
             if let Some(value) = answer.headers().get(name) {
                 response.insert_header((name, value.as_bytes()));
             }
@@ -154,12 +155,12 @@ impl BucketStorage {
         let length =
             answer.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         match status {
-            StatusCode::NOT_FOUND => Err(Refusal::Missing),
+            StatusCode::NOT_FOUND => Err(UploadError::NotFound),
             StatusCode::NOT_MODIFIED
             | StatusCode::PRECONDITION_FAILED
             | StatusCode::RANGE_NOT_SATISFIABLE => Ok(response.finish()),
             _ => {
-                let answer = self.s3.accepted(answer).await?;
+                let answer = self.s3.check_status(answer).await?;
                 Ok(match length {
                     Some(length) => response.body(SizedStream::new(length, body(answer))),
                     None => response.streaming(body(answer)),
@@ -174,7 +175,7 @@ impl BucketStorage {
         &self,
         prefix: String,
         read: impl Fn(&str) -> Option<T> + 'static,
-    ) -> LocalBoxStream<'_, Result<Vec<T>, Refusal>> {
+    ) -> LocalBoxStream<'_, Result<Vec<T>, UploadError>> {
         let pages = stream::try_unfold(Some((prefix, None::<String>)), move |asked| async move {
             let Some((prefix, next)) = asked else { return Ok(None) };
             let page = self.s3.list(&prefix, next.as_deref()).await?;
@@ -192,18 +193,18 @@ fn owner(account: &str) -> String {
 }
 
 /// The name of the empty object for an upload. It has the time in nanoseconds, so a second attempt has another name.
-fn marker(file: &File) -> String {
-    let File { account, name, bytes, time } = file;
+fn marker(file: &UploadedFile) -> String {
+    let UploadedFile { account, name, bytes, time } = file;
     format!("{}{:020}-{bytes}-{name}", owner(account), time.as_nanos())
 }
 
 /// Reads the name of an object. `None` if it is no marker.
-fn read_marker(object: &str) -> Option<File> {
+fn parse_marker(object: &str) -> Option<UploadedFile> {
     let (account, upload) = object.strip_prefix(OWNERS)?.split_once('/')?;
     let account = String::from_utf8(URL_SAFE_NO_PAD.decode(account).ok()?).ok()?;
     let mut parts = upload.splitn(3, '-');
     let (time, bytes) = (Duration::from_nanos(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?);
-    Some(File { account, name: parts.next()?.to_owned(), bytes, time })
+    Some(UploadedFile { account, name: parts.next()?.to_owned(), bytes, time })
 }
 
 #[cfg(test)]
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     fn object_names_have_what_is_known_of_uploads() {
-        let file = File {
+        let file = UploadedFile {
             account: "d'artagnan/ü@example.org".to_owned(),
             name: "a-b_c".to_owned(),
             bytes: 23,
@@ -222,9 +223,9 @@ mod tests {
         let needs_no_escape = |byte: u8| byte.is_ascii_alphanumeric() || b"-_/".contains(&byte);
         assert!(object.bytes().all(needs_no_escape), "{object}");
         assert!(object.ends_with("/01790000000000000007-23-a-b_c"), "{object}");
-        assert_eq!(read_marker(&object), Some(file));
+        assert_eq!(parse_marker(&object), Some(file));
         for other in ["files/ab/abc", "owners/", "owners/YQ/abc", "owners/YQ/1-x-abc", "owners/?/1-1-abc"] {
-            assert_eq!(read_marker(other), None, "{other}");
+            assert_eq!(parse_marker(other), None, "{other}");
         }
     }
 }

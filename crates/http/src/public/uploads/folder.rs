@@ -14,30 +14,30 @@ use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use stentor_files::unix_time;
 use stentor_files::{create_folder, sync_folder, sync_name};
-use stentor_transfer::PART_BYTES;
-use stentor_upload::Space;
+use stentor_transfer::CHUNK_BYTES;
+use stentor_upload::UploadSpace;
 
-use super::body::Body;
-use super::storage::{self, Doing, File, NOTES, Refusal, Storage};
-use crate::limits::{INCOMPLETE_TIME, RESERVE_BYTES, RESERVE_PARTS};
+use super::body::UploadBody;
+use super::storage::{self, NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile};
+use crate::limits::{INCOMPLETE_UPLOAD_TTL, RESERVE_BYTES, RESERVE_DIVISOR};
 
 /// The folder.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(super) struct FolderStorage {
     pub(super) path: PathBuf,
     /// See [`super::UploadSettings::reserve_bytes`].
     pub(super) reserve_bytes: Option<u64>,
-    pub(super) space: Arc<Space>,
+    pub(super) space: Arc<UploadSpace>,
 }
 
 /// An attempt to upload a file. Its entry in `incoming/` is removed when this is dropped.
 #[derive(Debug)]
-struct Incoming {
+struct PartialFile {
     path: PathBuf,
     content: fs::File,
 }
 
-impl Drop for Incoming {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         // If this fails, the entry is removed when it is old.
         let _ = fs::remove_file(&self.path);
@@ -49,15 +49,15 @@ pub(super) fn create_all(path: &Path) -> io::Result<()> {
     ["files", "owners", "incoming"].iter().try_for_each(|part| create(&path.join(part)))
 }
 
-impl Storage for Arc<Folder> {
-    fn store<'a>(&'a self, file: &'a File, mut body: Body) -> Doing<'a, ()> {
+impl UploadStorage for Arc<FolderStorage> {
+    fn store<'a>(&'a self, file: &'a UploadedFile, mut body: UploadBody) -> StorageFuture<'a, ()> {
         Box::pin(async move {
             let (begun, finished) = (file.clone(), file.clone());
             let mut incoming = blocking(self, move |folder| folder.begin(&begun)).await?;
-            while let Some(part) = body.next().await? {
+            while let Some(part) = body.next_chunk().await? {
                 incoming = blocking(self, move |folder| {
                     incoming.content.write_all(&part)?;
-                    folder.measure();
+                    folder.measure_free_space();
                     Ok(incoming)
                 })
                 .await?;
@@ -66,65 +66,65 @@ impl Storage for Arc<Folder> {
         })
     }
 
-    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse> {
+    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> StorageFuture<'a, HttpResponse> {
         Box::pin(async move {
-            match NamedFile::open(self.file(name)?) {
+            match NamedFile::open(self.file_path(name)?) {
                 Ok(file) => Ok(file.into_response(request)),
-                Err(error) if error.kind() == ErrorKind::NotFound => Err(Refusal::Missing),
+                Err(error) if error.kind() == ErrorKind::NotFound => Err(UploadError::NotFound),
                 Err(error) => Err(error.into()),
             }
         })
     }
 
-    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>> {
-        let path = self.file(name).ok();
+    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>> {
+        let path = self.file_path(name).ok();
         Box::pin(blocking(self, move |_| match path.map(|path| path.metadata()?.modified()).transpose() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             time => Ok(time?.map(|time| time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())),
         }))
     }
 
-    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>> {
-        let path = self.file(name);
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>> {
+        let path = self.file_path(name);
         Box::pin(blocking(self, move |_| {
             let (mut part, mut file) = match fs::File::open(path?) {
-                Err(error) if error.kind() == ErrorKind::NotFound => return Err(Refusal::Missing),
+                Err(error) if error.kind() == ErrorKind::NotFound => return Err(UploadError::NotFound),
                 file => (Vec::new(), file?),
             };
             io::Seek::seek(&mut file, io::SeekFrom::Start(offset))?;
-            io::Read::take(file, PART_BYTES as u64).read_to_end(&mut part)?;
+            io::Read::take(file, CHUNK_BYTES as u64).read_to_end(&mut part)?;
             Ok(part)
         }))
     }
 
-    fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>> {
-        let owner = self.owner(account);
+    fn account_files<'a>(&'a self, account: &'a str) -> StorageFuture<'a, Vec<UploadedFile>> {
+        let owner = self.owner_path(account);
         Box::pin(blocking(self, move |_| Ok(files(&owner)?)))
     }
 
-    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>> {
+    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<UploadedFile>, UploadError>> {
         let owners = blocking(self, |folder| Ok(entries(&folder.path.join("owners"))?));
-        let portions = stream::once(owners).flat_map(move |owners| match owners {
+        let batches = stream::once(owners).flat_map(move |owners| match owners {
             Ok(owners) => stream::iter(owners)
                 .then(move |owner| blocking(self, move |_| Ok(files(&owner)?)))
                 .boxed_local(),
             Err(error) => stream::iter([Err(error)]).boxed_local(),
         });
-        portions.boxed_local()
+        batches.boxed_local()
     }
 
-    fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()> {
-        let (published, link) = (self.file(&file.name), self.owner(&file.account).join(&file.name));
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
+        let (published, link) = (self.file_path(&file.name), self.owner_path(&file.account).join(&file.name));
         Box::pin(blocking(self, move |folder| {
             for path in published.into_iter().chain([link]) {
                 ignoring(ErrorKind::NotFound, fs::remove_file(path))?;
             }
-            folder.measure();
+            folder.measure_free_space();
             Ok(())
         }))
     }
 
-    fn note(&self, path: String) -> Doing<'_, ()> {
+    fn create_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);
             path.parent().map_or(Ok(()), create)?;
@@ -133,7 +133,7 @@ impl Storage for Arc<Folder> {
         }))
     }
 
-    fn forget(&self, path: String) -> Doing<'_, ()> {
+    fn remove_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);
             ignoring(ErrorKind::NotFound, fs::remove_file(&path))?;
@@ -143,7 +143,7 @@ impl Storage for Arc<Folder> {
         }))
     }
 
-    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>> {
+    fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>> {
         let root = self.path.join(NOTES).join(folder);
         let parts = blocking(self, move |_| {
             let mut parts = entries(&root)?;
@@ -161,7 +161,7 @@ impl Storage for Arc<Folder> {
         stream::once(parts).try_flatten().and_then(read).boxed_local()
     }
 
-    fn tidy(&self, is_thorough: bool) -> Doing<'_, ()> {
+    fn clean_up(&self, is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             folder.remove_incomplete()?;
             Ok(if is_thorough { folder.remove_empty_owners() } else { Ok(()) }?)
@@ -169,52 +169,52 @@ impl Storage for Arc<Folder> {
     }
 
     fn refresh(&self) {
-        self.measure();
+        self.measure_free_space();
     }
 }
 
 async fn blocking<T: Send + 'static>(
-    folder: &Arc<Folder>,
-    work: impl FnOnce(&Folder) -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, Refusal> {
+    folder: &Arc<FolderStorage>,
+    work: impl FnOnce(&FolderStorage) -> Result<T, UploadError> + Send + 'static,
+) -> Result<T, UploadError> {
     let folder = Arc::clone(folder);
     web::block(move || work(&folder)).await.map_err(io::Error::other)?
 }
 
-impl Folder {
+impl FolderStorage {
     /// The path of a file.
-    fn file(&self, name: &str) -> Result<PathBuf, Refusal> {
-        Ok(self.path.join(storage::path(name).ok_or(Refusal::Missing)?))
+    fn file_path(&self, name: &str) -> Result<PathBuf, UploadError> {
+        Ok(self.path.join(storage::path(name).ok_or(UploadError::NotFound)?))
     }
 
     /// An account's folder.
-    fn owner(&self, account: &str) -> PathBuf {
+    fn owner_path(&self, account: &str) -> PathBuf {
         self.path.join("owners").join(account.replace('/', "_"))
     }
 
     /// Begins an upload. Each attempt has an entry of its own, because an older one may be open at another member, or
     /// left by a process that died.
-    fn begin(&self, file: &File) -> Result<Incoming, Refusal> {
-        if self.file(&file.name)?.exists() {
-            return Err(Refusal::Exists);
+    fn begin(&self, file: &UploadedFile) -> Result<PartialFile, UploadError> {
+        if self.file_path(&file.name)?.exists() {
+            return Err(UploadError::AlreadyExists);
         }
         let path = self.path.join("incoming").join(format!("{}.{}", file.name, file.time.as_nanos()));
         let content = fs::OpenOptions::new().write(true).create_new(true).open(&path)?;
-        Ok(Incoming { path, content })
+        Ok(PartialFile { path, content })
     }
 
     /// Publishes a complete file, unless another attempt was first. It is on disk when this returns.
-    fn finish(&self, file: &File, incoming: &Incoming) -> Result<(), Refusal> {
-        incoming.content.sync_all()?;
-        let (owner, path) = (self.owner(&file.account), self.file(&file.name)?);
-        let shard = path.parent().ok_or(Refusal::Missing)?;
+    fn finish(&self, file: &UploadedFile, partial_file: &PartialFile) -> Result<(), UploadError> {
+        partial_file.content.sync_all()?;
+        let (owner, path) = (self.owner_path(&file.account), self.file_path(&file.name)?);
+        let shard = path.parent().ok_or(UploadError::NotFound)?;
         create(&owner)?;
         create(shard)?;
         // In this order, every published file can be found by its owner.
-        ignoring(ErrorKind::AlreadyExists, fs::hard_link(&incoming.path, owner.join(&file.name)))?;
+        ignoring(ErrorKind::AlreadyExists, fs::hard_link(&partial_file.path, owner.join(&file.name)))?;
         sync_folder(&owner)?;
-        match fs::hard_link(&incoming.path, &path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(Refusal::Exists),
+        match fs::hard_link(&partial_file.path, &path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(UploadError::AlreadyExists),
             linked => linked?,
         }
         Ok(sync_folder(shard)?)
@@ -223,8 +223,9 @@ impl Folder {
     /// Removes uploads that were never finished.
     fn remove_incomplete(&self) -> io::Result<()> {
         let incoming = self.path.join("incoming");
-        for file in
-            files(&incoming)?.iter().filter(|file| unix_time().saturating_sub(file.time) > INCOMPLETE_TIME)
+        for file in files(&incoming)?
+            .iter()
+            .filter(|file| unix_time().saturating_sub(file.time) > INCOMPLETE_UPLOAD_TTL)
         {
             ignoring(ErrorKind::NotFound, fs::remove_file(incoming.join(&file.name)))?;
         }
@@ -236,7 +237,7 @@ impl Folder {
         for owner in entries(&self.path.join("owners"))? {
             // A new folder is about to get its first file.
             let changed = owner.metadata().and_then(|about| about.modified());
-            if changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > INCOMPLETE_TIME)) {
+            if changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > INCOMPLETE_UPLOAD_TTL)) {
                 // This fails if it has files.
                 let _ = fs::remove_dir(owner);
             }
@@ -245,12 +246,12 @@ impl Folder {
     }
 
     /// Measures the free space of the disk. Some network file systems do not know their size.
-    fn measure(&self) {
+    fn measure_free_space(&self) {
         let disk = rustix::fs::statvfs(&self.path).ok().filter(|disk| disk.f_blocks > 0);
         self.space.set_on_disk(disk.map(|disk| {
             let [size, free] =
                 [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-            free.saturating_sub(self.reserve_bytes.unwrap_or(RESERVE_BYTES.min(size / RESERVE_PARTS)))
+            free.saturating_sub(self.reserve_bytes.unwrap_or(RESERVE_BYTES.min(size / RESERVE_DIVISOR)))
         }));
     }
 }
@@ -266,13 +267,13 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// The files in the folder of an account.
-fn files(owner: &Path) -> io::Result<Vec<File>> {
+fn files(owner: &Path) -> io::Result<Vec<UploadedFile>> {
     let mut files = Vec::new();
     for path in entries(owner)? {
         // Another member may have removed it meanwhile.
         let Ok(about) = path.metadata() else { continue };
         let time = about.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        files.push(File { account: name(owner), name: name(&path), bytes: about.len(), time });
+        files.push(UploadedFile { account: name(owner), name: name(&path), bytes: about.len(), time });
     }
     Ok(files)
 }
@@ -298,8 +299,9 @@ mod tests {
     fn first_complete_attempt_is_the_file() {
         let place = tempfile::tempdir().expect("a folder");
         create_all(place.path()).expect("a folder");
-        let folder = Folder { path: place.path().to_owned(), reserve_bytes: None, space: Arc::default() };
-        let attempt = |seconds| File {
+        let folder =
+            FolderStorage { path: place.path().to_owned(), reserve_bytes: None, space: Arc::default() };
+        let attempt = |seconds| UploadedFile {
             account: "romeo@montague.lit".to_owned(),
             name: "a".repeat(32),
             bytes: 1,
@@ -308,11 +310,11 @@ mod tests {
         let [older, mut newer] = [1, 2].map(|time| folder.begin(&attempt(time)).expect("a new file"));
         newer.content.write_all(b"n").expect("room");
         folder.finish(&attempt(2), &newer).expect("the first");
-        assert!(matches!(folder.finish(&attempt(1), &older), Err(Refusal::Exists)));
-        assert!(matches!(folder.begin(&attempt(3)), Err(Refusal::Exists)));
+        assert!(matches!(folder.finish(&attempt(1), &older), Err(UploadError::AlreadyExists)));
+        assert!(matches!(folder.begin(&attempt(3)), Err(UploadError::AlreadyExists)));
         drop((older, newer));
-        assert_eq!(fs::read(folder.file(&attempt(1).name).expect("a name")).expect("a file"), b"n");
+        assert_eq!(fs::read(folder.file_path(&attempt(1).name).expect("a name")).expect("a file"), b"n");
         assert!(entries(&place.path().join("incoming")).expect("a folder").is_empty());
-        assert!(folder.file("../../../../../../../etc/passwd..").is_err());
+        assert!(folder.file_path("../../../../../../../etc/passwd..").is_err());
     }
 }

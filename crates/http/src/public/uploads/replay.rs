@@ -5,13 +5,13 @@ use std::cell::Cell;
 
 use actix_web::web::Bytes;
 
-use super::Refusal;
-use super::body::Body;
-use crate::limits::{BUCKET_COPIES_BYTES_MAX, BUCKET_COPY_BYTES_MAX, REPLAY_PART_BYTES};
+use super::UploadError;
+use super::body::UploadBody;
+use crate::limits::{BUCKET_COPIES_BYTES_MAX, BUCKET_COPY_BYTES_MAX, REPLAY_CHUNK_BYTES};
 
 /// A body that can be read again from its beginning, as long as the limits leave room for its copy.
-pub(super) struct Replay<'a> {
-    body: &'a mut Body,
+pub(super) struct ReplayableBody<'a> {
+    body: &'a mut UploadBody,
     /// All bytes that the body has given. `None` once they were too many.
     copy: Option<Vec<u8>>,
     /// The bytes of the copy that were given since the last rewind.
@@ -20,8 +20,8 @@ pub(super) struct Replay<'a> {
     copied: &'a Cell<usize>,
 }
 
-impl<'a> Replay<'a> {
-    pub(super) fn new(body: &'a mut Body, copied: &'a Cell<usize>) -> Self {
+impl<'a> ReplayableBody<'a> {
+    pub(super) fn new(body: &'a mut UploadBody, copied: &'a Cell<usize>) -> Self {
         Self { body, copy: Some(Vec::new()), position: 0, copied }
     }
 
@@ -32,13 +32,13 @@ impl<'a> Replay<'a> {
     }
 
     /// The next part. Dropping the future loses none.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
+    pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, UploadError> {
         let rest = self.copy.as_deref().and_then(|copy| copy.get(self.position..)).unwrap_or_default();
-        if let Some(part) = rest.chunks(REPLAY_PART_BYTES).next() {
+        if let Some(part) = rest.chunks(REPLAY_CHUNK_BYTES).next() {
             self.position += part.len();
             return Ok(Some(Bytes::copy_from_slice(part)));
         }
-        let Some(part) = self.body.next().await? else { return Ok(None) };
+        let Some(part) = self.body.next_chunk().await? else { return Ok(None) };
         let (own, all) = (self.position + part.len(), self.copied.get() + part.len());
         match &mut self.copy {
             Some(copy) if own <= BUCKET_COPY_BYTES_MAX && all <= BUCKET_COPIES_BYTES_MAX => {
@@ -46,18 +46,18 @@ impl<'a> Replay<'a> {
                 self.position = own;
                 self.copied.set(all);
             }
-            _ => self.forget(),
+            _ => self.discard_copy(),
         }
         Ok(Some(part))
     }
 
-    fn forget(&mut self) {
+    fn discard_copy(&mut self) {
         self.copied.set(self.copied.get() - self.copy.take().map_or(0, |copy| copy.len()));
     }
 }
 
-impl Drop for Replay<'_> {
+impl Drop for ReplayableBody<'_> {
     fn drop(&mut self) {
-        self.forget();
+        self.discard_copy();
     }
 }

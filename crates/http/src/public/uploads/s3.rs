@@ -11,14 +11,14 @@ use actix_web::web::Bytes;
 use futures_util::future::{Either, select};
 use futures_util::{Stream, stream};
 use stentor_files::unix_time;
-use stentor_outbound::{AnswerBody, CallError, HttpClient, Method, Request, Response, StatusCode};
+use stentor_outbound::{HttpCallError, HttpClient, Method, Request, Response, ResponseBody, StatusCode};
 use tokio::sync::mpsc;
 
-use super::Refusal;
-use super::body::Body;
-use super::replay::Replay;
-use super::signing::{AccessKey, Bucket, Page, error_code};
-use crate::limits::{BUCKET_ANSWER_BYTES_MAX, BUCKET_PAUSES, BUCKET_TIME};
+use super::UploadError;
+use super::body::UploadBody;
+use super::replay::ReplayableBody;
+use super::signing::{ObjectListPage, S3AccessKey, S3Bucket, error_code};
+use crate::limits::{BUCKET_RESPONSE_BYTES_MAX, BUCKET_RETRY_DELAYS, BUCKET_TIMEOUT};
 
 /// Why a request to an S3 server failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -33,7 +33,7 @@ pub enum BucketError {
     },
     /// The server did not carry out the request.
     #[error("the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}")]
-    Refused {
+    Rejected {
         /// Its address.
         endpoint: String,
         /// The bucket's name.
@@ -43,7 +43,7 @@ pub enum BucketError {
     },
     /// The bucket is in another region. The server did not carry out the request.
     #[error("the bucket {bucket:?} is in the region {region}, which s3.region and s3.endpoint must name")]
-    Elsewhere {
+    WrongRegion {
         /// The bucket's name.
         bucket: String,
         /// Its region.
@@ -52,37 +52,37 @@ pub enum BucketError {
 }
 
 /// The head of an answer. Its body may still arrive.
-type Answer = Response<AnswerBody>;
+type S3Response = Response<ResponseBody>;
 
 /// Names and values of headers that are not signed.
-type Headers<'a> = &'a [(&'a str, &'a [u8])];
+type UnsignedHeaders<'a> = &'a [(&'a str, &'a [u8])];
 
 /// The result of one attempt to send a request. `None` if there was no answer in time.
-type Attempt = Option<Result<Answer, CallError>>;
+type S3AttemptResult = Option<Result<S3Response, HttpCallError>>;
 
-/// Why a request failed after [`BUCKET_TIME`].
-const NO_ANSWER: &str = "it does not answer";
+/// Why a request failed after [`BUCKET_TIMEOUT`].
+const NO_RESPONSE: &str = "it does not answer";
 
 /// The same for the body of an answer.
-const SILENT: CallError = CallError::TimedOut(BUCKET_TIME);
+const BODY_TIMEOUT_ERROR: HttpCallError = HttpCallError::TimedOut(BUCKET_TIMEOUT);
 
 /// The client.
-pub(super) struct S3 {
-    bucket: RefCell<Bucket>,
+pub(super) struct S3Client {
+    bucket: RefCell<S3Bucket>,
     client: HttpClient,
     /// The bytes of all copies of uploads.
     copied: Cell<usize>,
 }
 
-impl S3 {
-    pub(super) fn new(bucket: Bucket) -> Self {
+impl S3Client {
+    pub(super) fn new(bucket: S3Bucket) -> Self {
         // It has no limit on connections. Each visitor of the public port uses one at most, so those are the limit.
         let client = HttpClient::new(None).expect("only a file of authorities can be unusable");
         Self { bucket: RefCell::new(bucket), client, copied: Cell::default() }
     }
 
     /// Signs further requests with this key.
-    pub(super) fn replace_key(&self, key: AccessKey) {
+    pub(super) fn replace_key(&self, key: S3AccessKey) {
         self.bucket.borrow_mut().key = key;
     }
 
@@ -92,90 +92,113 @@ impl S3 {
         // It is among the files, because a key may have rights only there. No file has such a name.
         let object = format!("files/check-{}", unix_time().as_nanos());
         self.create(&object).await?;
-        let read = async { self.accepted(self.head(&object, &[]).await?).await };
+        let read = async { self.check_status(self.head(&object, &[]).await?).await };
         let read = read.await.map(drop);
         read.and(self.remove(&object).await)
     }
 
     /// A page of the objects whose names begin with `prefix`.
-    pub(super) async fn list(&self, prefix: &str, next: Option<&str>) -> Result<Page, BucketError> {
+    pub(super) async fn list(&self, prefix: &str, next: Option<&str>) -> Result<ObjectListPage, BucketError> {
         let mut parameters = vec![("list-type", "2"), ("prefix", prefix)];
         if let Some(next) = next {
             parameters.insert(0, ("continuation-token", next));
         }
-        let answer = self.send(Method::GET, "", &parameters, &[]).await?;
-        let mut answer = self.accepted(answer).await?;
-        let text = text(&mut answer).await.map_err(|error| self.unavailable(error))?;
-        Page::read(&text).ok_or_else(|| self.refused(answer.status(), Some("no list of objects")))
+        let response = self.send(Method::GET, "", &parameters, &[]).await?;
+        let mut response = self.check_status(response).await?;
+        let text = text(&mut response).await.map_err(|error| self.unavailable(error))?;
+        ObjectListPage::parse(&text)
+            .ok_or_else(|| self.rejected(response.status(), Some("no list of objects")))
     }
 
     /// Asks for an object, with these headers.
-    pub(super) async fn get(&self, object: &str, headers: Headers<'_>) -> Result<Answer, BucketError> {
+    pub(super) async fn get(
+        &self,
+        object: &str,
+        headers: UnsignedHeaders<'_>,
+    ) -> Result<S3Response, BucketError> {
         self.send(Method::GET, object, &[], headers).await
     }
 
     /// The same without its content.
-    pub(super) async fn head(&self, object: &str, headers: Headers<'_>) -> Result<Answer, BucketError> {
+    pub(super) async fn head(
+        &self,
+        object: &str,
+        headers: UnsignedHeaders<'_>,
+    ) -> Result<S3Response, BucketError> {
         self.send(Method::HEAD, object, &[], headers).await
     }
 
     /// Creates an empty object.
     pub(super) async fn create(&self, object: &str) -> Result<(), BucketError> {
         // S3 demands the length of every body.
-        let answer = self.send(Method::PUT, object, &[], &[("content-length", b"0")]).await?;
-        self.accepted(answer).await.map(drop)
+        let response = self.send(Method::PUT, object, &[], &[("content-length", b"0")]).await?;
+        self.check_status(response).await.map(drop)
     }
 
     /// Removes an object. It need not exist.
     pub(super) async fn remove(&self, object: &str) -> Result<(), BucketError> {
-        let answer = self.send(Method::DELETE, object, &[], &[]).await?;
-        if answer.status() == StatusCode::NOT_FOUND {
+        let response = self.send(Method::DELETE, object, &[], &[]).await?;
+        if response.status() == StatusCode::NOT_FOUND {
             return Ok(());
         }
-        self.accepted(answer).await.map(drop)
+        self.check_status(response).await.map(drop)
     }
 
     /// Creates an object from a body of this size. The client may be slow, but the server may not.
-    pub(super) async fn store(&self, object: &str, bytes: u64, body: &mut Body) -> Result<(), Refusal> {
-        let mut body = Replay::new(body, &self.copied);
+    pub(super) async fn store(
+        &self,
+        object: &str,
+        bytes: u64,
+        body: &mut UploadBody,
+    ) -> Result<(), UploadError> {
+        let mut body = ReplayableBody::new(body, &self.copied);
         let mut attempt = self.put(object, bytes, &mut body).await?;
-        for pause in BUCKET_PAUSES {
-            if !is_worth_repeating(&attempt) || !body.rewind() {
+        for pause in BUCKET_RETRY_DELAYS {
+            if !is_retryable(&attempt) || !body.rewind() {
                 break;
             }
             sleep(pause).await;
             attempt = self.put(object, bytes, &mut body).await?;
         }
-        self.accepted(self.answer(attempt)?).await?;
+        self.check_status(self.attempt_result(attempt)?).await?;
         Ok(())
     }
 
     /// Sends a body once.
-    async fn put(&self, object: &str, bytes: u64, body: &mut Replay<'_>) -> Result<Attempt, Refusal> {
+    async fn put(
+        &self,
+        object: &str,
+        bytes: u64,
+        body: &mut ReplayableBody<'_>,
+    ) -> Result<S3AttemptResult, UploadError> {
         let (parts, waiting) = mpsc::channel(1);
         let request = self.request(&Method::PUT, object, &[], &[], true)?.map(|()| waiting);
-        let answer = pin!(self.client.send_parts(request, bytes));
+        let response = pin!(self.client.send_streaming(request, bytes));
         let feeding = pin!(self.feed(body, &parts));
-        let mut attempt = match select(feeding, answer).await {
+        let mut attempt = match select(feeding, response).await {
             // If the body broke off, this drops the request, and the server drops what it has.
-            Either::Left((fed, answer)) => {
+            Either::Left((fed, response)) => {
                 fed?;
-                timeout(BUCKET_TIME, answer).await.ok()
+                timeout(BUCKET_TIMEOUT, response).await.ok()
             }
-            Either::Right((answer, _)) => Some(answer),
+            Either::Right((response, _)) => Some(response),
         };
         // A server may refuse before it has the body. The connection must stay until its reason is read.
-        if let Some(Ok(answer)) = &mut attempt {
-            answer.extensions_mut().insert(parts.clone());
+        if let Some(Ok(response)) = &mut attempt {
+            response.extensions_mut().insert(parts.clone());
         }
         Ok(attempt)
     }
 
     /// Passes on the body. It ends early if the request has ended.
-    async fn feed(&self, body: &mut Replay<'_>, parts: &mpsc::Sender<Bytes>) -> Result<(), Refusal> {
-        while let Some(part) = body.next().await? {
+    async fn feed(
+        &self,
+        body: &mut ReplayableBody<'_>,
+        parts: &mpsc::Sender<Bytes>,
+    ) -> Result<(), UploadError> {
+        while let Some(part) = body.next_chunk().await? {
             let taken =
-                timeout(BUCKET_TIME, parts.send(part)).await.map_err(|_| self.unavailable(NO_ANSWER))?;
+                timeout(BUCKET_TIMEOUT, parts.send(part)).await.map_err(|_| self.unavailable(NO_RESPONSE))?;
             if taken.is_err() {
                 break;
             }
@@ -189,15 +212,15 @@ impl S3 {
         method: Method,
         object: &str,
         parameters: &[(&str, &str)],
-        headers: Headers<'_>,
-    ) -> Result<Answer, BucketError> {
-        let mut pauses = BUCKET_PAUSES.into_iter();
+        headers: UnsignedHeaders<'_>,
+    ) -> Result<S3Response, BucketError> {
+        let mut pauses = BUCKET_RETRY_DELAYS.into_iter();
         loop {
             let request = self.request(&method, object, parameters, headers, false)?.map(|()| Bytes::new());
-            let attempt = timeout(BUCKET_TIME, self.client.send(request)).await.ok();
-            match pauses.next().filter(|_| is_worth_repeating(&attempt)) {
+            let attempt = timeout(BUCKET_TIMEOUT, self.client.send(request)).await.ok();
+            match pauses.next().filter(|_| is_retryable(&attempt)) {
                 Some(pause) => sleep(pause).await,
-                None => return self.answer(attempt),
+                None => return self.attempt_result(attempt),
             }
         }
     }
@@ -208,7 +231,7 @@ impl S3 {
         method: &Method,
         object: &str,
         parameters: &[(&str, &str)],
-        headers: Headers<'_>,
+        headers: UnsignedHeaders<'_>,
         has_body: bool,
     ) -> Result<Request<()>, BucketError> {
         let signed = self.bucket.borrow().sign(method.as_str(), object, parameters, has_body, unix_time());
@@ -220,44 +243,44 @@ impl S3 {
         request.body(()).map_err(|error| self.unavailable(error))
     }
 
-    fn answer(&self, attempt: Attempt) -> Result<Answer, BucketError> {
-        attempt.ok_or_else(|| self.unavailable(NO_ANSWER))?.map_err(|error| self.unavailable(error))
+    fn attempt_result(&self, attempt: S3AttemptResult) -> Result<S3Response, BucketError> {
+        attempt.ok_or_else(|| self.unavailable(NO_RESPONSE))?.map_err(|error| self.unavailable(error))
     }
 
     /// The answer to a request that was carried out.
-    pub(super) async fn accepted(&self, mut answer: Answer) -> Result<Answer, BucketError> {
-        let status = answer.status();
+    pub(super) async fn check_status(&self, mut response: S3Response) -> Result<S3Response, BucketError> {
+        let status = response.status();
         if status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
-        if let Some(elsewhere) = self.elsewhere(&answer) {
+        if let Some(elsewhere) = self.wrong_region(&response) {
             return Err(elsewhere);
         }
-        let code = text(&mut answer).await.ok().and_then(|text| error_code(&text));
-        Err(self.refused(status, code.as_deref()))
+        let code = text(&mut response).await.ok().and_then(|text| error_code(&text));
+        Err(self.rejected(status, code.as_deref()))
     }
 
     /// The error for a refusal that names another region than that of the settings. Amazon answers 301 at the wrong
     /// endpoint, and 400 to a signature for the wrong region.
-    fn elsewhere(&self, answer: &Answer) -> Option<BucketError> {
+    fn wrong_region(&self, response: &S3Response) -> Option<BucketError> {
         let bucket = self.bucket.borrow();
-        let region = answer.headers().get("x-amz-bucket-region")?.to_str().ok()?;
-        let is_other = region != bucket.region && answer.status() == StatusCode::BAD_REQUEST;
-        (is_other || answer.status().is_redirection())
-            .then(|| BucketError::Elsewhere { bucket: bucket.name.clone(), region: region.to_owned() })
+        let region = response.headers().get("x-amz-bucket-region")?.to_str().ok()?;
+        let is_other = region != bucket.region && response.status() == StatusCode::BAD_REQUEST;
+        (is_other || response.status().is_redirection())
+            .then(|| BucketError::WrongRegion { bucket: bucket.name.clone(), region: region.to_owned() })
     }
 
     fn unavailable(&self, why: impl ToString) -> BucketError {
         BucketError::Unavailable { endpoint: self.bucket.borrow().endpoint.clone(), why: why.to_string() }
     }
 
-    fn refused(&self, status: StatusCode, code: Option<&str>) -> BucketError {
+    fn rejected(&self, status: StatusCode, code: Option<&str>) -> BucketError {
         let why = code.map_or_else(|| status.to_string(), |code| format!("{status}, {code}"));
         if is_temporary(status) {
             return self.unavailable(why);
         }
-        let Bucket { endpoint, name, .. } = &*self.bucket.borrow();
-        BucketError::Refused { endpoint: endpoint.clone(), bucket: name.clone(), why }
+        let S3Bucket { endpoint, name, .. } = &*self.bucket.borrow();
+        BucketError::Rejected { endpoint: endpoint.clone(), bucket: name.clone(), why }
     }
 }
 
@@ -266,24 +289,24 @@ fn is_temporary(status: StatusCode) -> bool {
     status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
 }
 
-fn is_worth_repeating(attempt: &Attempt) -> bool {
+fn is_retryable(attempt: &S3AttemptResult) -> bool {
     match attempt {
-        Some(Ok(answer)) => is_temporary(answer.status()),
+        Some(Ok(response)) => is_temporary(response.status()),
         Some(Err(_)) => true,
         None => false,
     }
 }
 
 /// The body of an answer. It fails if the server sends nothing for some time.
-pub(super) fn body(answer: Answer) -> impl Stream<Item = Result<Bytes, CallError>> {
-    stream::try_unfold(answer.into_body(), |mut body| async {
-        let part = timeout(BUCKET_TIME, body.next_part()).await.map_err(|_| SILENT)?;
+pub(super) fn body(response: S3Response) -> impl Stream<Item = Result<Bytes, HttpCallError>> {
+    stream::try_unfold(response.into_body(), |mut body| async {
+        let part = timeout(BUCKET_TIMEOUT, body.next_chunk()).await.map_err(|_| BODY_TIMEOUT_ERROR)?;
         Ok(part.transpose()?.map(|part| (part, body)))
     })
 }
 
 /// The whole text of an answer that is no file.
-async fn text(answer: &mut Answer) -> Result<String, CallError> {
-    let body = timeout(BUCKET_TIME, answer.body_mut().read_all(BUCKET_ANSWER_BYTES_MAX)).await;
-    Ok(String::from_utf8_lossy(&body.map_err(|_| SILENT)??).into_owned())
+async fn text(response: &mut S3Response) -> Result<String, HttpCallError> {
+    let body = timeout(BUCKET_TIMEOUT, response.body_mut().read_all(BUCKET_RESPONSE_BYTES_MAX)).await;
+    Ok(String::from_utf8_lossy(&body.map_err(|_| BODY_TIMEOUT_ERROR)??).into_owned())
 }

@@ -6,43 +6,43 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use actix_web::rt::System;
-use stentor_upload::{SlotKey, Space};
+use stentor_upload::{UploadSigningKey, UploadSpace};
 
-use super::s3::S3;
-use super::{AccessKey, Bucket, BucketError, folder};
-use crate::Told;
+use super::s3::S3Client;
+use super::{BucketError, S3AccessKey, S3Bucket, folder};
+use crate::LocalFuture;
 
 /// The settings for uploads.
 #[derive(Clone, Debug)]
 pub struct UploadSettings {
     /// Where the files are kept.
-    pub place: UploadPlace,
+    pub location: UploadLocation,
     /// The key that signs upload slots.
-    pub key: SlotKey,
+    pub key: UploadSigningKey,
     /// The limits for the accounts of each domain.
-    pub domains: Arc<dyn Shares>,
+    pub domains: Arc<dyn UploadQuotaSource>,
     /// The size of all files together, in bytes. `None`: no limit.
     pub bytes_max: Option<u64>,
     /// The bytes that stay free on the disk of a folder. `None`: as many as suit the size of the disk.
     pub reserve_bytes: Option<u64>,
     /// Receives the used and the free space.
-    pub space: Arc<Space>,
+    pub space: Arc<UploadSpace>,
     /// Finds out which files belong to removed accounts.
-    pub removed: RemovedAccounts,
+    pub removed: RemovedAccountLookup,
     /// Finds out whether a slot still holds.
-    pub slots: SlotCheck,
+    pub slots: UploadSlotCheck,
     /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
-    pub read_key: Option<ReadKey>,
+    pub read_key: Option<AccessKeyReader>,
 }
 
 /// Looks up an address. The answer is the time since 1970 up to which its files are those of a removed account. It is
 /// `None` if no account was removed, or if that is not known.
 #[derive(Clone)]
-pub struct RemovedAccounts(pub Arc<LookUp>);
+pub struct RemovedAccountLookup(pub Arc<RemovalLookupFn>);
 
-type LookUp = dyn Fn(&str) -> Told<'static, Option<Duration>> + Send + Sync;
+type RemovalLookupFn = dyn Fn(&str) -> LocalFuture<'static, Option<Duration>> + Send + Sync;
 
-impl fmt::Debug for RemovedAccounts {
+impl fmt::Debug for RemovedAccountLookup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RemovedAccounts")
     }
@@ -50,11 +50,11 @@ impl fmt::Debug for RemovedAccounts {
 
 /// Says whether the slot holds that an address was given at a time, in milliseconds since 1970 UTC.
 #[derive(Clone)]
-pub struct SlotCheck(pub Arc<Holds>);
+pub struct UploadSlotCheck(pub Arc<SlotCheckFn>);
 
-type Holds = dyn Fn(&str, u64) -> Told<'static, bool> + Send + Sync;
+type SlotCheckFn = dyn Fn(&str, u64) -> LocalFuture<'static, bool> + Send + Sync;
 
-impl fmt::Debug for SlotCheck {
+impl fmt::Debug for UploadSlotCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SlotCheck")
     }
@@ -62,9 +62,9 @@ impl fmt::Debug for SlotCheck {
 
 /// Reads the current access key. With `None`, the last one stays in use.
 #[derive(Clone)]
-pub struct ReadKey(pub Arc<dyn Fn() -> Option<AccessKey> + Send + Sync>);
+pub struct AccessKeyReader(pub Arc<dyn Fn() -> Option<S3AccessKey> + Send + Sync>);
 
-impl fmt::Debug for ReadKey {
+impl fmt::Debug for AccessKeyReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ReadKey")
     }
@@ -72,14 +72,14 @@ impl fmt::Debug for ReadKey {
 
 /// A place for uploaded files.
 #[derive(Clone, Debug)]
-pub enum UploadPlace {
+pub enum UploadLocation {
     /// A folder.
     Folder(PathBuf),
     /// A bucket of an S3 server.
-    Bucket(Bucket),
+    Bucket(S3Bucket),
 }
 
-impl UploadPlace {
+impl UploadLocation {
     /// Creates the folder if it does not exist. A bucket must exist.
     ///
     /// # Errors
@@ -96,14 +96,14 @@ impl UploadPlace {
 ///
 /// # Errors
 /// The server refused, or did not answer in time.
-pub fn check_bucket(bucket: Bucket) -> Result<(), BucketError> {
-    System::new().block_on(async { S3::new(bucket).check().await })
+pub fn check_bucket(bucket: S3Bucket) -> Result<(), BucketError> {
+    System::new().block_on(async { S3Client::new(bucket).check().await })
 }
 
 /// Finds the limits for the accounts of each domain. Domains can change while the server runs.
-pub trait Shares: fmt::Debug + Send + Sync {
+pub trait UploadQuotaSource: fmt::Debug + Send + Sync {
     /// The limits of a domain. `None` if it is not served.
-    fn of(&self, domain: &str) -> Option<Share>;
+    fn quota(&self, domain: &str) -> Option<UploadQuota>;
 
     /// The domains whose files expire.
     fn domains(&self) -> Vec<String>;
@@ -111,9 +111,9 @@ pub trait Shares: fmt::Debug + Send + Sync {
 
 /// The limits for the files of an account.
 #[derive(Clone, Copy, Debug)]
-pub struct Share {
+pub struct UploadQuota {
     /// The size of all its files in bytes. The oldest are removed to make room.
     pub bytes_max: u64,
     /// How long a file is kept.
-    pub keep: Duration,
+    pub retention: Duration,
 }

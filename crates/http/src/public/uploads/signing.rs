@@ -10,7 +10,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use jiff::Timestamp;
 use roxmltree::Document;
 use sha2::{Digest, Sha256};
-use stentor_upload::escaped;
+use stentor_upload::percent_encode;
 use zeroize::Zeroizing;
 
 /// The place of the body's hash, if the body is not part of the signature.
@@ -18,7 +18,7 @@ const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
 /// A bucket of an S3 server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bucket {
+pub struct S3Bucket {
     /// The server's address, without a path: `https://s3.example.org`.
     pub endpoint: String,
     /// The bucket's name, which needs no escape in a path.
@@ -26,12 +26,12 @@ pub struct Bucket {
     /// The server's region.
     pub region: String,
     /// The key that may read and write the bucket.
-    pub key: AccessKey,
+    pub key: S3AccessKey,
 }
 
 /// An access key.
 #[derive(Clone, PartialEq, Eq)]
-pub struct AccessKey {
+pub struct S3AccessKey {
     /// Its public name.
     pub id: String,
     /// Its secret.
@@ -40,7 +40,7 @@ pub struct AccessKey {
     pub token: Option<Zeroizing<String>>,
 }
 
-impl fmt::Debug for AccessKey {
+impl fmt::Debug for S3AccessKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("AccessKey")
     }
@@ -48,14 +48,14 @@ impl fmt::Debug for AccessKey {
 
 /// A request's address and its headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Signed {
+pub(super) struct SignedRequest {
     /// The address.
     pub(super) url: String,
     /// The names and values of the headers.
     pub(super) headers: Vec<(&'static str, String)>,
 }
 
-impl Bucket {
+impl S3Bucket {
     /// Signs a request for an object, or for the bucket itself if `object` is empty. The object's name needs no escape
     /// in a path. `parameters` are sorted by name.
     pub(super) fn sign(
@@ -65,9 +65,9 @@ impl Bucket {
         parameters: &[(&str, &str)],
         has_body: bool,
         now: Duration,
-    ) -> Signed {
+    ) -> SignedRequest {
         let path = format!("/{}/{object}", self.name);
-        let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", escaped(value)));
+        let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", percent_encode(value)));
         let query = parameters.collect::<Vec<_>>().join("&");
         let host = self.endpoint.split_once("://").map_or(&*self.endpoint, |(_, host)| host);
         let body = if has_body { UNSIGNED.to_owned() } else { HEXLOWER.encode(&Sha256::digest(b"")) };
@@ -79,8 +79,8 @@ impl Bucket {
         ];
         headers.extend(self.key.token.as_ref().map(|token| ("x-amz-security-token", token.to_string())));
         headers.push(("authorization", self.authorization(&[method, &path, &query], &headers, &body, &time)));
-        let question = if query.is_empty() { "" } else { "?" };
-        Signed { url: format!("{}{path}{question}{query}", self.endpoint), headers }
+        let separator = if query.is_empty() { "" } else { "?" };
+        SignedRequest { url: format!("{}{path}{separator}{query}", self.endpoint), headers }
     }
 
     /// The header `Authorization` of a request with this method, path and query. `headers` are sorted by name.
@@ -110,17 +110,17 @@ impl Bucket {
 
 /// A part of a list of objects (`ListObjectsV2`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Page {
+pub(super) struct ObjectListPage {
     /// The names of the objects, sorted.
     pub(super) objects: Vec<String>,
     /// The value of the parameter `continuation-token` that gets the next page. `None`: this is the last one.
     pub(super) next: Option<String>,
 }
 
-impl Page {
+impl ObjectListPage {
     /// Reads an answer. `None` if it is no such list.
-    pub(super) fn read(answer: &str) -> Option<Self> {
-        let document = Document::parse(answer).ok()?;
+    pub(super) fn parse(response: &str) -> Option<Self> {
+        let document = Document::parse(response).ok()?;
         let root =
             Some(document.root_element()).filter(|root| root.tag_name().name() == "ListBucketResult")?;
         let texts = |name| {
@@ -133,8 +133,8 @@ impl Page {
 }
 
 /// The code in the answer to a refused request, such as `NoSuchBucket`.
-pub(super) fn error_code(answer: &str) -> Option<String> {
-    let document = Document::parse(answer).ok()?;
+pub(super) fn error_code(response: &str) -> Option<String> {
+    let document = Document::parse(response).ok()?;
     let code = document.descendants().find(|element| element.tag_name().name() == "Code")?.text()?;
     let is_word =
         !code.is_empty() && code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -157,13 +157,13 @@ fn sign(key: &[u8], text: &str) -> Zeroizing<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn bucket() -> Bucket {
-        let key = AccessKey {
+    fn bucket() -> S3Bucket {
+        let key = S3AccessKey {
             id: "AKIAIOSFODNN7EXAMPLE".to_owned(),
             secret: Zeroizing::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".to_owned()),
             token: None,
         };
-        Bucket {
+        S3Bucket {
             endpoint: "https://s3.example.org:3900".to_owned(),
             name: "files".to_owned(),
             region: "us-east-1".to_owned(),
@@ -214,11 +214,11 @@ mod tests {
                     <Contents><Key>a/1</Key><Size>3</Size></Contents><Contents><Key>a/&amp;</Key></Contents>";
         let end = "<NextContinuationToken>t/=</NextContinuationToken></ListBucketResult>";
         let objects = vec!["a/1".to_owned(), "a/&".to_owned()];
-        let page = Page { objects, next: Some("t/=".to_owned()) };
-        assert_eq!(Page::read(&format!("{list}{end}")), Some(page));
-        assert_eq!(Page::read("<ListBucketResult/>"), Some(Page::default()));
-        assert_eq!(Page::read("<html/>"), None);
-        assert_eq!(Page::read(list), None, "it broke off");
+        let page = ObjectListPage { objects, next: Some("t/=".to_owned()) };
+        assert_eq!(ObjectListPage::parse(&format!("{list}{end}")), Some(page));
+        assert_eq!(ObjectListPage::parse("<ListBucketResult/>"), Some(ObjectListPage::default()));
+        assert_eq!(ObjectListPage::parse("<html/>"), None);
+        assert_eq!(ObjectListPage::parse(list), None, "it broke off");
         let error = "<Error><Code>NoSuchBucket</Code><Message>no</Message></Error>";
         assert_eq!(error_code(error).as_deref(), Some("NoSuchBucket"));
         assert_eq!(error_code("<Error><Code>a\nb</Code></Error>"), None);

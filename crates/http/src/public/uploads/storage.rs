@@ -9,17 +9,17 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::LocalBoxStream;
 
 use super::BucketError;
-use super::body::Body;
+use super::body::UploadBody;
 
 /// The folder of notes, within the place for files.
 pub(super) const NOTES: &str = "notes";
 
 /// The future result of a storage.
-pub(super) type Doing<'a, T> = LocalBoxFuture<'a, Result<T, Refusal>>;
+pub(super) type StorageFuture<'a, T> = LocalBoxFuture<'a, Result<T, UploadError>>;
 
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct File {
+pub struct UploadedFile {
     /// The bare address of its owner.
     pub account: String,
     /// The part of its link that identifies it.
@@ -31,40 +31,40 @@ pub struct File {
 }
 
 /// A kind of storage for uploaded files. It knows no limits.
-pub(super) trait Storage {
+pub(super) trait UploadStorage {
     /// Stores the body as this file. The file is safe when this returns. An incomplete body leaves no file.
-    fn store<'a>(&'a self, file: &'a File, body: Body) -> Doing<'a, ()>;
+    fn store<'a>(&'a self, file: &'a UploadedFile, body: UploadBody) -> StorageFuture<'a, ()>;
 
     /// Answers a request for a file, or for a part of it.
-    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> Doing<'a, HttpResponse>;
+    fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> StorageFuture<'a, HttpResponse>;
 
     /// When the file with this name was stored, since 1970. `None` if it does not exist.
-    fn time_of<'a>(&'a self, name: &'a str) -> Doing<'a, Option<Duration>>;
+    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>>;
 
     /// A part of a file from this byte on, for an export. It is empty behind the end.
-    fn read<'a>(&'a self, name: &'a str, offset: u64) -> Doing<'a, Vec<u8>>;
+    fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>>;
 
     /// The files of an account. A file is listed once for each attempt to upload it that was not cleaned up.
-    fn files_of<'a>(&'a self, account: &'a str) -> Doing<'a, Vec<File>>;
+    fn account_files<'a>(&'a self, account: &'a str) -> StorageFuture<'a, Vec<UploadedFile>>;
 
     /// The files of all accounts, in portions. Those of one account follow each other.
-    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<File>, Refusal>>;
+    fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<UploadedFile>, UploadError>>;
 
     /// Removes a file. It need not exist.
-    fn remove<'a>(&'a self, file: &'a File) -> Doing<'a, ()>;
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()>;
 
     /// Creates a note: an empty file below [`NOTES`] whose path says something. A crash may lose it.
-    fn note(&self, path: String) -> Doing<'_, ()>;
+    fn create_note(&self, path: String) -> StorageFuture<'_, ()>;
 
     /// Removes a note. It need not exist.
-    fn forget(&self, path: String) -> Doing<'_, ()>;
+    fn remove_note(&self, path: String) -> StorageFuture<'_, ()>;
 
     /// The paths of the notes within a folder and its direct subfolders, in portions. Subfolders come in the order of
     /// their names, and are read only when their turn comes.
-    fn notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, Refusal>>;
+    fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>>;
 
     /// Removes what uploads have left behind, apart from files. With `is_thorough`, this may look at every account.
-    fn tidy(&self, _is_thorough: bool) -> Doing<'_, ()> {
+    fn clean_up(&self, _is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 
@@ -81,25 +81,25 @@ pub(super) fn path(name: &str) -> Option<String> {
 
 /// Why a file was not stored or not read.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::public) enum Refusal {
+pub(in crate::public) enum UploadError {
     /// It does not exist.
     #[error("there is no such file")]
-    Missing,
+    NotFound,
     /// It exists.
     #[error("the file exists")]
-    Exists,
+    AlreadyExists,
     /// The limit for all files is reached, or the disk has only its reserve left. Nothing was stored.
     #[error("there is no room for the file")]
     Full,
     /// The account was disabled, or got another password, since it was given the slot. The file was deleted again.
     #[error("the slot has ended")]
-    Ended,
+    SlotRevoked,
     /// The slot is that of a removed account. The file was deleted again.
     #[error("the account was removed")]
-    Removed,
+    AccountRemoved,
     /// The body had another size than its slot, fell silent, or was replaced by a newer attempt. Nothing was stored.
     #[error("the upload broke off")]
-    BrokenOff,
+    Interrupted,
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] io::Error),
@@ -108,21 +108,21 @@ pub(in crate::public) enum Refusal {
     Bucket(#[from] BucketError),
 }
 
-impl Refusal {
+impl UploadError {
     /// The status and the text for the client.
-    pub(in crate::public) fn answer(&self) -> (StatusCode, &'static str) {
+    pub(in crate::public) fn status_and_text(&self) -> (StatusCode, &'static str) {
         match self {
-            Self::Missing => (StatusCode::NOT_FOUND, "This file is not here, or not any more."),
-            Self::Exists => (StatusCode::CONFLICT, "This file was uploaded already."),
+            Self::NotFound => (StatusCode::NOT_FOUND, "This file is not here, or not any more."),
+            Self::AlreadyExists => (StatusCode::CONFLICT, "This file was uploaded already."),
             Self::Full => (StatusCode::INSUFFICIENT_STORAGE, "The server has no room for this file."),
-            Self::Ended => (StatusCode::FORBIDDEN, "This slot is no longer valid."),
-            Self::Removed => (StatusCode::FORBIDDEN, "The account of this slot was removed."),
-            Self::BrokenOff => (StatusCode::BAD_REQUEST, "The upload broke off."),
+            Self::SlotRevoked => (StatusCode::FORBIDDEN, "This slot is no longer valid."),
+            Self::AccountRemoved => (StatusCode::FORBIDDEN, "The account of this slot was removed."),
+            Self::Interrupted => (StatusCode::BAD_REQUEST, "The upload broke off."),
             Self::Disk(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The server cannot use its files."),
             Self::Bucket(BucketError::Unavailable { .. }) => {
                 (StatusCode::SERVICE_UNAVAILABLE, "The storage for files is not available. Try again later.")
             }
-            Self::Bucket(BucketError::Refused { .. } | BucketError::Elsewhere { .. }) => {
+            Self::Bucket(BucketError::Rejected { .. } | BucketError::WrongRegion { .. }) => {
                 (StatusCode::BAD_GATEWAY, "The storage for files refused the request.")
             }
         }

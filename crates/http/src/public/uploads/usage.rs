@@ -13,56 +13,56 @@ use std::time::Duration;
 use futures_util::TryStreamExt as _;
 use stentor_files::unix_time;
 
-use super::Refusal;
-use super::storage::Storage;
-use crate::limits::{CENSUS_FILES_AN_HOUR, CENSUS_PAUSE_MAX};
+use super::UploadError;
+use super::storage::UploadStorage;
+use crate::limits::{FULL_SCAN_FILES_PER_HOUR, FULL_SCAN_INTERVAL_MAX};
 
 const USAGE: &str = "usage";
-const CENSUS: &str = "census";
+const FULL_SCAN: &str = "census";
 
 /// The result of counting all files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Census {
+pub(super) struct FullScanResult {
     pub(super) time: Duration,
     pub(super) files: u64,
     pub(super) bytes: u64,
 }
 
-impl Census {
+impl FullScanResult {
     /// True if it is time for the next one. The more files there are, the longer that takes.
     pub(super) fn is_outdated(&self) -> bool {
-        let pause = Duration::from_secs((self.files / CENSUS_FILES_AN_HOUR).saturating_mul(3_600));
+        let pause = Duration::from_secs((self.files / FULL_SCAN_FILES_PER_HOUR).saturating_mul(3_600));
         // After the clock was set back, a census seems to be from the future.
-        unix_time().abs_diff(self.time) >= pause.min(CENSUS_PAUSE_MAX)
+        unix_time().abs_diff(self.time) >= pause.min(FULL_SCAN_INTERVAL_MAX)
     }
 }
 
 /// This process's part in the count.
-pub(super) struct Usage {
+pub(super) struct UsageTracker {
     /// The name of this process in notes.
     process: String,
     /// The census that this process knows.
-    census: Cell<Option<Census>>,
+    full_scan: Cell<Option<FullScanResult>>,
     /// The bytes that this process has added since, less those that it has removed.
     change: Cell<i64>,
     /// The number and the bytes of its last note.
-    noted: Cell<(u64, i64)>,
+    last_recorded: Cell<(u64, i64)>,
 }
 
 /// A note, see the module.
-struct Note<'a> {
-    census: Duration,
+struct UsageNote<'a> {
+    full_scan: Duration,
     source: &'a str,
     number: u64,
     bytes: i64,
 }
 
-impl<'a> Note<'a> {
-    fn read(name: &'a str) -> Option<Self> {
+impl<'a> UsageNote<'a> {
+    fn parse(name: &'a str) -> Option<Self> {
         let mut parts = name.split('_');
-        let census = Duration::from_nanos(parts.next()?.parse().ok()?);
+        let full_scan = Duration::from_nanos(parts.next()?.parse().ok()?);
         Some(Self {
-            census,
+            full_scan,
             source: parts.next()?,
             number: parts.next()?.parse().ok()?,
             bytes: parts.next()?.parse().ok()?,
@@ -70,19 +70,19 @@ impl<'a> Note<'a> {
     }
 
     fn path(&self) -> String {
-        format!("{USAGE}/{}_{}_{}_{}", self.census.as_nanos(), self.source, self.number, self.bytes)
+        format!("{USAGE}/{}_{}_{}_{}", self.full_scan.as_nanos(), self.source, self.number, self.bytes)
     }
 }
 
-impl Usage {
+impl UsageTracker {
     pub(super) fn new() -> Self {
         let process = format!("{}-{}", unix_time().as_nanos(), std::process::id());
-        Self { process, census: Cell::default(), change: Cell::default(), noted: Cell::default() }
+        Self { process, full_scan: Cell::default(), change: Cell::default(), last_recorded: Cell::default() }
     }
 
     /// The newest census that this process has seen.
-    pub(super) fn census(&self) -> Option<Census> {
-        self.census.get()
+    pub(super) fn full_scan(&self) -> Option<FullScanResult> {
+        self.full_scan.get()
     }
 
     /// This process has stored a file, or removed one.
@@ -92,55 +92,72 @@ impl Usage {
 
     /// Notes the change by this process, and reads those of the others. Returns the size of all files, if there has
     /// been a census.
-    pub(super) async fn exchange(&self, storage: &dyn Storage) -> Result<Option<u64>, Refusal> {
-        let names = storage.notes(USAGE.to_owned()).try_concat().await?;
-        let notes = || names.iter().filter_map(|name| Note::read(name));
-        let censuses = notes().filter(|note| note.source == CENSUS);
-        let census = censuses.map(|note| Census {
-            time: note.census,
+    pub(super) async fn sync(&self, storage: &dyn UploadStorage) -> Result<Option<u64>, UploadError> {
+        let names = storage.list_notes(USAGE.to_owned()).try_concat().await?;
+        let notes = || names.iter().filter_map(|name| UsageNote::parse(name));
+        let censuses = notes().filter(|note| note.source == FULL_SCAN);
+        let full_scan = censuses.map(|note| FullScanResult {
+            time: note.full_scan,
             files: note.number,
             bytes: note.bytes.unsigned_abs(),
         });
-        let Some(census) = census.max() else {
-            self.census.set(None);
+        let Some(full_scan) = full_scan.max() else {
+            self.full_scan.set(None);
             return Ok(None);
         };
-        if self.census.replace(Some(census)).is_some_and(|known| known != census) {
+        if self.full_scan.replace(Some(full_scan)).is_some_and(|known| known != full_scan) {
             // The new census has counted nearly all of the change.
             self.change.set(0);
-            self.noted.set((self.noted.get().0, 0));
+            self.last_recorded.set((self.last_recorded.get().0, 0));
         }
-        self.note_change(storage, census.time).await?;
-        let mut others: Vec<_> = notes().filter(|note| note.census == census.time).collect();
-        others.retain(|note| ![CENSUS, &self.process].contains(&note.source));
+        self.record_change(storage, full_scan.time).await?;
+        let mut others: Vec<_> = notes().filter(|note| note.full_scan == full_scan.time).collect();
+        others.retain(|note| ![FULL_SCAN, &self.process].contains(&note.source));
         others.sort_by_key(|note| note.number);
         let others: BTreeMap<_, _> = others.iter().map(|note| (note.source, note.bytes)).collect();
         let change = others.into_values().fold(self.change.get(), i64::saturating_add);
-        Ok(Some(census.bytes.saturating_add_signed(change)))
+        Ok(Some(full_scan.bytes.saturating_add_signed(change)))
     }
 
-    async fn note_change(&self, storage: &dyn Storage, census: Duration) -> Result<(), Refusal> {
-        let ((number, noted), bytes) = (self.noted.get(), self.change.get());
-        if bytes != noted {
-            storage.note(Note { census, source: &self.process, number: number + 1, bytes }.path()).await?;
-            self.noted.set((number + 1, bytes));
-            storage.forget(Note { census, source: &self.process, number, bytes: noted }.path()).await?;
+    async fn record_change(
+        &self,
+        storage: &dyn UploadStorage,
+        full_scan: Duration,
+    ) -> Result<(), UploadError> {
+        let ((number, last_recorded), bytes) = (self.last_recorded.get(), self.change.get());
+        if bytes != last_recorded {
+            storage
+                .create_note(UsageNote { full_scan, source: &self.process, number: number + 1, bytes }.path())
+                .await?;
+            self.last_recorded.set((number + 1, bytes));
+            storage
+                .remove_note(
+                    UsageNote { full_scan, source: &self.process, number, bytes: last_recorded }.path(),
+                )
+                .await?;
         }
         Ok(())
     }
 
     /// Replaces all notes by that of a census, which this process has just ended.
-    pub(super) async fn publish(&self, storage: &dyn Storage, census: Census) -> Result<(), Refusal> {
-        self.census.set(Some(census));
+    pub(super) async fn publish(
+        &self,
+        storage: &dyn UploadStorage,
+        full_scan: FullScanResult,
+    ) -> Result<(), UploadError> {
+        self.full_scan.set(Some(full_scan));
         self.change.set(0);
-        self.noted.set((self.noted.get().0, 0));
-        let old = storage.notes(USAGE.to_owned()).try_concat().await?;
-        let bytes = i64::try_from(census.bytes).unwrap_or(i64::MAX);
+        self.last_recorded.set((self.last_recorded.get().0, 0));
+        let old = storage.list_notes(USAGE.to_owned()).try_concat().await?;
+        let bytes = i64::try_from(full_scan.bytes).unwrap_or(i64::MAX);
         storage
-            .note(Note { census: census.time, source: CENSUS, number: census.files, bytes }.path())
+            .create_note(
+                UsageNote { full_scan: full_scan.time, source: FULL_SCAN, number: full_scan.files, bytes }
+                    .path(),
+            )
             .await?;
         for name in old {
-            storage.forget(format!("{USAGE}/{name}")).await?;
+            storage.remove_note(format!("{USAGE}/{name}")).await?;
         }
         Ok(())
     }

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use actix_web::rt::System;
-use stentor_http::{RemovedAccounts, UploadPlace, UploadSettings};
+use stentor_http::{RemovedAccountLookup, UploadLocation, UploadSettings};
 
 use super::uploads::{HOUR, slot, wait_for, with};
-use super::{Web, settings};
+use super::{TestWebServer, settings};
 
 /// The notes of `example.org`, with a folder for each hour.
 const HOURS: &str = "notes/hours/ZXhhbXBsZS5vcmc";
@@ -32,7 +32,7 @@ fn count(folder: &Path, part: &str) -> usize {
 fn only_accounts_with_expired_files_are_read() {
     for others in [1_000, 2_000] {
         let folder = tempfile::tempdir().expect("a folder");
-        let (path, place) = (folder.path(), UploadPlace::Folder(folder.path().to_owned()));
+        let (path, place) = (folder.path(), UploadLocation::Folder(folder.path().to_owned()));
         (0..others)
             .for_each(|number| store_old(path, &format!("u{}@example.org", number / 10), number, HOUR));
         store_old(path, "juliet@example.org", others, 50 * HOUR);
@@ -44,7 +44,7 @@ fn only_accounts_with_expired_files_are_read() {
         // The server starts again, with a shorter time. It asks about each account whose files it reads.
         let asked = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&asked);
-        let removed = RemovedAccounts(Arc::new(move |_| {
+        let removed = RemovedAccountLookup(Arc::new(move |_| {
             counter.fetch_add(1, Ordering::Relaxed);
             Box::pin(async { None })
         }));
@@ -59,7 +59,7 @@ fn only_accounts_with_expired_files_are_read() {
 #[test]
 fn other_members_only_read_the_count() {
     let folder = tempfile::tempdir().expect("a folder");
-    let (path, place) = (folder.path(), UploadPlace::Folder(folder.path().to_owned()));
+    let (path, place) = (folder.path(), UploadLocation::Folder(folder.path().to_owned()));
     store_old(path, "juliet@example.org", 1, HOUR);
     let _in_charge = with(settings(place.clone(), 24 * HOUR));
     wait_for("the first census ends", || count(path, "notes/usage") == 1);
@@ -73,8 +73,8 @@ fn other_members_only_read_the_count() {
 
     let other = settings(place, Duration::ZERO);
     let space = Arc::clone(&other.space);
-    let web = Web::without_cleaning(tempfile::tempdir().expect("a folder"), other);
-    System::new().block_on(web.server.files().count()).expect("the count");
+    let web = TestWebServer::without_cleaning(tempfile::tempdir().expect("a folder"), other);
+    System::new().block_on(web.server.files().sync_usage()).expect("the count");
     assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 201 created");
     assert_eq!((space.used(), count(path, "owners/juliet@example.org")), (5 + 3 + 5, 1));
 }

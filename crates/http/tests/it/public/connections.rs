@@ -2,15 +2,15 @@
 
 use std::io::{Read, Write};
 
-use stentor_http::Visit;
+use stentor_http::ConnectionPurpose;
 
-use super::Web;
+use super::TestWebServer;
 
 #[test]
 fn streams_begin_on_a_new_connection() {
-    let web = Web::start();
+    let web = TestWebServer::start();
     let check = |request: &str, expected: &str| {
-        let mut client = web.visit(Visit::Pages);
+        let mut client = web.connect_for(ConnectionPurpose::Pages);
         client.write_all(request.replace('\n', "\r\n").as_bytes()).expect("sent");
         let mut answer = String::new();
         client.read_to_string(&mut answer).expect("an answer");

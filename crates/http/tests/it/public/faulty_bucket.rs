@@ -6,13 +6,15 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use stentor_http::{AccessKey, Bucket, BucketError, ReadKey, UploadPlace, UploadSettings, check_bucket};
+use stentor_http::{
+    AccessKeyReader, BucketError, S3AccessKey, S3Bucket, UploadLocation, UploadSettings, check_bucket,
+};
 
 use super::settings;
 use super::uploads::{HOUR, on, slot, wait_for, with};
 
 #[derive(Default)]
-struct State {
+struct FakeBucketState {
     objects: BTreeMap<String, Vec<u8>>,
     /// Answers that are each given once: the beginning of the request, and the status with further headers.
     faults: Vec<(String, &'static str)>,
@@ -20,31 +22,33 @@ struct State {
     head: String,
 }
 
-struct Faulty {
-    bucket: Bucket,
-    state: Arc<Mutex<State>>,
+struct FaultyBucket {
+    bucket: S3Bucket,
+    state: Arc<Mutex<FakeBucketState>>,
 }
 
-impl Faulty {
+impl FaultyBucket {
     fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let bucket = Bucket {
+        let bucket = S3Bucket {
             endpoint: format!("http://{}", listener.local_addr().expect("an address")),
             name: "b".to_owned(),
             region: "us-east-1".to_owned(),
-            key: AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
+            key: S3AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
         };
-        let state = Arc::<Mutex<State>>::default();
+        let state = Arc::<Mutex<FakeBucketState>>::default();
         let shared = Arc::clone(&state);
-        std::thread::spawn(move || listener.incoming().flatten().for_each(|socket| answer(&socket, &shared)));
+        std::thread::spawn(move || {
+            listener.incoming().flatten().for_each(|socket| respond(&socket, &shared))
+        });
         Self { bucket, state }
     }
 
-    fn place(&self) -> UploadPlace {
-        UploadPlace::Bucket(self.bucket.clone())
+    fn location(&self) -> UploadLocation {
+        UploadLocation::Bucket(self.bucket.clone())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FakeBucketState> {
         self.state.lock().expect("no panic")
     }
 
@@ -53,7 +57,7 @@ impl Faulty {
     }
 }
 
-fn answer(mut socket: &TcpStream, state: &Mutex<State>) {
+fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
     let (mut reader, mut head) = (BufReader::new(socket), String::new());
     while reader.read_line(&mut head).is_ok_and(|bytes| bytes > 2) {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
@@ -84,8 +88,8 @@ fn answer(mut socket: &TcpStream, state: &Mutex<State>) {
 
 #[test]
 fn passing_faults_do_not_reach_the_user() {
-    let server = Faulty::start();
-    let web = on(&server.place(), HOUR);
+    let server = FaultyBucket::start();
+    let web = on(&server.location(), HOUR);
     for request in ["HEAD /b/files", "PUT /b/owners", "PUT /b/files", "PUT /b/files", "GET /b/files"] {
         server.fail(request, "503 Slow Down");
     }
@@ -98,15 +102,15 @@ fn passing_faults_do_not_reach_the_user() {
 
 #[test]
 fn refused_deletion_does_not_end_the_cleaning() {
-    let server = Faulty::start();
-    let web = on(&server.place(), HOUR);
+    let server = FaultyBucket::start();
+    let web = on(&server.location(), HOUR);
     let [refused, other] = [1, 2].map(|number| {
         let (name, path) = slot(number, 5);
         assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
         name
     });
     server.fail("DELETE /b/files", "403 Forbidden");
-    let _strict = on(&server.place(), Duration::ZERO);
+    let _strict = on(&server.location(), Duration::ZERO);
     // The note of its hour makes the server try the first file again.
     wait_for("both files are deleted", || !web.has(&other) && !web.has(&refused));
     assert!(server.state().faults.is_empty());
@@ -114,12 +118,15 @@ fn refused_deletion_does_not_end_the_cleaning() {
 
 #[test]
 fn check_tries_each_right_and_names_the_region() {
-    let server = Faulty::start();
+    let server = FaultyBucket::start();
     check_bucket(server.bucket.clone()).expect("it can be used");
     assert!(server.state().objects.is_empty());
     for request in ["PUT", "HEAD", "DELETE"] {
         server.fail(request, "403 Forbidden");
-        assert!(matches!(check_bucket(server.bucket.clone()), Err(BucketError::Refused { .. })), "{request}");
+        assert!(
+            matches!(check_bucket(server.bucket.clone()), Err(BucketError::Rejected { .. })),
+            "{request}"
+        );
     }
     server.fail("GET", "301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1");
     let error = check_bucket(server.bucket.clone()).expect_err("another region").to_string();
@@ -128,10 +135,10 @@ fn check_tries_each_right_and_names_the_region() {
 
 #[test]
 fn renewed_key_is_used() {
-    let server = Faulty::start();
-    let renewed = AccessKey { token: Some("renewed".to_owned().into()), ..server.bucket.key.clone() };
-    let read_key = Some(ReadKey(Arc::new(move || Some(renewed.clone()))));
-    let web = with(UploadSettings { read_key, ..settings(server.place(), HOUR) });
+    let server = FaultyBucket::start();
+    let renewed = S3AccessKey { token: Some("renewed".to_owned().into()), ..server.bucket.key.clone() };
+    let read_key = Some(AccessKeyReader(Arc::new(move || Some(renewed.clone()))));
+    let web = with(UploadSettings { read_key, ..settings(server.location(), HOUR) });
     assert!(!web.has(&"a".repeat(32)));
     assert!(server.state().head.contains("x-amz-security-token: renewed\r\n"));
 }

@@ -3,37 +3,37 @@
 use std::time::{Duration, SystemTime};
 
 use actix_web::rt::System;
-use stentor_http::{Holding, UploadPlace};
-use stentor_upload::Slot;
+use stentor_http::{AccountFileUsage, UploadLocation};
+use stentor_upload::UploadSlot;
 
 use super::uploads::{HOUR, on, test_each_place};
-use super::{Web, key};
+use super::{TestWebServer, key};
 
 const ROMEO: &str = "romeo@example.org";
 const JULIET: &str = "juliet@example.org";
 
 /// Uploads a file of this size, and returns its name.
-fn upload(web: &Web, account: &str, bytes: u64) -> String {
-    let given =
+fn upload(web: &TestWebServer, account: &str, bytes: u64) -> String {
+    let issued_at =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
-    let slot = Slot { account: account.to_owned(), bytes, given, number: bytes };
+    let slot = UploadSlot { account: account.to_owned(), bytes, issued_at, number: bytes };
     let name = slot.name(&key());
     let answer = web.put(&format!("/upload/{name}/a?slot={}", slot.ticket()), &vec![b'a'; bytes as usize]);
     assert_eq!(answer, "http/1.1 201 created");
     name
 }
 
-fn files_are_ranked_and_deleted(place: &UploadPlace) {
+fn files_are_ranked_and_deleted(place: &UploadLocation) {
     let web = on(place, HOUR);
     let uploads = [(ROMEO, 10), (ROMEO, 20), (JULIET, 25), (JULIET, 1), ("nurse@example.org", 2)];
     let names = uploads.map(|(account, bytes)| upload(&web, account, bytes));
     let files = web.server.files();
     let text = |text: Option<&str>| text.map(str::to_owned);
-    let holding = |account: &str, files, bytes| Holding { account: account.to_owned(), files, bytes };
+    let usage = |account: &str, files, bytes| AccountFileUsage { account: account.to_owned(), files, bytes };
     System::new().block_on(async {
         let ranking = files.ranking(None, 2).await.expect("a ranking");
-        assert_eq!(ranking.largest, [holding(ROMEO, 2, 30), holding(JULIET, 2, 26)]);
-        assert_eq!((ranking.accounts, ranking.all), (3, holding("", 5, 58)));
+        assert_eq!(ranking.largest, [usage(ROMEO, 2, 30), usage(JULIET, 2, 26)]);
+        assert_eq!((ranking.accounts, ranking.all), (3, usage("", 5, 58)));
         assert_eq!(files.ranking(text(Some("example.net")), 2).await.expect("a ranking").accounts, 0);
 
         let cases = [
@@ -51,9 +51,9 @@ fn files_are_ranked_and_deleted(place: &UploadPlace) {
             assert_eq!(deleted.map(|file| file.account), text(owner), "{account:?} {domain:?}");
         }
         assert_eq!(names.each_ref().map(|name| web.has(name)), [false, true, true, false, true]);
-        assert_eq!(files.of(ROMEO.to_owned()).await.expect("a list").len(), 1);
+        assert_eq!(files.list(ROMEO.to_owned()).await.expect("a list").len(), 1);
 
-        if let UploadPlace::Folder(folder) = place {
+        if let UploadLocation::Folder(folder) = place {
             std::fs::rename(folder.join("notes/hours"), folder.join("lost")).expect("moved");
             assert!(
                 files.delete(names[4].clone(), None, None).await.expect("an answer").is_some(),

@@ -16,41 +16,42 @@ use std::time::Duration;
 
 use actix_web::rt::System;
 use stentor_http::{
-    BoshRequests, Domain, PublicServer, RemovedAccounts, Share, Site, UploadPlace, UploadSettings, Visit,
+    BoshHandler, ConnectionPurpose, PublicHttpServer, PublicSite, RemovedAccountLookup, SiteDomain,
+    UploadLocation, UploadQuota, UploadSettings,
 };
-use stentor_upload::SlotKey;
+use stentor_upload::UploadSigningKey;
 
-struct Web {
-    server: PublicServer,
+struct TestWebServer {
+    server: PublicHttpServer,
     listener: TcpListener,
     folder: tempfile::TempDir,
 }
 
-fn key() -> SlotKey {
-    SlotKey::derive(b"secret")
+fn key() -> UploadSigningKey {
+    UploadSigningKey::derive(b"secret")
 }
 
 /// Settings that keep uploaded files there for this time.
-fn settings(place: UploadPlace, keep: Duration) -> UploadSettings {
+fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
     UploadSettings {
-        place,
+        location,
         key: key(),
-        domains: Arc::new(OneShare(Some(Share { bytes_max: 1_000, keep }))),
+        domains: Arc::new(SingleQuota(Some(UploadQuota { bytes_max: 1_000, retention }))),
         bytes_max: None,
         reserve_bytes: Some(0),
         space: Arc::default(),
-        slots: stentor_http::SlotCheck(Arc::new(|_, _| Box::pin(async { true }))),
-        removed: RemovedAccounts(Arc::new(|_| Box::pin(async { None }))),
+        slots: stentor_http::UploadSlotCheck(Arc::new(|_, _| Box::pin(async { true }))),
+        removed: RemovedAccountLookup(Arc::new(|_| Box::pin(async { None }))),
         read_key: None,
     }
 }
 
 /// The share of `example.org`, if that is served.
 #[derive(Debug)]
-struct OneShare(Option<Share>);
+struct SingleQuota(Option<UploadQuota>);
 
-impl stentor_http::Shares for OneShare {
-    fn of(&self, domain: &str) -> Option<Share> {
+impl stentor_http::UploadQuotaSource for SingleQuota {
+    fn quota(&self, domain: &str) -> Option<UploadQuota> {
         self.0.filter(|_| domain == "example.org")
     }
 
@@ -62,21 +63,21 @@ impl stentor_http::Shares for OneShare {
 #[derive(Debug)]
 struct TwoDomains;
 
-impl stentor_http::Domains for TwoDomains {
-    fn find(&self, name: &str) -> Option<Domain> {
+impl stentor_http::SiteDomainSource for TwoDomains {
+    fn find(&self, name: &str) -> Option<SiteDomain> {
         let name = ["example.org", "example.net"].into_iter().find(|it| it.eq_ignore_ascii_case(name))?;
-        Some(Domain { name: name.to_owned(), url: format!("https://{name}:5443") })
+        Some(SiteDomain { name: name.to_owned(), url: format!("https://{name}:5443") })
     }
 
-    fn first(&self) -> Option<Domain> {
+    fn first(&self) -> Option<SiteDomain> {
         self.find("example.org")
     }
 }
 
-impl Web {
+impl TestWebServer {
     fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let place = UploadPlace::Folder(folder.path().join("uploads"));
+        let place = UploadLocation::Folder(folder.path().join("uploads"));
         Self::with_uploads(folder, settings(place, Duration::from_secs(3_600)))
     }
 
@@ -85,49 +86,47 @@ impl Web {
         let web = Self::without_cleaning(folder, settings);
         let files = web.server.files();
         std::thread::spawn(move || {
-            System::new().block_on(async { (files.count().await, files.clean().await) })
+            System::new().block_on(async { (files.sync_usage().await, files.clean().await) })
         });
         web
     }
 
     fn without_cleaning(folder: tempfile::TempDir, settings: UploadSettings) -> Self {
-        settings.place.prepare().expect("a folder");
-        let site = Site {
+        settings.location.prepare().expect("a folder");
+        let site = PublicSite {
             domains: Box::new(TwoDomains),
-            bosh: BoshRequests(Box::new(|_, body| {
-                Box::pin(async { String::from_utf8(body).expect("text") })
-            })),
+            bosh: BoshHandler(Box::new(|_, body| Box::pin(async { String::from_utf8(body).expect("text") }))),
             invitations: Box::new(pages::OneInvitation),
             resets: Box::new(pages::OneReset),
             account: None,
-            operator: stentor_http::Operator::default(),
+            operator: stentor_http::OperatorBranding::default(),
             chat: folder.path().join("chat"),
             uploads: Some(settings),
         };
-        let server = PublicServer::start(site).expect("a thread");
+        let server = PublicHttpServer::start(site).expect("a thread");
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         Self { server, listener, folder }
     }
 
     /// A connection to the server.
     fn connect(&self) -> TcpStream {
-        self.visit(Visit::Proxied)
+        self.connect_for(ConnectionPurpose::Proxied)
     }
 
-    fn visit(&self, visit: Visit) -> TcpStream {
+    fn connect_for(&self, purpose: ConnectionPurpose) -> TcpStream {
         let client = TcpStream::connect(self.listener.local_addr().expect("an address")).expect("connected");
         let (socket, peer) = self.listener.accept().expect("accepted");
         socket.set_nonblocking(true).expect("set");
-        self.server.take(
+        self.server.accept(
             peer.ip(),
-            visit,
+            purpose,
             Box::new(move || Ok(Box::new(tokio::net::TcpStream::from_std(socket)?))),
         );
         client
     }
 
     /// Sends a request. Returns the head of the answer in lower case, and its body.
-    fn ask(&self, request: &str, body: &[u8]) -> (String, Vec<u8>) {
+    fn request(&self, request: &str, body: &[u8]) -> (String, Vec<u8>) {
         let mut client = self.connect();
         client.write_all(request.replace('\n', "\r\n").as_bytes()).expect("sent");
         client.write_all(b"\r\n\r\n").and_then(|()| client.write_all(body)).expect("sent");
@@ -140,7 +139,7 @@ impl Web {
 
     /// Sends a request without a body. Checks that the head of the answer has all these parts, and returns the body.
     fn check(&self, request: &str, expected: &[&str]) -> Vec<u8> {
-        let (head, body) = self.ask(request, b"");
+        let (head, body) = self.request(request, b"");
         for expected in expected {
             assert!(head.contains(expected), "{request}: no {expected:?} in {head}");
         }
@@ -152,7 +151,7 @@ const ANY_ORIGIN: &str = "access-control-allow-origin: *\r\n";
 
 #[test]
 fn any_origin_can_read_connection_methods() {
-    let web = Web::start();
+    let web = TestWebServer::start();
     let xrd = web
         .check("GET /.well-known/host-meta HTTP/1.1\nHost: example.net", &["200 ok", "xrd+xml", ANY_ORIGIN]);
     let xrd = String::from_utf8(xrd).expect("text");
@@ -175,7 +174,7 @@ fn any_origin_can_read_connection_methods() {
 
 #[test]
 fn chat_page_loads_no_foreign_code() {
-    let web = Web::start();
+    let web = TestWebServer::start();
     web.check("GET /chat/ HTTP/1.1\nHost: example.org", &["404 not found"]);
     let chat = web.folder.path().join("chat");
     std::fs::create_dir(&chat).expect("a folder");

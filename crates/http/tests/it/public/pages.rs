@@ -1,36 +1,39 @@
 //! The server's own pages: `/`, invitations and password resets.
 
-use stentor_http::{Asking, Guest, GuestError, Invitations, Invited, ResetLink, Resets};
+use stentor_http::{
+    AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, PasswordResetBackend,
+    PasswordResetRequest, SignupRequest,
+};
 
-use super::Web;
+use super::TestWebServer;
 
 /// Knows the token `good`, and accepts any guest whose name is not `taken`.
 pub(super) struct OneInvitation;
 
-impl Invitations for OneInvitation {
-    fn find<'a>(&'a self, host: &'a str, token: &'a str) -> Asking<'a, Invited> {
+impl InvitationBackend for OneInvitation {
+    fn find<'a>(&'a self, host: &'a str, token: &'a str) -> AccountLinkFuture<'a, InvitationDetails> {
         let uri = format!("xmpp:{host}?register;preauth={token}");
-        let invited = Invited {
+        let details = InvitationDetails {
             uri,
-            by: Some("<romeo>".to_owned()),
+            inviter: Some("<romeo>".to_owned()),
             name: None,
             password_length_min: 10,
-            code: "<svg/>".to_owned(),
+            qr_code: "<svg/>".to_owned(),
         };
         Box::pin(async move {
             match token {
-                "good" => Ok(invited),
-                "unreachable" => Err(GuestError::Fault),
-                _ => Err(GuestError::Invalid),
+                "good" => Ok(details),
+                "unreachable" => Err(AccountLinkError::Internal),
+                _ => Err(AccountLinkError::Invalid),
             }
         })
     }
 
-    fn accept(&self, guest: Guest) -> Asking<'_, String> {
+    fn accept(&self, signup_request: SignupRequest) -> AccountLinkFuture<'_, String> {
         Box::pin(async move {
-            match guest.username.as_str() {
-                "taken" => Err(GuestError::Refused("It is <taken>.".to_owned())),
-                name => Ok(format!("{name}@{}", guest.host)),
+            match signup_request.username.as_str() {
+                "taken" => Err(AccountLinkError::Rejected("It is <taken>.".to_owned())),
+                name => Ok(format!("{name}@{}", signup_request.host)),
             }
         })
     }
@@ -39,14 +42,14 @@ impl Invitations for OneInvitation {
 /// Knows the token `good`, and accepts any password but `bad`.
 pub(super) struct OneReset;
 
-impl Resets for OneReset {
-    fn check<'a>(&'a self, link: &'a ResetLink) -> Asking<'a, usize> {
-        Box::pin(async move { if link.token == "good" { Ok(10) } else { Err(GuestError::Invalid) } })
+impl PasswordResetBackend for OneReset {
+    fn check<'a>(&'a self, link: &'a PasswordResetRequest) -> AccountLinkFuture<'a, usize> {
+        Box::pin(async move { if link.token == "good" { Ok(10) } else { Err(AccountLinkError::Invalid) } })
     }
 
-    fn reset<'a>(&'a self, _: &'a ResetLink, password: String) -> Asking<'a, ()> {
+    fn reset<'a>(&'a self, _: &'a PasswordResetRequest, password: String) -> AccountLinkFuture<'a, ()> {
         Box::pin(async move {
-            if password == "bad" { Err(GuestError::Refused("No.".to_owned())) } else { Ok(()) }
+            if password == "bad" { Err(AccountLinkError::Rejected("No.".to_owned())) } else { Ok(()) }
         })
     }
 }
@@ -54,7 +57,7 @@ impl Resets for OneReset {
 #[test]
 fn reset_form_is_accepted_or_explained() {
     const GOOD: &str = "password=secret&repeated=secret";
-    let web = Web::start();
+    let web = TestWebServer::start();
     for (token, site, form, status, expected) in [
         ("good", "same-origin", GOOD, "200", "<strong>&lt;b&gt;%@example.org</strong>"),
         ("good", "same-site", GOOD, "403", "Another site"),
@@ -68,7 +71,7 @@ fn reset_form_is_accepted_or_explained() {
              Content-Type: application/x-www-form-urlencoded\nContent-Length: {}",
             form.len()
         );
-        let (head, page) = web.ask(&request, form.as_bytes());
+        let (head, page) = web.request(&request, form.as_bytes());
         let page = String::from_utf8(page).expect("text");
         assert!(head.starts_with(&format!("http/1.1 {status}")), "{expected}: {head}");
         assert!(page.contains(expected) && !page.contains("secret"), "{expected}: {page}");
@@ -77,7 +80,7 @@ fn reset_form_is_accepted_or_explained() {
 
 #[test]
 fn invitation_page_leads_to_an_app() {
-    let web = Web::start();
+    let web = TestWebServer::start();
     let request =
         "GET /invite/example.org/good HTTP/1.1\nHost: example.org\nUser-Agent: Mozilla/5.0 (iPhone; CPU)";
     let headers = ["200 ok", "referrer-policy: no-referrer", "cache-control: no-store", "default-src 'none'"];
@@ -93,7 +96,7 @@ fn invitation_page_leads_to_an_app() {
 #[test]
 fn fault_does_not_call_an_invitation_used() {
     let request = "GET /invite/example.org/unreachable HTTP/1.1\nHost: example.org";
-    let page = String::from_utf8(Web::start().check(request, &["503"])).expect("text");
+    let page = String::from_utf8(TestWebServer::start().check(request, &["503"])).expect("text");
     assert!(page.contains("Try again later") && !page.contains("expired"), "{page}");
 }
 
@@ -101,7 +104,7 @@ fn fault_does_not_call_an_invitation_used() {
 fn form_is_accepted_or_explained() {
     const GOOD: &str = "username=ann+&password=secret&repeated=secret";
     const WELCOME: &str = ">ann@example.org<";
-    let web = Web::start();
+    let web = TestWebServer::start();
     let long = format!("{GOOD}{}", "t".repeat(33 * 1024));
     for (header, form, status, expected) in [
         ("Sec-Fetch-Site: same-origin\nOrigin: null", GOOD, "200", WELCOME),
@@ -121,7 +124,7 @@ fn form_is_accepted_or_explained() {
              Content-Type: application/x-www-form-urlencoded\nContent-Length: {}",
             form.len()
         );
-        let (head, page) = web.ask(&request, form.as_bytes());
+        let (head, page) = web.request(&request, form.as_bytes());
         let page = String::from_utf8(page).expect("text");
         assert!(head.starts_with(&format!("http/1.1 {status}")), "{header} {expected}: {head}");
         assert!(page.contains(expected), "{header} {expected}: {page}");
@@ -134,7 +137,7 @@ fn form_is_accepted_or_explained() {
 
 #[test]
 fn home_page_leads_to_chat_and_apps() {
-    let web = Web::start();
+    let web = TestWebServer::start();
     let home = || {
         let page = web.check("GET / HTTP/1.1\nHost: example.net:5443", &["200 ok", "default-src 'none'"]);
         String::from_utf8(page).expect("text")

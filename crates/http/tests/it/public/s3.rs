@@ -3,17 +3,17 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use stentor_http::{AccessKey, Bucket};
+use stentor_http::{S3AccessKey, S3Bucket};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/lib/s3.sh");
 
 /// Ends when the input of its process is closed. Its files are then deleted.
-pub(crate) struct S3 {
+pub(crate) struct TestS3Server {
     process: Child,
-    pub(crate) bucket: Bucket,
+    pub(crate) bucket: S3Bucket,
 }
 
-impl S3 {
+impl TestS3Server {
     /// Starts Garage with an empty bucket. Panics if Garage is missing.
     pub(crate) fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder").keep();
@@ -32,13 +32,13 @@ impl S3 {
         let mut parts =
             url.trim_end().trim_start_matches("http://").split([':', '@', '/']).map(str::to_owned);
         let mut part = || parts.next().expect("http://ID:SECRET@HOST:PORT/BUCKET");
-        let key = AccessKey { id: part(), secret: part().into(), token: None };
+        let key = S3AccessKey { id: part(), secret: part().into(), token: None };
         let endpoint = format!("http://{}:{}", part(), part());
-        Self { process, bucket: Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } }
+        Self { process, bucket: S3Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } }
     }
 }
 
-impl Drop for S3 {
+impl Drop for TestS3Server {
     fn drop(&mut self) {
         drop(self.process.stdin.take());
         let _ = self.process.wait();

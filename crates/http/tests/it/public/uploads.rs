@@ -6,12 +6,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use stentor_http::{
-    AccessKey, Bucket, BucketError, RemovedAccounts, UploadPlace, UploadSettings, check_bucket,
+    BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadLocation, UploadSettings, check_bucket,
 };
-use stentor_upload::Slot;
+use stentor_upload::UploadSlot;
 
-use super::s3::S3;
-use super::{ANY_ORIGIN, Web, key, settings};
+use super::s3::TestS3Server;
+use super::{ANY_ORIGIN, TestWebServer, key, settings};
 
 pub(super) const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -20,20 +20,20 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A slot that was given now, as the file's name and the path for the upload.
 pub(super) fn slot(number: u64, bytes: u64) -> (String, String) {
-    let given =
+    let issued_at =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
-    let slot = Slot { account: "romeo@example.org".to_owned(), bytes, given, number };
+    let slot = UploadSlot { account: "romeo@example.org".to_owned(), bytes, issued_at, number };
     let name = slot.name(&key());
     let path = format!("/upload/{name}/a.html?slot={}", slot.ticket());
     (name, path)
 }
 
-pub(super) fn on(place: &UploadPlace, keep: Duration) -> Web {
+pub(super) fn on(place: &UploadLocation, keep: Duration) -> TestWebServer {
     with(settings(place.clone(), keep))
 }
 
-pub(super) fn with(settings: UploadSettings) -> Web {
-    Web::with_uploads(tempfile::tempdir().expect("a folder"), settings)
+pub(super) fn with(settings: UploadSettings) -> TestWebServer {
+    TestWebServer::with_uploads(tempfile::tempdir().expect("a folder"), settings)
 }
 
 pub(super) fn wait_for(what: &str, is_so: impl Fn() -> bool) {
@@ -44,16 +44,16 @@ pub(super) fn wait_for(what: &str, is_so: impl Fn() -> bool) {
     }
 }
 
-impl Web {
+impl TestWebServer {
     /// The first line of the answer to an upload.
     pub(super) fn put(&self, path: &str, body: &[u8]) -> String {
         let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nContent-Length: {}", body.len());
-        self.ask(&request, body).0.split("\r\n").next().expect("a line").to_owned()
+        self.request(&request, body).0.split("\r\n").next().expect("a line").to_owned()
     }
 
     /// The head and the body of the answer to a download.
     pub(super) fn get(&self, name: &str) -> (String, Vec<u8>) {
-        self.ask(&format!("GET /upload/{name}/a.html HTTP/1.1\nHost: example.org"), b"")
+        self.request(&format!("GET /upload/{name}/a.html HTTP/1.1\nHost: example.org"), b"")
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -65,27 +65,27 @@ impl Web {
 macro_rules! test_each_place {
     ($test:ident) => {
         mod $test {
-            use crate::public::s3::S3;
-            use stentor_http::UploadPlace;
+            use crate::public::s3::TestS3Server;
+            use stentor_http::UploadLocation;
 
             #[test]
             fn in_a_folder() {
                 let folder = tempfile::tempdir().expect("a folder");
-                super::$test(&UploadPlace::Folder(folder.path().to_owned()));
+                super::$test(&UploadLocation::Folder(folder.path().to_owned()));
             }
 
             #[test]
             #[ignore = "needs Garage"]
             fn in_a_bucket() {
-                let server = S3::start();
-                super::$test(&UploadPlace::Bucket(server.bucket.clone()));
+                let server = TestS3Server::start();
+                super::$test(&UploadLocation::Bucket(server.bucket.clone()));
             }
         }
     };
 }
 pub(super) use test_each_place;
 
-fn file_is_uploaded_once_and_served_safely(place: &UploadPlace) {
+fn file_is_uploaded_once_and_served_safely(place: &UploadLocation) {
     let web = on(place, HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&format!("/upload/{name}/a.html"), b"hello"), "http/1.1 403 forbidden");
@@ -113,7 +113,7 @@ fn file_is_uploaded_once_and_served_safely(place: &UploadPlace) {
 }
 test_each_place!(file_is_uploaded_once_and_served_safely);
 
-fn upload_that_breaks_off_leaves_no_file(place: &UploadPlace) {
+fn upload_that_breaks_off_leaves_no_file(place: &UploadLocation) {
     let web = on(place, HOUR);
     let body = vec![b'a'; 900];
     let (first, path) = slot(1, 900);
@@ -132,7 +132,7 @@ fn upload_that_breaks_off_leaves_no_file(place: &UploadPlace) {
 }
 test_each_place!(upload_that_breaks_off_leaves_no_file);
 
-fn newer_attempt_replaces_a_silent_one(place: &UploadPlace) {
+fn newer_attempt_replaces_a_silent_one(place: &UploadLocation) {
     let web = on(place, HOUR);
     let (name, path) = slot(1, 5);
     let mut silent = web.connect();
@@ -147,26 +147,26 @@ fn newer_attempt_replaces_a_silent_one(place: &UploadPlace) {
 }
 test_each_place!(newer_attempt_replaces_a_silent_one);
 
-fn file_in_chunks_must_have_its_size(place: &UploadPlace) {
+fn file_in_chunks_must_have_its_size(place: &UploadLocation) {
     let web = on(place, HOUR);
     let (name, path) = slot(1, 5);
     let request = format!("PUT {path} HTTP/1.1\nHost: example.org\nTransfer-Encoding: chunked");
     for (rest, status) in [("", "400"), ("3\r\nllo\r\n1\r\n!\r\n", "400"), ("3\r\nllo\r\n", "201")] {
         assert!(!web.has(&name));
-        let (head, _) = web.ask(&request, format!("2\r\nhe\r\n{rest}0\r\n\r\n").as_bytes());
+        let (head, _) = web.request(&request, format!("2\r\nhe\r\n{rest}0\r\n\r\n").as_bytes());
         assert!(head.starts_with(&format!("http/1.1 {status}")), "{rest:?}: {head}");
     }
     assert_eq!(web.get(&name).1, b"hello");
 }
 test_each_place!(file_in_chunks_must_have_its_size);
 
-fn files_of_all_members_count_for_the_limit(place: &UploadPlace) {
+fn files_of_all_members_count_for_the_limit(place: &UploadLocation) {
     let (first, path) = slot(1, 6);
     assert_eq!(on(place, HOUR).put(&path, b"hello!"), "http/1.1 201 created");
     // A host that is left out of the configuration by mistake keeps its files, too.
     let limited = UploadSettings {
         bytes_max: Some(10),
-        domains: Arc::new(super::OneShare(None)),
+        domains: Arc::new(super::SingleQuota(None)),
         ..settings(place.clone(), HOUR)
     };
     let (space, web) = (Arc::clone(&limited.space), with(limited));
@@ -181,21 +181,21 @@ test_each_place!(files_of_all_members_count_for_the_limit);
 #[test]
 fn reserve_of_the_disk_is_not_used() {
     let folder = tempfile::tempdir().expect("a folder");
-    let place = UploadPlace::Folder(folder.path().to_owned());
+    let place = UploadLocation::Folder(folder.path().to_owned());
     let web = with(UploadSettings { reserve_bytes: Some(1 << 60), ..settings(place, HOUR) });
     assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 507 insufficient storage");
 }
 
-fn files_go_with_their_account(place: &UploadPlace) {
+fn files_go_with_their_account(place: &UploadLocation) {
     let until = Arc::new(OnceLock::new());
     let told = Arc::clone(&until);
-    let removed = RemovedAccounts(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
+    let removed = RemovedAccountLookup(Arc::new(move |_| Box::pin(std::future::ready(told.get().copied()))));
     let settings = UploadSettings { removed, ..settings(place.clone(), HOUR) };
     let (web, unaware) = (with(settings.clone()), on(place, HOUR));
     let [(first, path), (late, late_path), (missed, missed_path)] = [1, 2, 3].map(|number| slot(number, 5));
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
     until.set(Duration::MAX).expect("once");
-    web.server.account_removed("romeo@example.org");
+    web.server.on_account_removed("romeo@example.org");
     wait_for("the file is deleted", || !web.has(&first));
     assert_eq!(web.put(&late_path, b"hello"), "http/1.1 403 forbidden");
     assert!(!web.has(&late));
@@ -206,7 +206,7 @@ fn files_go_with_their_account(place: &UploadPlace) {
 }
 test_each_place!(files_go_with_their_account);
 
-fn large_file_arrives_whole(place: &UploadPlace) {
+fn large_file_arrives_whole(place: &UploadLocation) {
     let web = on(place, HOUR);
     let body: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
     let (name, path) = slot(1, body.len() as u64);
@@ -215,7 +215,7 @@ fn large_file_arrives_whole(place: &UploadPlace) {
 }
 test_each_place!(large_file_arrives_whole);
 
-fn expired_file_is_deleted(place: &UploadPlace) {
+fn expired_file_is_deleted(place: &UploadLocation) {
     let web = on(place, HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&path, b"hello"), "http/1.1 201 created");
@@ -227,7 +227,7 @@ test_each_place!(expired_file_is_deleted);
 #[test]
 #[ignore = "needs Garage"]
 fn unusable_bucket_gives_a_clear_error() {
-    let server = S3::start();
+    let server = TestS3Server::start();
     let good = server.bucket.clone();
     check_bucket(good.clone()).expect("it can be used");
     let mut other_key = good.clone();
@@ -236,10 +236,10 @@ fn unusable_bucket_gives_a_clear_error() {
     other_name.name = "other".to_owned();
     for (bucket, code) in [(other_key, "403 Forbidden"), (other_name, "NoSuchBucket")] {
         let error = check_bucket(bucket.clone()).expect_err("it is wrong");
-        assert!(matches!(error, BucketError::Refused { .. }), "{error}");
+        assert!(matches!(error, BucketError::Rejected { .. }), "{error}");
         let text = error.to_string();
         assert!(text.contains(code) && !text.contains("secret"), "{text}");
-        let web = on(&UploadPlace::Bucket(bucket), HOUR);
+        let web = on(&UploadLocation::Bucket(bucket), HOUR);
         let (name, path) = slot(1, 5);
         assert_eq!(web.put(&path, b"hello"), "http/1.1 502 bad gateway");
         assert!(web.get(&name).0.starts_with("http/1.1 "));
@@ -247,7 +247,7 @@ fn unusable_bucket_gives_a_clear_error() {
     drop(server);
     let error = check_bucket(good.clone()).expect_err("nobody is there");
     assert!(matches!(error, BucketError::Unavailable { .. }), "{error}");
-    let web = on(&UploadPlace::Bucket(good), HOUR);
+    let web = on(&UploadLocation::Bucket(good), HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&path, b"hello"), "http/1.1 503 service unavailable");
     assert!(web.get(&name).0.starts_with("http/1.1 503 "));
@@ -257,12 +257,12 @@ fn unusable_bucket_gives_a_clear_error() {
 fn client_gets_an_error_if_the_store_hangs() {
     // It accepts connections, and never answers.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let bucket = Bucket {
+    let bucket = S3Bucket {
         endpoint: format!("http://{}", listener.local_addr().expect("an address")),
         name: "files".to_owned(),
         region: "us-east-1".to_owned(),
-        key: AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
+        key: S3AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
     };
-    let web = on(&UploadPlace::Bucket(bucket), HOUR);
+    let web = on(&UploadLocation::Bucket(bucket), HOUR);
     assert!(web.get(&"a".repeat(32)).0.starts_with("http/1.1 503 "));
 }

@@ -2,17 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use stentor_logins::ldap::{Group, Listed, People};
+use stentor_logins::ldap::{LdapGroup, LdapUserStatus, LdapUsers};
 
-use super::Round;
-use super::matching::Matching;
-use super::round::expect_open;
+use super::LdapSyncRound;
+use super::matching::GroupMatches;
+use super::round::require_open;
 use crate::groups::{DirectoryGroup, check_name, group_id};
-use crate::limits::PERSON_ID_BYTES_MAX;
-use crate::{Answer, ControlError};
+use crate::limits::EXTERNAL_ID_BYTES_MAX;
+use crate::{ControlError, ControlResult};
 
-impl Round<'_> {
-    pub(super) async fn set_groups(&mut self, groups: &[Group], people: &People) -> Answer<()> {
+impl LdapSyncRound<'_> {
+    pub(super) async fn set_groups(
+        &mut self,
+        groups: &[LdapGroup],
+        ldap_users: &LdapUsers,
+    ) -> ControlResult<()> {
         // Lost rights to the groups, or to their members, look like this. So does a move to another directory.
         if groups.iter().flat_map(|group| &group.members).all(|name| self.taken.contains(name))
             && !self.options.is_forced
@@ -24,25 +28,26 @@ impl Round<'_> {
         let mut groups = groups.to_vec();
         let has_entries = self.context.has_group_identities();
         for group in &mut groups {
-            group.id.take_if(|id| !has_entries || id.len() > PERSON_ID_BYTES_MAX);
+            group.id.take_if(|id| !has_entries || id.len() > EXTERNAL_ID_BYTES_MAX);
         }
         let stored = self.context.directory_groups(self.domain).await?;
         let mut used: BTreeSet<String> = stored.iter().map(|(id, _)| id.clone()).collect();
-        let Matching { pairs, unclear, gone } = Matching::new(groups, stored, self.options.relinks);
-        for Group { dn, name, .. } in unclear {
+        let GroupMatches { pairs, ambiguous, removed } =
+            GroupMatches::new(groups, stored, self.options.relinks);
+        for LdapGroup { dn, name, .. } in ambiguous {
             self.report.problems.add(format!("{dn}: several groups have the name {name:?}"));
         }
         for (group, id) in pairs {
-            expect_open(self.context, self.domain)?;
-            if let Err(error) = self.set_group(id, &group, people, &mut used).await {
-                self.failed(&group.dn, &error)?;
+            require_open(self.context, self.domain)?;
+            if let Err(error) = self.set_group(id, &group, ldap_users, &mut used).await {
+                self.record_failure(&group.dn, &error)?;
             }
         }
-        for id in gone {
+        for id in removed {
             if !self.options.is_dry_run
                 && let Err(error) = self.context.remove_directory_group(self.domain, &id).await
             {
-                self.failed(&format!("the group {id}"), &error)?;
+                self.record_failure(&format!("the group {id}"), &error)?;
                 continue;
             }
             self.report.groups_removed.add(id);
@@ -54,14 +59,14 @@ impl Round<'_> {
     async fn set_group(
         &mut self,
         id: Option<String>,
-        group: &Group,
-        people: &People,
+        group: &LdapGroup,
+        ldap_users: &LdapUsers,
         used: &mut BTreeSet<String>,
-    ) -> Answer<()> {
+    ) -> ControlResult<()> {
         let members = group.members.iter().filter(|name| !self.taken.contains(*name));
-        let members = members.filter_map(|name| match people.by_name.get(name)? {
-            Listed::Enabled { person, .. } => Some((self.jid(name)?, person.name.clone())),
-            Listed::Disabled | Listed::Unclear(_) => None,
+        let members = members.filter_map(|name| match ldap_users.by_name.get(name)? {
+            LdapUserStatus::Enabled { identity, .. } => Some((self.jid(name)?, identity.name.clone())),
+            LdapUserStatus::Disabled | LdapUserStatus::Ambiguous(_) => None,
         });
         let unfit = || ControlError::refused(format!("{:?} cannot be the name of a group", group.name));
         let is_new = id.is_none();

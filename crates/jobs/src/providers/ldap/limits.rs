@@ -1,10 +1,10 @@
 //! The limits of a round, with their reasons.
 
 /// Accounts that a round may disable whatever their share. In a small domain, a few people are a large share.
-pub(super) const DISABLED_ANYWAY: usize = 10;
+pub(super) const DISABLE_GUARD_MIN: usize = 10;
 
 /// Accounts that are disabled at a time. Each needs a connection to the directory.
-pub(super) const DISABLING_MAX: usize = 4;
+pub(super) const CONCURRENT_DISABLES_MAX: usize = 4;
 
 /// The names in each list of a report. The rest is only counted.
 pub(super) const NAMES_MAX: usize = 100;

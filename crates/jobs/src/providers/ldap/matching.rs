@@ -3,49 +3,51 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use stentor_entities::groups::Head;
-use stentor_logins::ldap::Group;
+use stentor_entities::groups::GroupRecord;
+use stentor_logins::ldap::LdapGroup;
 
 use crate::groups::group_id;
 
 /// The groups of a listing, compared with the stored ones.
-pub(super) struct Matching {
+pub(super) struct GroupMatches {
     /// Each listed group with the id of its stored group. A new one has none.
-    pub(super) pairs: Vec<(Group, Option<String>)>,
+    pub(super) pairs: Vec<(LdapGroup, Option<String>)>,
     /// The groups that nothing tells apart. They are left out, so that the people of one never see the room of another.
-    pub(super) unclear: Vec<Group>,
+    pub(super) ambiguous: Vec<LdapGroup>,
     /// The ids of the stored groups that the listing lacks.
-    pub(super) gone: Vec<String>,
+    pub(super) removed: Vec<String>,
 }
 
 /// Something by which a listed group and a stored one are known to be the same.
-type Key = (fn(&Group) -> Option<String>, fn(&str, &Head) -> Option<String>);
+type GroupMatchKey = (fn(&LdapGroup) -> Option<String>, fn(&str, &GroupRecord) -> Option<String>);
 
 /// The surest comes first. Only its entry brings a deleted group back.
-const KEYS: [Key; 3] = [
+const MATCH_KEYS: [GroupMatchKey; 3] = [
     (|group| group.id.clone(), |_, head| head.entry.clone()),
     (|group| Some(group.name.clone()), |_, head| head.exists.then(|| head.name.clone())),
     (|group| group_id(&group.name), |id, head| head.exists.then(|| id.to_owned())),
 ];
 
-impl Matching {
-    pub(super) fn new(groups: Vec<Group>, stored: Vec<(String, Head)>, relinks: bool) -> Self {
+impl GroupMatches {
+    pub(super) fn new(groups: Vec<LdapGroup>, stored: Vec<(String, GroupRecord)>, relinks: bool) -> Self {
         // An entry that changes during a listing can come twice.
         let groups: BTreeMap<_, _> = groups.into_iter().map(|group| (group.dn.clone(), group)).collect();
-        let mut pairs: Vec<(Group, Option<String>)> = groups.into_values().map(|it| (it, None)).collect();
+        let mut pairs: Vec<(LdapGroup, Option<String>)> = groups.into_values().map(|it| (it, None)).collect();
         let entries = counts(pairs.iter().filter_map(|(group, _)| group.id.clone()));
         for (group, _) in &mut pairs {
             group.id.take_if(|id| entries.get(id) != Some(&1));
         }
         let mut stored: BTreeMap<_, _> = stored.into_iter().collect();
-        for (of_group, of_head) in KEYS {
+        for (of_group, of_head) in MATCH_KEYS {
             let rest = pairs.iter().filter(|(_, id)| id.is_none());
             let listed = counts(rest.filter_map(|(group, _)| of_group(group)));
             // Several stored groups can have one key. An existing group then wins over a deleted one.
             let mut heads: Vec<_> = stored.iter().collect();
-            heads.sort_by_key(|(_, head)| head.exists);
-            let ids: HashMap<_, _> =
-                heads.into_iter().filter_map(|(id, head)| Some((of_head(id, head)?, id.clone()))).collect();
+            heads.sort_by_key(|(_, group_record)| group_record.exists);
+            let ids: HashMap<_, _> = heads
+                .into_iter()
+                .filter_map(|(id, group_record)| Some((of_head(id, group_record)?, id.clone())))
+                .collect();
             for (group, id) in pairs.iter_mut().filter(|(_, id)| id.is_none()) {
                 let found =
                     of_group(group).filter(|key| listed.get(key) == Some(&1)).and_then(|key| ids.get(&key));
@@ -56,14 +58,14 @@ impl Matching {
             }
         }
         let names = counts(pairs.iter().filter(|(_, id)| id.is_none()).map(|(group, _)| group.name.clone()));
-        let unclear = pairs.extract_if(.., |(group, id)| {
+        let ambiguous = pairs.extract_if(.., |(group, id)| {
             id.is_none() && group.id.is_none() && names.get(&group.name) != Some(&1)
         });
-        let unclear = unclear.map(|(group, _)| group).collect();
+        let ambiguous = ambiguous.map(|(group, _)| group).collect();
         Self {
             pairs,
-            unclear,
-            gone: stored.into_iter().filter(|(_, it)| it.exists).map(|(id, _)| id).collect(),
+            ambiguous,
+            removed: stored.into_iter().filter(|(_, it)| it.exists).map(|(id, _)| id).collect(),
         }
     }
 }

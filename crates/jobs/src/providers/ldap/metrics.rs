@@ -3,18 +3,18 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_http::Metric;
-use stentor_logins::Ldap;
+use stentor_logins::LdapProvider;
 
-use super::Report;
+use super::LdapSyncReport;
 
 /// The accounts that this member's rounds have created, enabled and disabled.
 #[derive(Debug, Default)]
-pub(crate) struct Changes([AtomicU64; 3]);
+pub(crate) struct LdapSyncCounters([AtomicU64; 3]);
 
-impl Changes {
+impl LdapSyncCounters {
     /// None without a directory.
-    pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a Ldap>) -> Vec<Metric> {
-        let Some(down) = directories.map(Ldap::servers_down).reduce(|sum, down| sum + down) else {
+    pub(crate) fn metrics<'a>(&self, directories: impl Iterator<Item = &'a LdapProvider>) -> Vec<Metric> {
+        let Some(down) = directories.map(LdapProvider::servers_down).reduce(|sum, down| sum + down) else {
             return Vec::new();
         };
         let counts = self.0.iter().map(|count| count.load(Ordering::Relaxed));
@@ -27,7 +27,7 @@ impl Changes {
         ]
     }
 
-    pub(super) fn count(&self, report: &Report) {
+    pub(super) fn record(&self, report: &LdapSyncReport) {
         for (count, names) in self.0.iter().zip([&report.created, &report.enabled, &report.disabled]) {
             count.fetch_add(names.count, Ordering::Relaxed);
         }

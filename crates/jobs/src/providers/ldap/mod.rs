@@ -12,8 +12,8 @@ mod plan;
 mod report;
 mod round;
 
-pub(super) use metrics::Changes;
+pub(super) use metrics::LdapSyncCounters;
 pub(crate) use report::erase;
-pub use report::{Names, Report};
-pub(super) use round::follow;
-pub use round::{Options, Round};
+pub use report::{LdapSyncReport, TruncatedNameList};
+pub(super) use round::sync_domains;
+pub use round::{LdapSyncOptions, LdapSyncRound};

@@ -2,19 +2,20 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Reply;
+use stentor_engine::CommandReply;
 use stentor_entities::registry;
-use stentor_runtime::Administration;
+use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 
 use super::limits::{NAME_CHARACTERS_MAX, NAMES_MAX};
-use super::plan::Change;
+use super::plan::LdapAccountChange;
 use crate::registry::VERSION;
-use crate::{Answer, Context};
+use crate::{ControlResult, JobContext};
 
 /// What a round has changed. After a dry run, it is what a round would change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Report {
+#[schemars(rename = "Report")]
+pub struct LdapSyncReport {
     /// When it ended (RFC 3339).
     pub ended: String,
     /// How long it took.
@@ -24,35 +25,36 @@ pub struct Report {
     /// The enabled people in the directory.
     pub people: u64,
     /// New accounts.
-    pub created: Names,
+    pub created: TruncatedNameList,
     /// Accounts that existed before, and now belong to a person in the directory.
-    pub linked: Names,
+    pub linked: TruncatedNameList,
     /// Accounts that are enabled again.
-    pub enabled: Names,
+    pub enabled: TruncatedNameList,
     /// Accounts that were disabled, each with the reason.
-    pub disabled: Names,
+    pub disabled: TruncatedNameList,
     /// All groups of the directory, each with the number of its members.
-    pub groups: Names,
+    pub groups: TruncatedNameList,
     /// Those that are new or have changed. A dry run does not compare them.
-    pub groups_changed: Names,
+    pub groups_changed: TruncatedNameList,
     /// Groups that the directory no longer has.
-    pub groups_removed: Names,
+    pub groups_removed: TruncatedNameList,
     /// People and groups that were left out, each with the reason.
-    pub problems: Names,
+    pub problems: TruncatedNameList,
     /// Why the round did not do all its work.
     pub error: Option<String>,
 }
 
 /// A list that may be long.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Names {
+#[schemars(rename = "Names")]
+pub struct TruncatedNameList {
     /// The number of its entries.
     pub count: u64,
     /// The first hundred.
     pub first: Vec<String>,
 }
 
-impl Names {
+impl TruncatedNameList {
     pub(super) fn add(&mut self, mut name: String) {
         self.count += 1;
         if let Some((end, _)) = name.char_indices().nth(NAME_CHARACTERS_MAX) {
@@ -65,29 +67,35 @@ impl Names {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored<T> {
+struct StoredSyncReport<T> {
     v: u8,
     report: T,
 }
 
-impl Report {
-    pub(super) fn note(&mut self, jid: &BareJid, change: Change) {
+impl LdapSyncReport {
+    pub(super) fn record_change(&mut self, jid: &BareJid, change: LdapAccountChange) {
         match change {
-            Change::Create => self.created.add(jid.to_string()),
-            Change::Link | Change::Relink => self.linked.add(jid.to_string()),
-            Change::Enable => self.enabled.add(jid.to_string()),
-            Change::Disable(cause) => self.disabled.add(format!("{jid}: {}", cause.reason())),
+            LdapAccountChange::Create => self.created.add(jid.to_string()),
+            LdapAccountChange::Link | LdapAccountChange::Relink => self.linked.add(jid.to_string()),
+            LdapAccountChange::Enable => self.enabled.add(jid.to_string()),
+            LdapAccountChange::Disable(cause) => self.disabled.add(format!("{jid}: {}", cause.reason())),
         }
     }
 
     /// The report of the last round at a domain.
-    pub async fn last(context: &Context, domain: &str) -> Answer<Option<Self>> {
-        Ok(context.record::<Stored<Self>>(&record(domain)).await?.map(|stored| stored.report))
+    pub async fn load_last(context: &JobContext, domain: &str) -> ControlResult<Option<Self>> {
+        Ok(context
+            .registry_record::<StoredSyncReport<Self>>(&record(domain))
+            .await?
+            .map(|stored| stored.report))
     }
 
-    pub(super) async fn store(&self, context: &Context, domain: &str) -> Answer<()> {
-        let value = serde_json::to_string(&Stored { v: VERSION, report: self }).unwrap_or_default();
-        context.register(registry::Change::Write(vec![(record(domain), Some(value))])).await.map(drop)
+    pub(super) async fn store(&self, context: &JobContext, domain: &str) -> ControlResult<()> {
+        let value = serde_json::to_string(&StoredSyncReport { v: VERSION, report: self }).unwrap_or_default();
+        context
+            .update_registry(registry::RegistryRequest::Write(vec![(record(domain), Some(value))]))
+            .await
+            .map(drop)
     }
 }
 
@@ -96,7 +104,10 @@ fn record(domain: &str) -> String {
 }
 
 /// Deletes the report of a domain that is being removed. Returns true once there is none.
-pub(crate) async fn erase(administration: &Administration, domain: &str) -> bool {
-    let take = registry::Change::Take(vec![record(domain)]).command();
-    matches!(administration.ask(registry::key(), take).await, Some(Reply::Done | Reply::NotFound))
+pub(crate) async fn erase(runtime_handle: &RuntimeHandle, domain: &str) -> bool {
+    let take = registry::RegistryRequest::Take(vec![record(domain)]).command();
+    matches!(
+        runtime_handle.request(registry::key(), take).await,
+        Some(CommandReply::Done | CommandReply::NotFound)
+    )
 }

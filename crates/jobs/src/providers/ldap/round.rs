@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use stentor_entities::State;
-use stentor_logins::ldap::{Ldap, Listed, People};
+use stentor_entities::DomainState;
+use stentor_logins::ldap::{LdapProvider, LdapUserStatus, LdapUsers};
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
-use super::Report;
+use super::LdapSyncReport;
 use crate::job::is_in_charge;
-use crate::providers::Owner;
-use crate::{Answer, Context, ControlError};
+use crate::providers::ProviderScope;
+use crate::{ControlError, ControlResult, JobContext};
 
 /// How an operator has asked for a round.
 #[derive(Clone, Copy, Default)]
-pub struct Options<'a> {
+pub struct LdapSyncOptions<'a> {
     /// It changes nothing.
     pub is_dry_run: bool,
     /// It may disable any number of accounts, and remove all groups.
@@ -27,12 +27,12 @@ pub struct Options<'a> {
 }
 
 /// One comparison of a domain's accounts and groups with its directory.
-pub struct Round<'a> {
-    pub(super) context: &'a Context,
+pub struct LdapSyncRound<'a> {
+    pub(super) context: &'a JobContext,
     pub(super) domain: &'a str,
-    pub(super) ldap: &'a Ldap,
-    pub(super) options: Options<'a>,
-    pub(super) report: Report,
+    pub(super) ldap: &'a LdapProvider,
+    pub(super) options: LdapSyncOptions<'a>,
+    pub(super) report: LdapSyncReport,
     /// The localparts whose accounts belong to somebody who had the name before.
     pub(super) taken: BTreeSet<String>,
     /// The changes that have failed, and may work in the next round.
@@ -40,34 +40,41 @@ pub struct Round<'a> {
 }
 
 /// Runs a round for each open domain of a host or a profile of which this member is in charge. Returns the first error.
-pub(in crate::providers) async fn follow(
-    context: &Context,
-    owner: &Owner,
-    ldap: &Ldap,
+pub(in crate::providers) async fn sync_domains(
+    context: &JobContext,
+    provider_scope: &ProviderScope,
+    ldap: &LdapProvider,
 ) -> Result<(), String> {
-    context.providers.expect_level().map_err(|error| error.message)?;
+    context.providers.require_format_level().map_err(|error| error.message)?;
     let (hosts, mut first_error) = (context.hosts(), None);
     let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);
-    let open = served.filter(|host| host.state == State::Open && Owner::of(host) == *owner);
+    let open = served
+        .filter(|host| host.state == DomainState::Open && ProviderScope::from_host(host) == *provider_scope);
     for domain in open.map(|host| host.domain.to_string()).collect::<Vec<_>>() {
         if is_in_charge(&context.administration, &domain).await {
-            let error = Round::run(context, &domain, ldap, Options::default()).await.error;
+            let error = LdapSyncRound::run(context, &domain, ldap, LdapSyncOptions::default()).await.error;
             first_error = first_error.or(error.map(|error| format!("{domain}: {error}")));
         }
     }
     first_error.map_or(Ok(()), Err)
 }
 
-impl<'a> Round<'a> {
+impl<'a> LdapSyncRound<'a> {
     /// Runs a round for a domain, and stores its report.
-    pub async fn run(context: &'a Context, domain: &'a str, ldap: &'a Ldap, options: Options<'a>) -> Report {
-        let (begun, report) = (Instant::now(), Report::default());
+    pub async fn run(
+        context: &'a JobContext,
+        domain: &'a str,
+        ldap: &'a LdapProvider,
+        options: LdapSyncOptions<'a>,
+    ) -> LdapSyncReport {
+        let (begun, report) = (Instant::now(), LdapSyncReport::default());
         let mut round = Self { context, domain, ldap, options, report, taken: BTreeSet::new(), failures: 0 };
-        let error = round.work().await.err().map(|error| error.message);
-        let (ended, milliseconds) = (Context::timestamp(Context::now()), begun.elapsed().as_millis() as u64);
-        let mut report = Report { ended, milliseconds, error, ..round.report };
+        let error = round.sync().await.err().map(|error| error.message);
+        let (ended, milliseconds) =
+            (JobContext::timestamp(JobContext::now()), begun.elapsed().as_millis() as u64);
+        let mut report = LdapSyncReport { ended, milliseconds, error, ..round.report };
         if !options.is_dry_run {
-            context.providers.ldap_changes.count(&report);
+            context.providers.ldap_changes.record(&report);
             if let Err(error) = record(context, domain, &report).await {
                 report.error.get_or_insert(error.message);
             }
@@ -75,31 +82,34 @@ impl<'a> Round<'a> {
         report
     }
 
-    async fn work(&mut self) -> Answer<()> {
+    async fn sync(&mut self) -> ControlResult<()> {
         let (domain, options) = (self.domain, self.options);
-        self.progress("listing the directory".to_owned());
+        self.report_progress("listing the directory".to_owned());
         let listing = self.ldap.list(domain).await.map_err(ControlError::unavailable)?;
-        let people = &listing.people;
+        let users = &listing.users;
         self.report.server = Some(listing.server);
 
-        self.progress(format!("comparing {} people with the accounts", people.by_name.len()));
-        let mut plan = self.compare(people).await?;
-        self.describe(people);
+        self.report_progress(format!("comparing {} people with the accounts", users.by_name.len()));
+        let mut plan = self.compare(users).await?;
+        self.record_listing(users);
         if options.is_dry_run {
-            plan.changes.iter().for_each(|(jid, change)| self.report.note(jid, *change));
+            plan.changes.iter().for_each(|(jid, change)| self.report.record_change(jid, *change));
         }
-        let guarded =
-            if options.is_forced { Ok(()) } else { plan.guard(self.ldap.settings().disable_percent_max) };
+        let guarded = if options.is_forced {
+            Ok(())
+        } else {
+            plan.limit_disables(self.ldap.settings().disable_percent_max)
+        };
         if !options.is_dry_run {
-            self.apply(plan, people).await?;
+            self.apply(plan, users).await?;
         }
         guarded.map_err(ControlError::refused)?;
 
         if let Some(groups) = listing.groups {
             let groups = groups
                 .map_err(|why| ControlError::unavailable(format!("the groups stay as they are: {why}")))?;
-            self.progress(format!("comparing {} groups", groups.len()));
-            self.set_groups(&groups, people).await?;
+            self.report_progress(format!("comparing {} groups", groups.len()));
+            self.set_groups(&groups, users).await?;
         }
         match self.failures {
             0 => Ok(()),
@@ -110,28 +120,28 @@ impl<'a> Round<'a> {
     }
 
     /// Counts the people, and names those who can have no account.
-    fn describe(&mut self, people: &People) {
+    fn record_listing(&mut self, ldap_users: &LdapUsers) {
         let Self { report, domain, taken, .. } = self;
         for name in taken.iter() {
             report
                 .problems
                 .add(format!("{name}@{domain}: the account belongs to somebody who had this name before"));
         }
-        for listed in people.by_name.values() {
-            match listed {
-                Listed::Enabled { .. } => report.people += 1,
-                Listed::Unclear(why) => report.problems.add(why.clone()),
-                Listed::Disabled => {}
+        for status in ldap_users.by_name.values() {
+            match status {
+                LdapUserStatus::Enabled { .. } => report.people += 1,
+                LdapUserStatus::Ambiguous(why) => report.problems.add(why.clone()),
+                LdapUserStatus::Disabled => {}
             }
         }
-        people.invalid.iter().for_each(|line| report.problems.add(line.clone()));
+        ldap_users.invalid.iter().for_each(|line| report.problems.add(line.clone()));
     }
 
     pub(super) fn jid(&self, localpart: &str) -> Option<BareJid> {
         BareJid::new(Some(localpart), self.domain).ok()
     }
 
-    pub(super) fn progress(&self, text: String) {
+    pub(super) fn report_progress(&self, text: String) {
         if let Some(progress) = self.options.progress {
             progress.send_replace(text);
         }
@@ -139,8 +149,10 @@ impl<'a> Round<'a> {
 }
 
 /// Stores the report. The log gets changes, and problems if they differ from those of the last round.
-async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> {
-    let Report { created, linked, enabled, disabled, groups_changed, groups_removed, problems, .. } = report;
+async fn record(context: &JobContext, domain: &str, report: &LdapSyncReport) -> ControlResult<()> {
+    let LdapSyncReport {
+        created, linked, enabled, disabled, groups_changed, groups_removed, problems, ..
+    } = report;
     let counts @ [created, linked, enabled, disabled, groups_changed, groups_removed] =
         [created, linked, enabled, disabled, groups_changed, groups_removed].map(|names| names.count);
     if counts != [0; 6] {
@@ -156,7 +168,7 @@ async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> 
         );
     }
     if let Some(first) = problems.first.first()
-        && Report::last(context, domain).await?.is_none_or(|last| last.problems != *problems)
+        && LdapSyncReport::load_last(context, domain).await?.is_none_or(|last| last.problems != *problems)
     {
         tracing::warn!(
             domain,
@@ -165,12 +177,12 @@ async fn record(context: &Context, domain: &str, report: &Report) -> Answer<()> 
             "left out people or groups; see `stentor ldap status`"
         );
     }
-    expect_open(context, domain)?;
+    require_open(context, domain)?;
     report.store(context, domain).await
 }
 
 /// A domain can be closed or removed during a round.
-pub(super) fn expect_open(context: &Context, domain: &str) -> Answer<()> {
-    context.expect_served(domain)?;
-    context.expect_open(domain)
+pub(super) fn require_open(context: &JobContext, domain: &str) -> ControlResult<()> {
+    context.require_served(domain)?;
+    context.require_open(domain)
 }

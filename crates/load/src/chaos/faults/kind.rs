@@ -2,11 +2,11 @@
 
 use clap::ValueEnum;
 
-use crate::chaos::testbed::Store;
+use crate::chaos::testbed::StoreKind;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Kind {
+pub(crate) enum FaultKind {
     /// A member gets kill -9, and starts again
     Kill,
     /// All members get kill -9, and start again
@@ -79,7 +79,7 @@ pub(crate) enum Kind {
     Several,
 }
 
-impl Kind {
+impl FaultKind {
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
@@ -92,7 +92,7 @@ impl Kind {
     }
 
     /// Returns whether the fault happens to clients, and so needs no testbed.
-    pub(crate) fn is_of_clients(self) -> bool {
+    pub(crate) fn is_client_fault(self) -> bool {
         matches!(self, Self::ClientBreak | Self::ClientHalfOpen | Self::ClientCrash)
     }
 
@@ -121,12 +121,12 @@ impl Kind {
     }
 
     /// The faults that happen to the database itself, if it is of this kind.
-    pub(crate) fn of_database(store: Store) -> &'static [Self] {
+    pub(crate) fn database_faults(store: StoreKind) -> &'static [Self] {
         match store {
-            Store::Postgres => {
+            StoreKind::Postgres => {
                 &[Self::DatabaseKill, Self::DatabaseFreeze, Self::DatabaseFailover, Self::DiskFull]
             }
-            Store::Patroni => &[
+            StoreKind::Patroni => &[
                 Self::DatabaseKill,
                 Self::DatabaseFreeze,
                 Self::DatabaseFailover,
@@ -137,7 +137,7 @@ impl Kind {
                 Self::StandbyFreeze,
                 Self::StandbyCut,
             ],
-            Store::Mongodb => &[
+            StoreKind::Mongodb => &[
                 Self::DatabaseKill,
                 Self::DatabaseFreeze,
                 Self::DatabaseFailover,
@@ -146,16 +146,16 @@ impl Kind {
                 Self::RouterCut,
                 Self::AddShard,
             ],
-            Store::Fjall | Store::Sled => &[Self::PowerCut],
+            StoreKind::Fjall | StoreKind::Sled => &[Self::PowerCut],
         }
     }
 
     /// The kinds of database that can have the fault. There are none if it happens to something else.
-    pub(crate) fn stores(self) -> Vec<Store> {
-        Store::value_variants()
+    pub(crate) fn stores(self) -> Vec<StoreKind> {
+        StoreKind::value_variants()
             .iter()
             .copied()
-            .filter(|store| Self::of_database(*store).contains(&self))
+            .filter(|store| Self::database_faults(*store).contains(&self))
             .collect()
     }
 

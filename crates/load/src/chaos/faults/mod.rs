@@ -9,20 +9,20 @@ use std::rc::Rc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-pub(crate) use self::kind::Kind;
-pub(crate) use self::schedule::{Entry, Schedule};
-use super::history::{Episode, Millis};
-use super::testbed::Testbed;
-use super::traffic::Traffic;
+pub(crate) use self::kind::FaultKind;
+pub(crate) use self::schedule::{FaultSchedule, ScheduledFault};
+use super::history::{FaultRecord, Millis};
+use super::testbed::ChaosTestbed;
+use super::traffic::TrafficState;
 
 /// Carries out the schedule, whose times count from `start`, and returns when all is healed.
 ///
 /// A fault that takes longer than planned delays those that were planned after its end. Faults that could only begin
 /// after `end` are left out.
-pub(crate) async fn carry_out(
-    schedule: &Schedule,
-    testbed: Option<&Rc<Testbed>>,
-    traffic: &Rc<Traffic>,
+pub(crate) async fn execute(
+    schedule: &FaultSchedule,
+    testbed: Option<&Rc<ChaosTestbed>>,
+    traffic: &Rc<TrafficState>,
     (start, end): (Millis, Millis),
 ) -> Result<(), String> {
     let (clock, mut running) = (traffic.clock, JoinSet::new());
@@ -38,7 +38,7 @@ pub(crate) async fn carry_out(
         if clock.now() >= end {
             if let Some(testbed) = testbed {
                 let why = "because the faults before it took longer than planned";
-                testbed.remark(format!("{} was left out, {why}", entry.name()));
+                testbed.add_remark(format!("{} was left out, {why}", entry.name()));
             }
             continue;
         }
@@ -46,7 +46,7 @@ pub(crate) async fn carry_out(
         earlier.push((entry.at + entry.duration, fault));
         let (testbed, traffic) = (testbed.cloned(), traffic.clone());
         running.spawn_local(async move {
-            let result = cause(entry, testbed.as_deref(), &traffic).await;
+            let result = run_fault(entry, testbed.as_deref(), &traffic).await;
             drop(lasts);
             result
         });
@@ -58,21 +58,25 @@ pub(crate) async fn carry_out(
 }
 
 /// Causes and heals one fault, and records its times.
-async fn cause(entry: Entry, testbed: Option<&Testbed>, traffic: &Traffic) -> Result<(), String> {
-    let name = entry.name();
+async fn run_fault(
+    fault: ScheduledFault,
+    testbed: Option<&ChaosTestbed>,
+    traffic: &TrafficState,
+) -> Result<(), String> {
+    let name = fault.name();
     let number = {
         let faults = &mut traffic.history.borrow_mut().faults;
-        faults.push(Episode {
+        faults.push(FaultRecord {
             name: name.clone(),
-            is_of_clients: entry.kind.is_of_clients(),
+            is_client_fault: fault.kind.is_client_fault(),
             from: traffic.clock.now(),
             until: None,
         });
         faults.len() - 1
     };
-    inject::inject(entry, testbed, traffic).await.map_err(|error| format!("{name}: {error}"))?;
-    if let Some(episode) = traffic.history.borrow_mut().faults.get_mut(number) {
-        episode.until = Some(traffic.clock.now());
+    inject::inject(fault, testbed, traffic).await.map_err(|error| format!("{name}: {error}"))?;
+    if let Some(fault_record) = traffic.history.borrow_mut().faults.get_mut(number) {
+        fault_record.until = Some(traffic.clock.now());
     }
     Ok(())
 }

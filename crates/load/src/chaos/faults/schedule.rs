@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use clap::ValueEnum;
 
-use super::Kind;
+use super::FaultKind;
 use crate::chaos::history::{Millis, seconds};
-use crate::chaos::random::Random;
-use crate::chaos::testbed::Store;
+use crate::chaos::random::SplitMix64;
+use crate::chaos::testbed::StoreKind;
 
 /// The calm time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
-const CALM: Range<u64> = 20..40;
+const IDLE_GAP: Range<u64> = 20..40;
 const DURATION: Range<u64> = 30..80;
 /// The further time that is left free after a fault of a database's node, for its replacement and its return.
 const NODE_RECOVERY: Millis = 15_000;
@@ -20,16 +20,16 @@ const SECONDS_MAX: f64 = 86_400.0;
 
 /// One planned fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct ScheduledFault {
     /// Since the traffic began.
     pub(crate) at: Millis,
-    pub(crate) kind: Kind,
+    pub(crate) kind: FaultKind,
     pub(crate) duration: Millis,
     /// From 1 on. It is 1 for kinds without a member.
     pub(crate) member: usize,
 }
 
-impl Entry {
+impl ScheduledFault {
     pub(crate) fn name(&self) -> String {
         if self.kind.has_member() {
             format!("{} of member {}", self.kind.name(), self.member)
@@ -49,7 +49,7 @@ impl Entry {
                         .to_owned(),
                 ),
             };
-        let kind = Kind::from_str(name, false).ok().filter(|kind| *kind != Kind::Several);
+        let kind = FaultKind::from_str(name, false).ok().filter(|kind| *kind != FaultKind::Several);
         let kind = kind.ok_or_else(|| format!("{name} is not a single fault; --help lists them"))?;
         let member = match (member, kind.has_member()) {
             (None, false) => 1,
@@ -72,20 +72,27 @@ fn parse_seconds(text: &str) -> Result<Millis, String> {
 
 /// The faults of a run, by their time.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Schedule(Vec<Entry>);
+pub(crate) struct FaultSchedule(Vec<ScheduledFault>);
 
-impl Schedule {
+impl FaultSchedule {
     /// Fills the time with faults. Each kind comes once before any comes again, and `kill` comes first.
-    pub(crate) fn generate(seed: u64, kinds: &[Kind], members: usize, store: Store, length: Millis) -> Self {
-        let mut random = Random::new(seed, 0);
-        let mut singles: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::Several).collect();
+    pub(crate) fn generate(
+        seed: u64,
+        kinds: &[FaultKind],
+        members: usize,
+        store: StoreKind,
+        length: Millis,
+    ) -> Self {
+        let mut split_mix = SplitMix64::new(seed, 0);
+        let mut singles: Vec<FaultKind> =
+            kinds.iter().copied().filter(|kind| *kind != FaultKind::Several).collect();
         if singles.is_empty() {
             singles = vec![
-                Kind::Kill,
-                Kind::Freeze,
-                Kind::PartitionDatabase,
-                Kind::DatabaseKill,
-                Kind::ClientBreak,
+                FaultKind::Kill,
+                FaultKind::Freeze,
+                FaultKind::PartitionDatabase,
+                FaultKind::DatabaseKill,
+                FaultKind::ClientBreak,
             ];
             singles
                 .retain(|kind| !store.is_embedded() || (!kind.needs_cluster() && kind.stores().is_empty()));
@@ -94,33 +101,33 @@ impl Schedule {
         loop {
             if deck.is_empty() {
                 deck = kinds.to_vec();
-                random.shuffle(&mut deck);
-                deck.sort_by_key(|kind| *kind == Kind::Kill);
+                split_mix.shuffle(&mut deck);
+                deck.sort_by_key(|kind| *kind == FaultKind::Kill);
             }
             let together = match deck.pop() {
-                Some(Kind::Several) => {
-                    random.shuffle(&mut singles);
+                Some(FaultKind::Several) => {
+                    split_mix.shuffle(&mut singles);
                     singles.iter().copied().take(3).collect()
                 }
                 Some(kind) => vec![kind],
                 None => return Self(entries),
             };
-            let mut at = now + 100 * random.within(CALM);
+            let mut at = now + 100 * split_mix.within(IDLE_GAP);
             for kind in together {
-                let (duration, member) = (100 * random.within(DURATION), 1 + random.below(members));
+                let (duration, member) = (100 * split_mix.within(DURATION), 1 + split_mix.below(members));
                 if at + 100 * DURATION.start > length {
                     return Self(entries);
                 }
                 let duration = duration.min(length - at);
-                entries.push(Entry {
+                entries.push(ScheduledFault {
                     at,
                     kind,
                     duration,
                     member: if kind.has_member() { member } else { 1 },
                 });
-                let is_of_node = store.has_nodes() && Kind::of_database(store).contains(&kind);
+                let is_of_node = store.has_nodes() && FaultKind::database_faults(store).contains(&kind);
                 now = now.max(at + duration + if is_of_node { NODE_RECOVERY } else { 0 });
-                at += 100 * random.within(1..15);
+                at += 100 * split_mix.within(1..15);
             }
         }
     }
@@ -132,15 +139,16 @@ impl Schedule {
             let line = line.split('#').next().unwrap_or_default().trim();
             if !line.is_empty() {
                 entries.push(
-                    Entry::parse(line, members).map_err(|error| format!("line {}: {error}", index + 1))?,
+                    ScheduledFault::parse(line, members)
+                        .map_err(|error| format!("line {}: {error}", index + 1))?,
                 );
             }
         }
-        entries.sort_by_key(|entry| entry.at);
+        entries.sort_by_key(|fault| fault.at);
         Ok(Self(entries))
     }
 
-    pub(crate) fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[ScheduledFault] {
         &self.0
     }
 
@@ -150,15 +158,15 @@ impl Schedule {
     }
 
     /// The first fault with this property.
-    pub(crate) fn find(&self, has_it: fn(Kind) -> bool) -> Option<Kind> {
+    pub(crate) fn find(&self, has_it: fn(FaultKind) -> bool) -> Option<FaultKind> {
         self.0.iter().map(|entry| entry.kind).find(|kind| has_it(*kind))
     }
 }
 
-impl fmt::Display for Schedule {
+impl fmt::Display for FaultSchedule {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "# second  fault                seconds  member")?;
-        for Entry { at, kind, duration, member } in &self.0 {
+        for ScheduledFault { at, kind, duration, member } in &self.0 {
             let member = if kind.has_member() { format!("  {member:6}") } else { String::new() };
             writeln!(out, "{:8}  {:20} {:7}{member}", seconds(*at), kind.name(), seconds(*duration))?;
         }
@@ -172,16 +180,17 @@ mod tests {
 
     #[test]
     fn seed_decides_a_schedule_that_can_be_read_again() {
-        let generate = |seed| Schedule::generate(seed, Kind::value_variants(), 3, Store::Patroni, 600_000);
+        let generate =
+            |seed| FaultSchedule::generate(seed, FaultKind::value_variants(), 3, StoreKind::Patroni, 600_000);
         for seed in 0..20 {
             let schedule = generate(seed);
             assert_eq!(schedule, generate(seed));
             assert_ne!(schedule, generate(seed + 1));
             assert!(schedule.end() <= 600_000);
-            for kind in Kind::value_variants().iter().filter(|kind| **kind != Kind::Several) {
+            for kind in FaultKind::value_variants().iter().filter(|kind| **kind != FaultKind::Several) {
                 assert!(schedule.entries().iter().any(|entry| entry.kind == *kind), "{seed}: {kind:?}");
             }
-            assert_eq!(Schedule::parse(&schedule.to_string(), 3), Ok(schedule));
+            assert_eq!(FaultSchedule::parse(&schedule.to_string(), 3), Ok(schedule));
         }
     }
 
@@ -197,7 +206,7 @@ mod tests {
             ("-1 kill 2 1", "-1 is not a number of seconds"),
             ("1 kill NaN 1", "NaN is not a number of seconds"),
         ] {
-            let error = Schedule::parse(text, 3).unwrap_err();
+            let error = FaultSchedule::parse(text, 3).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

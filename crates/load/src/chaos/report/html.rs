@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Formatter, Write};
 
-use super::Report;
-use super::timeline::Second;
+use super::ChaosReport;
+use super::timeline::TimelineSample;
 use crate::element::escape;
 
 /// The chart's geometry, in its own units.
@@ -12,13 +12,13 @@ const WIDTH: f64 = 930.0;
 const PLOT_HEIGHT: f64 = 110.0;
 const TITLE_HEIGHT: f64 = 28.0;
 const ROW_HEIGHT: f64 = 19.0;
-const LETTER_WIDTH: f64 = 6.2;
+const CHARACTER_WIDTH: f64 = 6.2;
 /// The axis of latencies has one step for each of these.
 const LATENCIES: [&str; 6] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s"];
 
-pub(super) struct Html<'a>(pub(super) &'a Report);
+pub(super) struct HtmlReport<'a>(pub(super) &'a ChaosReport);
 
-impl fmt::Display for Html<'_> {
+impl fmt::Display for HtmlReport<'_> {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         let report = self.0;
         writeln!(out, "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>")?;
@@ -34,7 +34,7 @@ impl fmt::Display for Html<'_> {
         if let Some(command) = &report.repeat {
             writeln!(out, "<p>To repeat the schedule: <code>{}</code></p>", escape(command))?;
         }
-        Chart::new(report).write(out)?;
+        TimelineChart::new(report).write(out)?;
         self.write_checks(out)?;
         self.write_violations(out)?;
         self.write_tables(out)?;
@@ -46,11 +46,11 @@ fn class(is_good: bool) -> &'static str {
     if is_good { "good" } else { "bad" }
 }
 
-impl Html<'_> {
+impl HtmlReport<'_> {
     fn write_checks(&self, out: &mut Formatter<'_>) -> fmt::Result {
         writeln!(out, "<h2>Checks</h2><table><tr><th>check<th>violations<th>of<th class='words'>")?;
         for outcome in &self.0.verdict.checks {
-            let ((name, counted), class) = (outcome.check.words(), class(outcome.violations == 0));
+            let ((name, counted), class) = (outcome.check.labels(), class(outcome.violations == 0));
             writeln!(
                 out,
                 "<tr><td>{name}<td class='{class}'>{}<td>{}<td class='words'>{counted}",
@@ -62,7 +62,7 @@ impl Html<'_> {
 
     fn write_violations(&self, out: &mut Formatter<'_>) -> fmt::Result {
         for outcome in self.0.verdict.checks.iter().filter(|outcome| outcome.violations > 0) {
-            writeln!(out, "<h2 class='bad'>{} {}</h2>", outcome.violations, outcome.check.words().0)?;
+            writeln!(out, "<h2 class='bad'>{} {}</h2>", outcome.violations, outcome.check.labels().0)?;
             outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "<p>{kind}: {count}</p>"))?;
             for example in &outcome.examples {
                 writeln!(
@@ -106,8 +106,8 @@ impl Html<'_> {
 }
 
 /// The faults on a timeline, over throughput and latency.
-struct Chart<'a> {
-    report: &'a Report,
+struct TimelineChart<'a> {
+    report: &'a ChaosReport,
     seconds: f64,
     /// For each fault: the row of its name, so that no two names overlap.
     rows: Vec<usize>,
@@ -116,8 +116,8 @@ struct Chart<'a> {
     latency: f64,
 }
 
-impl<'a> Chart<'a> {
-    fn new(report: &'a Report) -> Self {
+impl<'a> TimelineChart<'a> {
+    fn new(report: &'a ChaosReport) -> Self {
         let ends = report.verdict.faults.iter().map(|fault| fault.at_seconds + fault.lasted_seconds);
         let seconds = ends.fold(report.timeline.len().max(1) as f64, f64::max);
         let mut chart = Self { report, seconds, rows: Vec::new(), throughput: 0.0, latency: 0.0 };
@@ -126,7 +126,7 @@ impl<'a> Chart<'a> {
             let left = chart.name_x(fault.at_seconds, &fault.fault);
             let right = chart
                 .x(fault.at_seconds + fault.lasted_seconds)
-                .max(left + LETTER_WIDTH * fault.fault.len() as f64);
+                .max(left + CHARACTER_WIDTH * fault.fault.len() as f64);
             let row = used_until.iter().position(|until| *until < left).unwrap_or(used_until.len());
             match used_until.get_mut(row) {
                 Some(until) => *until = right,
@@ -145,7 +145,7 @@ impl<'a> Chart<'a> {
 
     /// Where a fault's name begins, so that it ends within the chart.
     fn name_x(&self, second: f64, name: &str) -> f64 {
-        self.x(second).min(LEFT + WIDTH - LETTER_WIDTH * name.len() as f64)
+        self.x(second).min(LEFT + WIDTH - CHARACTER_WIDTH * name.len() as f64)
     }
 
     fn write(&self, out: &mut Formatter<'_>) -> fmt::Result {
@@ -156,11 +156,11 @@ impl<'a> Chart<'a> {
         )?;
         for (fault, row) in self.report.verdict.faults.iter().zip(&self.rows) {
             let (left, top) = (self.x(fault.at_seconds), ROW_HEIGHT * *row as f64 + 13.0);
-            let place =
+            let index =
                 format!("x='{left:.1}' y='{top}' width='{:.1}'", WIDTH * fault.lasted_seconds / self.seconds);
             writeln!(
                 out,
-                "<rect class='band' {place} height='{}'/><rect class='fault' {place} height='3'/>",
+                "<rect class='band' {index} height='{}'/><rect class='fault' {index} height='3'/>",
                 self.latency - top
             )?;
             writeln!(
@@ -217,10 +217,10 @@ impl<'a> Chart<'a> {
     }
 
     /// A line of latencies, with gaps where nothing arrived.
-    fn curve(&self, latency: fn(&Second) -> Option<u64>) -> Result<String, fmt::Error> {
+    fn curve(&self, latency: fn(&TimelineSample) -> Option<u64>) -> Result<String, fmt::Error> {
         let (mut path, mut pen, steps) = (String::new(), 'M', (LATENCIES.len() - 1) as f64);
-        for (index, second) in self.report.timeline.iter().enumerate() {
-            let Some(time) = latency(second) else {
+        for (index, sample) in self.report.timeline.iter().enumerate() {
+            let Some(time) = latency(sample) else {
                 pen = 'M';
                 continue;
             };

@@ -3,17 +3,17 @@
 use std::convert::Infallible;
 use std::io::{IsTerminal, Write};
 
-use crate::chaos::history::{History, Millis, pause, seconds};
-use crate::chaos::traffic::{Phase, Traffic};
+use crate::chaos::history::{Millis, RunHistory, pause, seconds};
+use crate::chaos::traffic::{TrafficPhase, TrafficState};
 
 /// The seconds that the picture shows.
 const WIDTH: usize = 60;
 /// Without a terminal: the seconds between two lines, if nothing else changes.
-const LINE_EVERY: usize = 10;
+const LINE_INTERVAL: usize = 10;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Shows the run until the future is dropped.
-pub(crate) async fn show_live(traffic: &Traffic, length: Millis) -> Infallible {
+pub(crate) async fn show_live(traffic: &TrafficState, length: Millis) -> Infallible {
     let is_terminal =
         std::io::stderr().is_terminal() && std::env::var_os("TERM").is_some_and(|name| name != "dumb");
     // For each second: the deliveries, and whether there was a fault.
@@ -30,13 +30,14 @@ pub(crate) async fn show_live(traffic: &Traffic, length: Millis) -> Infallible {
         let rate = history.arrivals - std::mem::replace(&mut arrivals, history.arrivals);
         samples.push((rate, !faults.is_empty()));
         let doing = if faults.is_empty() { activity(phase).to_owned() } else { faults.join(", ") };
-        let time = if phase < Phase::Talk { 0.0 } else { history.shown(traffic.clock.now()) };
+        let time =
+            if phase < TrafficPhase::Talk { 0.0 } else { history.display_seconds(traffic.clock.now()) };
         let head = format!("{time:4.0} s of {:.0}", seconds(length));
         let text = if is_terminal {
             // The sequences go up four lines, and clear the rest of the screen.
             let clear = if shown.is_empty() { "" } else { "\x1b[4A\x1b[J" };
-            format!("{clear}{head}  {doing:.60}\n{}{}\n", picture(&samples), counts(&history))
-        } else if doing != shown || samples.len().is_multiple_of(LINE_EVERY) {
+            format!("{clear}{head}  {doing:.60}\n{}{}\n", sparkline(&samples), counts(&history))
+        } else if doing != shown || samples.len().is_multiple_of(LINE_INTERVAL) {
             format!("{head}  {rate:6} deliveries/s  {doing}\n")
         } else {
             String::new()
@@ -47,20 +48,20 @@ pub(crate) async fn show_live(traffic: &Traffic, length: Millis) -> Infallible {
     }
 }
 
-fn activity(phase: Phase) -> &'static str {
+fn activity(phase: TrafficPhase) -> &'static str {
     match phase {
-        Phase::Create => "logging in",
-        Phase::Join => "entering rooms",
-        Phase::Talk => "traffic",
-        Phase::Drain => "waiting for the last messages",
-        Phase::Read => "reading the archives",
-        Phase::Part => "looking for ghosts",
-        Phase::Leave => "logging out",
+        TrafficPhase::Create => "logging in",
+        TrafficPhase::Join => "entering rooms",
+        TrafficPhase::Talk => "traffic",
+        TrafficPhase::Drain => "waiting for the last messages",
+        TrafficPhase::Read => "reading the archives",
+        TrafficPhase::Part => "looking for ghosts",
+        TrafficPhase::Leave => "logging out",
     }
 }
 
 /// Two lines: the deliveries of the last seconds, and below them the faults.
-fn picture(samples: &[(u64, bool)]) -> String {
+fn sparkline(samples: &[(u64, bool)]) -> String {
     let samples = samples.get(samples.len().saturating_sub(WIDTH)..).unwrap_or_default();
     let most = samples.iter().map(|(rate, _)| *rate).max().unwrap_or(0).max(1);
     let bars: String =
@@ -70,7 +71,7 @@ fn picture(samples: &[(u64, bool)]) -> String {
     format!("{rate:8}/s  {bars}\n    faults  {faults}\n")
 }
 
-fn counts(history: &History) -> String {
+fn counts(history: &RunHistory) -> String {
     format!(
         "{:10} sent, {} delivered, {} resumptions",
         history.messages.len(),

@@ -11,15 +11,15 @@ use std::path::Path;
 use serde::Serialize;
 
 pub(super) use self::live::show_live;
-use self::timeline::Second;
-use super::history::{History, Site, seconds};
-use super::verdict::Verdict;
+use self::timeline::TimelineSample;
+use super::history::{HostingSite, RunHistory, seconds};
+use super::verdict::ChaosVerdict;
 
 /// The result of a run. Its fields are the keys of the JSON.
 #[derive(Serialize)]
-pub(super) struct Report {
+pub(super) struct ChaosReport {
     #[serde(flatten)]
-    pub(super) verdict: Verdict,
+    pub(super) verdict: ChaosVerdict,
     seed: u64,
     /// The command that repeats the schedule.
     repeat: Option<String>,
@@ -29,13 +29,13 @@ pub(super) struct Report {
     resumptions: u64,
     pushes: u64,
     remarks: Vec<String>,
-    timeline: Vec<Second>,
+    timeline: Vec<TimelineSample>,
 }
 
-impl Report {
+impl ChaosReport {
     pub(super) fn new(
-        history: &History,
-        verdict: Verdict,
+        history: &RunHistory,
+        verdict: ChaosVerdict,
         seed: u64,
         repeat: Option<String>,
         remarks: Vec<String>,
@@ -46,23 +46,23 @@ impl Report {
             repeat,
             seconds: seconds(history.traffic.end - history.traffic.start),
             clients: history
-                .cast
+                .topology
                 .devices
                 .iter()
-                .filter(|device| history.cast.account_site(device.account) != Site::Component)
+                .filter(|device| history.topology.account_site(device.account) != HostingSite::Component)
                 .count(),
             streams: history.streams.len(),
             resumptions: history.resumptions,
             pushes: history.pushes,
             remarks,
-            timeline: timeline::of(history),
+            timeline: timeline::from_history(history),
         }
     }
 
     pub(super) fn print(&self, is_json: bool) -> Result<(), String> {
         let text = match is_json {
             true => serde_json::to_string_pretty(self).map_err(|error| error.to_string())? + "\n",
-            false => text::Text(self).to_string(),
+            false => text::TextReport(self).to_string(),
         };
         std::io::stdout()
             .write_all(text.as_bytes())
@@ -70,7 +70,8 @@ impl Report {
     }
 
     pub(super) fn save(&self, folder: &Path, schedule: &str) -> Result<(), String> {
-        for (name, text) in [("schedule.txt", schedule), ("report.html", &html::Html(self).to_string())] {
+        for (name, text) in [("schedule.txt", schedule), ("report.html", &html::HtmlReport(self).to_string())]
+        {
             let file = folder.join(name);
             std::fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
         }
@@ -80,10 +81,10 @@ impl Report {
 
     /// The verdict in one sentence.
     fn headline(&self) -> String {
-        let Verdict { passed, deliveries, faults, checks, .. } = &self.verdict;
+        let ChaosVerdict { passed, deliveries, faults, checks, .. } = &self.verdict;
         let failed = checks.iter().filter(|outcome| outcome.violations > 0);
         let failed: Vec<_> =
-            failed.map(|outcome| format!("{} {}", outcome.violations, outcome.check.words().0)).collect();
+            failed.map(|outcome| format!("{} {}", outcome.violations, outcome.check.labels().0)).collect();
         let under = if faults.is_empty() { String::new() } else { format!(" under {} faults", faults.len()) };
         match passed {
             true => {

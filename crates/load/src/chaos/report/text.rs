@@ -2,16 +2,16 @@
 
 use std::fmt;
 
-use super::Report;
+use super::ChaosReport;
 
-pub(super) struct Text<'a>(pub(super) &'a Report);
+pub(super) struct TextReport<'a>(pub(super) &'a ChaosReport);
 
-impl fmt::Display for Text<'_> {
+impl fmt::Display for TextReport<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (report, verdict) = (self.0, &self.0.verdict);
         for outcome in &verdict.checks {
             for example in &outcome.examples {
-                writeln!(out, "\n{}: {}", outcome.check.words().0, example.what)?;
+                writeln!(out, "\n{}: {}", outcome.check.labels().0, example.what)?;
                 example.life.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
             }
         }
@@ -37,7 +37,7 @@ impl fmt::Display for Text<'_> {
         }
         writeln!(out)?;
         for outcome in &verdict.checks {
-            let (name, counted) = outcome.check.words();
+            let (name, counted) = outcome.check.labels();
             writeln!(out, "{name:24} {:6}  of {} {counted}", outcome.violations, outcome.checked)?;
             outcome.kinds.iter().try_for_each(|(kind, count)| writeln!(out, "{count:31}  {kind}"))?;
         }

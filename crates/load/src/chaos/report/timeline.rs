@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::chaos::history::{History, Millis};
+use crate::chaos::history::{Millis, RunHistory};
 
 #[derive(Serialize)]
-pub(super) struct Second {
+pub(super) struct TimelineSample {
     pub(super) deliveries: u64,
     /// From sending to arrival. It includes the time for which a recipient was away.
     pub(super) latency_median_ms: Option<Millis>,
@@ -13,13 +13,13 @@ pub(super) struct Second {
 }
 
 /// From the start of the traffic to its end, or to the last arrival if that is later.
-pub(super) fn of(history: &History) -> Vec<Second> {
-    let second = |at: Millis| (at.saturating_sub(history.traffic.start) / 1000) as usize;
-    let mut latencies = vec![Vec::new(); second(history.traffic.end)];
+pub(super) fn from_history(history: &RunHistory) -> Vec<TimelineSample> {
+    let sample = |at: Millis| (at.saturating_sub(history.traffic.start) / 1000) as usize;
+    let mut latencies = vec![Vec::new(); sample(history.traffic.end)];
     for message in &history.messages {
         for arrival in &message.arrivals {
-            latencies.resize(latencies.len().max(second(arrival.at) + 1), Vec::new());
-            if let Some(latencies) = latencies.get_mut(second(arrival.at)) {
+            latencies.resize(latencies.len().max(sample(arrival.at) + 1), Vec::new());
+            if let Some(latencies) = latencies.get_mut(sample(arrival.at)) {
                 latencies.push(arrival.at.saturating_sub(message.sent));
             }
         }
@@ -27,7 +27,7 @@ pub(super) fn of(history: &History) -> Vec<Second> {
     let summary = |mut latencies: Vec<Millis>| {
         latencies.sort_unstable();
         let percentile = |percent: usize| latencies.get(latencies.len() * percent / 100).copied();
-        Second {
+        TimelineSample {
             deliveries: latencies.len() as u64,
             latency_median_ms: percentile(50),
             latency_p99_ms: percentile(99),

@@ -9,7 +9,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 
 use super::database::{HOSTS_MAX, PASSWORD_FILE};
-use super::sockets::Ports;
+use super::sockets::PortAllocator;
 
 pub(super) const DOMAIN: &str = "chaos.test";
 pub(super) const OTHER_DOMAIN: &str = "other.test";
@@ -20,7 +20,7 @@ pub(super) const WEBHOOK_SECRET_FILE: &str = "webhook.secret";
 pub(super) const THREADS: &str = "[runtime]\nthreads = 3\n";
 
 /// Where one server listens, and where the proxies in front of it do.
-pub(super) struct Addresses {
+pub(super) struct ServerAddresses {
     pub(super) clients: SocketAddr,
     pub(super) web: SocketAddr,
     pub(super) http: SocketAddr,
@@ -34,26 +34,26 @@ pub(super) struct Addresses {
     pub(super) database: [SocketAddr; HOSTS_MAX],
 }
 
-impl Addresses {
-    pub(super) fn new(ports: &mut Ports) -> io::Result<Self> {
+impl ServerAddresses {
+    pub(super) fn new(port_allocator: &mut PortAllocator) -> io::Result<Self> {
         Ok(Self {
-            clients: ports.next()?,
-            web: ports.next()?,
-            http: ports.next()?,
-            federation: ports.next()?,
-            components: ports.next()?,
-            link: ports.next()?,
-            gossip: ports.next()?,
-            advertised: ports.next()?,
-            database: [ports.next()?, ports.next()?, ports.next()?],
+            clients: port_allocator.allocate()?,
+            web: port_allocator.allocate()?,
+            http: port_allocator.allocate()?,
+            federation: port_allocator.allocate()?,
+            components: port_allocator.allocate()?,
+            link: port_allocator.allocate()?,
+            gossip: port_allocator.allocate()?,
+            advertised: port_allocator.allocate()?,
+            database: [port_allocator.allocate()?, port_allocator.allocate()?, port_allocator.allocate()?],
         })
     }
 }
 
 /// The settings of a single server. `peer` is the other domain, and the proxy that leads to it. Only limits differ
 /// from the defaults, because all clients come from one address, and write faster than people.
-pub(super) fn server(name: &str, domain: &str, at: &Addresses, peer: (&str, SocketAddr)) -> String {
-    let (Addresses { clients, web, http, federation, .. }, (peer, proxy)) = (at, peer);
+pub(super) fn server(name: &str, domain: &str, at: &ServerAddresses, peer: (&str, SocketAddr)) -> String {
+    let (ServerAddresses { clients, web, http, federation, .. }, (peer, proxy)) = (at, peer);
     format!(
         r#"data = "{name}"
 
@@ -90,8 +90,8 @@ format = "json"
 }
 
 /// The further settings of a tested server. Without the URL of a database, it is a single one.
-pub(super) fn member(name: &str, at: &Addresses, engine: &str, url: Option<String>) -> String {
-    let Addresses { components, link, gossip, advertised, .. } = at;
+pub(super) fn member(name: &str, at: &ServerAddresses, engine: &str, url: Option<String>) -> String {
+    let ServerAddresses { components, link, gossip, advertised, .. } = at;
     let common = format!(
         r#"[components]
 listen = ["{components}"]

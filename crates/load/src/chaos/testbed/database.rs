@@ -8,8 +8,8 @@ use clap::ValueEnum;
 use tokio::sync::watch;
 
 use super::network::fixed;
-use super::nodes::Nodes;
-use super::postgres::Postgres;
+use super::nodes::DatabaseCluster;
+use super::postgres::TestbedPostgres;
 
 pub(super) const PASSWORD_FILE: &str = "database.password";
 /// The most hosts in the database's URL. Each member has a proxy for each.
@@ -17,7 +17,7 @@ pub(super) const HOSTS_MAX: usize = 3;
 
 /// The kinds of database. One of several nodes has the name of its script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Store {
+pub(crate) enum StoreKind {
     /// One PostgreSQL
     Postgres,
     /// PostgreSQL on three nodes, with Patroni and etcd
@@ -30,7 +30,7 @@ pub(crate) enum Store {
     Sled,
 }
 
-impl Store {
+impl StoreKind {
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
@@ -55,18 +55,18 @@ impl Store {
     }
 }
 
-pub(crate) enum Database {
-    Single(Box<Postgres>),
-    Several(Nodes),
+pub(crate) enum TestbedDatabase {
+    Single(Box<TestbedPostgres>),
+    MultiNode(DatabaseCluster),
     Embedded,
 }
 
-impl Database {
+impl TestbedDatabase {
     /// For each host of the URL: the address to which its proxies lead.
     pub(super) fn hosts(&self) -> Vec<watch::Receiver<Vec<SocketAddr>>> {
         match self {
             Self::Single(postgres) => vec![postgres.primary.subscribe()],
-            Self::Several(nodes) => nodes.url.hosts.iter().map(|host| fixed(vec![*host])).collect(),
+            Self::MultiNode(nodes) => nodes.url.hosts.iter().map(|host| fixed(vec![*host])).collect(),
             Self::Embedded => Vec::new(),
         }
     }
@@ -75,7 +75,7 @@ impl Database {
     pub(super) fn url(&self, proxies: &[SocketAddr; HOSTS_MAX]) -> Option<String> {
         match self {
             Self::Single(_) => Some(format!("postgresql://stentor@{}/postgres", proxies[0])),
-            Self::Several(nodes) => Some(nodes.url.through(proxies)),
+            Self::MultiNode(nodes) => Some(nodes.url.with_proxies(proxies)),
             Self::Embedded => None,
         }
     }
@@ -83,7 +83,7 @@ impl Database {
     pub(super) fn logs(&self) -> Vec<PathBuf> {
         match self {
             Self::Single(postgres) => vec![postgres.log()],
-            Self::Several(nodes) => nodes.logs(),
+            Self::MultiNode(nodes) => nodes.logs(),
             Self::Embedded => Vec::new(),
         }
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 
-use super::process::{self, Guard};
+use super::process::{self, CleanupGuard};
 
 /// The image takes only the space that is used.
 const BYTES: u64 = 16 << 30;
@@ -16,21 +16,21 @@ const BYTES: u64 = 16 << 30;
 const MOUNT: &str =
     r#"mount -o loop,commit=600,noinit_itable "$1" "$2" && chmod 700 "$2" && shift 2 && exec "$@""#;
 
-pub(crate) struct Disk {
+pub(crate) struct DiskImage {
     folder: PathBuf,
-    guard: Rc<Guard>,
+    guard: Rc<CleanupGuard>,
 }
 
-impl Disk {
+impl DiskImage {
     /// Returns whether this process may mount images. That needs root, and is forbidden in most containers.
-    pub(crate) fn is_possible() -> bool {
+    pub(crate) fn is_supported() -> bool {
         let unshares = || Command::new("unshare").args(["--mount", "true"]).output();
         File::options().write(true).open("/dev/loop-control").is_ok()
             && unshares().is_ok_and(|it| it.status.success())
     }
 
     /// Makes an empty disk for this folder.
-    pub(super) async fn format(guard: &Rc<Guard>, folder: PathBuf) -> Result<Self, String> {
+    pub(super) async fn format(guard: &Rc<CleanupGuard>, folder: PathBuf) -> Result<Self, String> {
         let disk = Self { folder, guard: guard.clone() };
         let image = disk.image();
         File::create(&image).and_then(|file| file.set_len(BYTES)).map_err(|error| failed(&image, &error))?;
@@ -44,13 +44,13 @@ impl Disk {
     }
 
     /// The arguments of `unshare` that run the program behind them with this disk. The mount ends with that program.
-    pub(super) fn mounting(&self) -> Vec<PathBuf> {
+    pub(super) fn mount_arguments(&self) -> Vec<PathBuf> {
         let words = ["--mount", "sh", "-c", MOUNT, "mount"].map(PathBuf::from);
         words.into_iter().chain([self.image(), self.folder.clone()]).collect()
     }
 
     /// Keeps only what is on the disk now. The server must be frozen, and `kill` must end it.
-    pub(super) async fn cut(&self, kill: impl Future<Output = ()>) -> Result<(), String> {
+    pub(super) async fn cut_power(&self, kill: impl Future<Output = ()>) -> Result<(), String> {
         let (image, copy) = (self.image(), self.folder.with_extension("copy"));
         let changed =
             || image.metadata().and_then(|it| it.modified()).map_err(|error| failed(&image, &error));

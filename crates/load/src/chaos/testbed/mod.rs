@@ -22,30 +22,30 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use self::config::{Addresses, COMPONENT, DOMAIN, OTHER_DOMAIN};
-pub(crate) use self::database::{Database, Store};
-pub(crate) use self::disk::Disk;
-pub(crate) use self::network::{Effect, End, Rule};
-use self::network::{Network, Opener, Route, fixed};
-use self::nodes::Nodes;
-pub(crate) use self::nodes::{Harm, Role};
-pub(crate) use self::partitions::Partitions;
-use self::postgres::{Installation, Postgres};
-use self::process::Guard;
-use self::server::Program;
-pub(crate) use self::server::{Server, Stop};
-use self::sockets::Ports;
-use super::history::{Clock, Site, pause};
-use super::random::fresh;
-use super::traffic::{self, Component, Servers};
+use self::config::{COMPONENT, DOMAIN, OTHER_DOMAIN, ServerAddresses};
+pub(crate) use self::database::{StoreKind, TestbedDatabase};
+pub(crate) use self::disk::DiskImage;
+use self::network::{ConnectionInitiator, ProxyNetwork, ProxyRoute, fixed};
+pub(crate) use self::network::{NetworkEndpoint, NetworkImpairment, NetworkRule};
+use self::nodes::DatabaseCluster;
+pub(crate) use self::nodes::{NodeFault, ReplicaRole};
+pub(crate) use self::partitions::PartitionProxyArgs;
+use self::postgres::{PostgresInstallation, TestbedPostgres};
+use self::process::CleanupGuard;
+use self::server::ServerBinary;
+pub(crate) use self::server::{StopMethod, TestbedServer};
+use self::sockets::PortAllocator;
+use super::history::{HostingSite, RunClock, pause};
+use super::random::system_random;
+use super::traffic::{self, ComponentEndpoint, TargetServers};
 
 /// The time after which a process that does not start or stop has failed.
-const DEADLINE: Duration = Duration::from_secs(180);
+const PROCESS_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// What a run needs.
-pub(crate) struct Design {
+pub(crate) struct TestbedSpec {
     pub(crate) program: PathBuf,
-    pub(crate) store: Store,
+    pub(crate) store: StoreKind,
     /// The script of a database of several nodes.
     pub(crate) script: Option<PathBuf>,
     pub(crate) members: usize,
@@ -63,96 +63,101 @@ pub(crate) struct Design {
     pub(crate) cuts_power: bool,
 }
 
-pub(crate) struct Testbed {
-    members: Vec<Server>,
+pub(crate) struct ChaosTestbed {
+    members: Vec<TestbedServer>,
     /// A member that only runs while it is told to.
-    pub(crate) spare: Server,
-    other: Option<Server>,
-    pub(crate) database: Database,
-    pub(crate) network: Network,
+    pub(crate) spare: TestbedServer,
+    other: Option<TestbedServer>,
+    pub(crate) database: TestbedDatabase,
+    pub(crate) network: ProxyNetwork,
     /// Unplanned events. They are not violations by themselves.
     remarks: RefCell<Vec<String>>,
 }
 
 /// All addresses of a testbed.
-struct Layout {
+struct AddressLayout {
     /// The spare member is the last.
-    members: Vec<Addresses>,
-    other: Addresses,
+    members: Vec<ServerAddresses>,
+    other: ServerAddresses,
     database: [SocketAddr; 2],
     /// The proxies between the two servers.
     to_cluster: SocketAddr,
     to_other: SocketAddr,
 }
 
-impl Testbed {
+impl ChaosTestbed {
     /// Starts everything, and creates the accounts. It checks that nothing is missing on this machine before it starts
     /// a server.
-    pub(crate) async fn start(design: &Design, clock: Clock) -> Result<(Self, Servers), String> {
+    pub(crate) async fn start(spec: &TestbedSpec, clock: RunClock) -> Result<(Self, TargetServers), String> {
         let no_faketime =
             "the faults of clocks need libfaketime; install it, for example with apt-get install libfaketime";
-        let faketime =
-            design.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
-        let folder = std::env::temp_dir().join(format!("stentor-chaos-{:08x}", fresh()? as u32));
-        let guard = Guard::new(folder, design.script.as_deref())?;
-        let program = Rc::new(Program { path: design.program.clone(), guard: guard.clone(), faketime });
-        let layout =
-            Layout::new(design.members, fresh()?).map_err(|error| format!("no free ports: {error}"))?;
-        let servers = layout.servers(design)?;
-        let database = match &design.script {
-            Some(script) => Database::Several(Nodes::start(script.clone(), guard).await?),
-            None if design.store.is_embedded() => Database::Embedded,
+        let faketime = spec.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
+        let folder = std::env::temp_dir().join(format!("stentor-chaos-{:08x}", system_random()? as u32));
+        let guard = CleanupGuard::new(folder, spec.script.as_deref())?;
+        let server_binary =
+            Rc::new(ServerBinary { path: spec.program.clone(), guard: guard.clone(), faketime });
+        let layout = AddressLayout::new(spec.members, system_random()?)
+            .map_err(|error| format!("no free ports: {error}"))?;
+        let servers = layout.servers(spec)?;
+        let database = match &spec.script {
+            Some(script) => TestbedDatabase::MultiNode(DatabaseCluster::start(script.clone(), guard).await?),
+            None if spec.store.is_embedded() => TestbedDatabase::Embedded,
             None => {
-                let installation = Installation::find()?;
-                if let Some(program) = installation.missing_for_standby().filter(|_| design.has_standby) {
-                    return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
+                let installation = PostgresInstallation::find()?;
+                if let Some(server_binary) = installation.missing_for_standby().filter(|_| spec.has_standby) {
+                    return Err(format!("the fault database-failover needs {server_binary} of PostgreSQL"));
                 }
-                let postgres = Postgres::start(installation, guard, layout.database, design.has_standby);
-                Database::Single(Box::new(postgres.await?))
+                let postgres = TestbedPostgres::start(installation, guard, layout.database, spec.has_standby);
+                TestbedDatabase::Single(Box::new(postgres.await?))
             }
         };
-        let mut members = configure(&program, &layout, &servers, (design, &database)).await?;
+        let mut members = configure(&server_binary, &layout, &servers, (spec, &database)).await?;
         let (other, spare) = members.pop().zip(members.pop()).ok_or("there are no members")?;
         let pid_files = members.iter().chain([&spare]).map(|member| member.file("pid")).collect();
         let network = layout
-            .connect(clock, &database, pid_files)
+            .start_proxies(clock, &database, pid_files)
             .map_err(|error| format!("cannot start the proxies: {error}"))?;
-        let other = design.has_other_server.then_some(other);
+        let other = spec.has_other_server.then_some(other);
         let testbed = Self { members, spare, other, database, network, remarks: RefCell::default() };
         let running = || testbed.members.iter().chain(&testbed.other);
-        running().try_for_each(Server::start)?;
+        running().try_for_each(TestbedServer::start)?;
         for server in running() {
-            server.first_ready().await?;
+            server.wait_first_ready().await?;
         }
-        for account in 0..design.accounts {
-            let server =
-                if servers.site(account) == Site::Cluster { testbed.member(1)? } else { testbed.other()? };
+        for account in 0..spec.accounts {
+            let server = if servers.site(account) == HostingSite::Cluster {
+                testbed.member(1)?
+            } else {
+                testbed.other()?
+            };
             let (config, jid) = (format!("{}.toml", server.name), servers.jid(account));
-            program.run(&["--config", &config, "user", "add", &jid, "--password", &servers.password]).await?;
+            server_binary
+                .run(&["--config", &config, "user", "add", &jid, "--password", &servers.password])
+                .await?;
         }
         Ok((testbed, servers))
     }
 
     /// The members that run from the start.
-    pub(crate) fn members(&self) -> &[Server] {
+    pub(crate) fn members(&self) -> &[TestbedServer] {
         &self.members
     }
 
     /// The member with this number, from 1 on.
-    pub(crate) fn member(&self, number: usize) -> Result<&Server, String> {
+    pub(crate) fn member(&self, number: usize) -> Result<&TestbedServer, String> {
         self.members.get(number.wrapping_sub(1)).ok_or_else(|| format!("there is no member {number}"))
     }
 
     /// The hosts of the database, as ends of connections.
-    pub(crate) fn database_hosts(&self) -> impl Iterator<Item = End> {
-        (0..self.database.hosts().len()).map(End::Database)
+    pub(crate) fn database_hosts(&self) -> impl Iterator<Item = NetworkEndpoint> {
+        (0..self.database.hosts().len()).map(NetworkEndpoint::Database)
     }
 
-    pub(crate) fn other(&self) -> Result<&Server, String> {
+    pub(crate) fn other(&self) -> Result<&TestbedServer, String> {
         self.other.as_ref().ok_or_else(|| "there is no second server".to_owned())
     }
 
-    fn servers(&self) -> impl Iterator<Item = &Server> {
+    fn servers(&self) -> impl Iterator<Item = &TestbedServer> {
         self.members.iter().chain([&self.spare]).chain(&self.other)
     }
 
@@ -164,12 +169,12 @@ impl Testbed {
         loop {
             pause(1_000).await;
             for server in self.servers() {
-                match server.revive() {
+                match server.restart_if_exited() {
                     Ok(None) => {}
                     Ok(Some(ended)) if ends == ENDS_MAX => return ended,
                     Ok(Some(ended)) => {
                         ends += 1;
-                        self.remark(ended);
+                        self.add_remark(ended);
                     }
                     Err(error) => return error,
                 }
@@ -177,7 +182,7 @@ impl Testbed {
         }
     }
 
-    pub(crate) fn remark(&self, remark: String) {
+    pub(crate) fn add_remark(&self, remark: String) {
         self.remarks.borrow_mut().push(remark);
     }
 
@@ -206,39 +211,43 @@ impl Testbed {
     }
 }
 
-impl Layout {
+impl AddressLayout {
     fn new(members: usize, random: u64) -> io::Result<Self> {
-        let mut ports = Ports::new(random);
+        let mut port_allocator = PortAllocator::new(random);
         Ok(Self {
-            members: (0..=members).map(|_| Addresses::new(&mut ports)).collect::<io::Result<_>>()?,
-            other: Addresses::new(&mut ports)?,
-            database: [ports.next()?, ports.next()?],
-            to_cluster: ports.next()?,
-            to_other: ports.next()?,
+            members: (0..=members)
+                .map(|_| ServerAddresses::new(&mut port_allocator))
+                .collect::<io::Result<_>>()?,
+            other: ServerAddresses::new(&mut port_allocator)?,
+            database: [port_allocator.allocate()?, port_allocator.allocate()?],
+            to_cluster: port_allocator.allocate()?,
+            to_other: port_allocator.allocate()?,
         })
     }
 
-    fn of_members(&self, address: fn(&Addresses) -> SocketAddr) -> Vec<SocketAddr> {
+    fn member_addresses(&self, address: fn(&ServerAddresses) -> SocketAddr) -> Vec<SocketAddr> {
         self.members.iter().map(address).collect()
     }
 
     /// The testbed as clients see it.
-    fn servers(&self, design: &Design) -> Result<Servers, String> {
-        let server = |domain: &str, clients, web| traffic::Server {
+    fn servers(&self, spec: &TestbedSpec) -> Result<TargetServers, String> {
+        let server = |domain: &str, clients, web| traffic::ServerEndpoints {
             domain: domain.to_owned(),
             rooms_domain: format!("rooms.{domain}"),
             clients,
             web,
         };
-        let addresses = self.of_members(|at| at.components);
-        let component = Component { domain: COMPONENT.to_owned(), addresses, secret: secret()? };
-        Ok(Servers {
-            cluster: server(DOMAIN, self.of_members(|at| at.clients), self.of_members(|at| at.web)),
+        let addresses = self.member_addresses(|at| at.components);
+        let component = ComponentEndpoint { domain: COMPONENT.to_owned(), addresses, secret: secret()? };
+        Ok(TargetServers {
+            cluster: server(
+                DOMAIN,
+                self.member_addresses(|at| at.clients),
+                self.member_addresses(|at| at.web),
+            ),
             pubsub_domain: format!("pubsub.{DOMAIN}"),
-            other: design
-                .has_other_server
-                .then(|| server(OTHER_DOMAIN, vec![self.other.clients], Vec::new())),
-            component: design.has_component.then_some(component),
+            other: spec.has_other_server.then(|| server(OTHER_DOMAIN, vec![self.other.clients], Vec::new())),
+            component: spec.has_component.then_some(component),
             trusted: None,
             is_direct_tls: true,
             user: "user{}".to_owned(),
@@ -247,27 +256,38 @@ impl Layout {
     }
 
     /// Starts all proxies.
-    fn connect(&self, clock: Clock, database: &Database, pid_files: Vec<PathBuf>) -> io::Result<Network> {
-        let (network, members) = (Network::start(clock)?, Opener::Member(Arc::new(pid_files)));
-        let route = |from, to, addresses| Route { from: Opener::Known(from), to, addresses };
+    fn start_proxies(
+        &self,
+        clock: RunClock,
+        database: &TestbedDatabase,
+        pid_files: Vec<PathBuf>,
+    ) -> io::Result<ProxyNetwork> {
+        let (network, members) =
+            (ProxyNetwork::start(clock)?, ConnectionInitiator::Member(Arc::new(pid_files)));
+        let route =
+            |from, to, addresses| ProxyRoute { from: ConnectionInitiator::Known(from), to, addresses };
         for (number, at) in (1..).zip(&self.members) {
-            let member = End::Member(number);
+            let member = NetworkEndpoint::Member(number);
             network.relay(
                 at.advertised,
-                Route { from: members.clone(), to: member, addresses: fixed(vec![at.link]) },
+                ProxyRoute { from: members.clone(), to: member, addresses: fixed(vec![at.link]) },
             )?;
-            network.relay_gossip(at.advertised, number, self.of_members(|at| at.gossip))?;
+            network.relay_gossip(at.advertised, number, self.member_addresses(|at| at.gossip))?;
             for (host, (proxy, addresses)) in at.database.into_iter().zip(database.hosts()).enumerate() {
-                network.relay(proxy, route(member, End::Database(host), addresses))?;
+                network.relay(proxy, route(member, NetworkEndpoint::Database(host), addresses))?;
             }
         }
         network.relay(
             self.to_other,
-            route(End::Cluster, End::OtherServer, fixed(vec![self.other.federation])),
+            route(NetworkEndpoint::Cluster, NetworkEndpoint::OtherServer, fixed(vec![self.other.federation])),
         )?;
         network.relay(
             self.to_cluster,
-            route(End::OtherServer, End::Cluster, fixed(self.of_members(|at| at.federation))),
+            route(
+                NetworkEndpoint::OtherServer,
+                NetworkEndpoint::Cluster,
+                fixed(self.member_addresses(|at| at.federation)),
+            ),
         )?;
         Ok(network)
     }
@@ -275,16 +295,16 @@ impl Layout {
 
 /// Writes the certificates and settings of all servers. The second server is the last.
 async fn configure(
-    program: &Rc<Program>,
-    layout: &Layout,
-    servers: &Servers,
-    (design, database): (&Design, &Database),
-) -> Result<Vec<Server>, String> {
-    let folder = &program.guard.folder;
+    server_binary: &Rc<ServerBinary>,
+    layout: &AddressLayout,
+    servers: &TargetServers,
+    (spec, database): (&TestbedSpec, &TestbedDatabase),
+) -> Result<Vec<TestbedServer>, String> {
+    let folder = &server_binary.guard.folder;
     let names: Vec<String> = (1..=layout.members.len()).map(|number| format!("member{number}")).collect();
-    program.run(&["init", "--folder", ".", DOMAIN, OTHER_DOMAIN]).await?;
+    server_binary.run(&["init", "--folder", ".", DOMAIN, OTHER_DOMAIN]).await?;
     let flags: Vec<String> = names.iter().map(|name| format!("--member={name}")).collect();
-    program
+    server_binary
         .run(
             &["cluster", "init", "keys"]
                 .into_iter()
@@ -295,14 +315,14 @@ async fn configure(
     let secret = servers.component.as_ref().map_or_else(secret, |component| Ok(component.secret.clone()))?;
     write(&folder.join(config::COMPONENT_SECRET_FILE), &secret)?;
     let mut webhook = String::new();
-    if let Some((receiver, secret)) = &design.webhook {
+    if let Some((receiver, secret)) = &spec.webhook {
         write(&folder.join(config::WEBHOOK_SECRET_FILE), secret)?;
         webhook = config::webhook(*receiver);
-        if design.has_script {
+        if spec.has_script {
             write(&folder.join("chaos.luau"), super::verdict::SCRIPT)?;
             webhook += &config::script(*receiver);
         }
-        if design.has_push_app {
+        if spec.has_push_app {
             write(&folder.join("push.key"), &config::push_key()?)?;
             webhook += config::PUSH_APP;
         }
@@ -310,21 +330,24 @@ async fn configure(
 
     let single = config::server("other", OTHER_DOMAIN, &layout.other, (DOMAIN, layout.to_cluster));
     write(&folder.join("probe.toml"), &format!("{single}{}", config::THREADS))?;
-    let probe = program.run(&["--config", "probe.toml", "check"]).await;
+    let probe = server_binary.run(&["--config", "probe.toml", "check"]).await;
     let threads = if probe.is_err_and(|error| error.contains("runtime")) { "" } else { config::THREADS };
 
     let members = names.into_iter().zip(&layout.members).map(|(name, at)| {
         let settings = config::server(&name, DOMAIN, at, (OTHER_DOMAIN, layout.to_other))
-            + &config::member(&name, at, design.store.engine(), database.url(&at.database));
+            + &config::member(&name, at, spec.store.engine(), database.url(&at.database));
         (name, at, settings + &webhook + threads)
     });
     let mut all = Vec::new();
     for (name, at, settings) in members.chain([("other".to_owned(), &layout.other, single)]) {
         private_folder(&folder.join(&name))?;
-        let has_disk = design.cuts_power && all.is_empty();
-        let disk =
-            if has_disk { Some(Disk::format(&program.guard, folder.join(&name)).await?) } else { None };
-        let server = Server::new(name, program.clone(), at.http, disk);
+        let has_disk = spec.cuts_power && all.is_empty();
+        let disk = if has_disk {
+            Some(DiskImage::format(&server_binary.guard, folder.join(&name)).await?)
+        } else {
+            None
+        };
+        let server = TestbedServer::new(name, server_binary.clone(), at.http, disk);
         write(&server.file("toml"), &settings)?;
         all.push(server);
     }
@@ -332,7 +355,7 @@ async fn configure(
 }
 
 fn secret() -> Result<String, String> {
-    Ok(format!("{:016x}{:016x}", fresh()?, fresh()?))
+    Ok(format!("{:016x}{:016x}", system_random()?, system_random()?))
 }
 
 /// Writes a file that only its owner may read.

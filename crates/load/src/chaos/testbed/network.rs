@@ -18,11 +18,11 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::sockets;
-use crate::chaos::history::{Clock, Millis, pause};
+use crate::chaos::history::{Millis, RunClock, pause};
 
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum NetworkEndpoint {
     /// From 1 on.
     Member(usize),
     /// A host of the database's URL, from 0 on.
@@ -33,7 +33,7 @@ pub(crate) enum End {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum NetworkImpairment {
     Cut,
     Delay(Millis),
     LoseGossip,
@@ -41,31 +41,40 @@ pub(crate) enum Effect {
 
 /// What happens to the data that goes in one direction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rule {
-    pub(crate) from: End,
-    to: End,
-    effect: Effect,
+pub(crate) struct NetworkRule {
+    pub(crate) from: NetworkEndpoint,
+    to: NetworkEndpoint,
+    effect: NetworkImpairment,
 }
 
-impl Rule {
-    pub(crate) fn both(one: End, other: End, effect: Effect) -> [Self; 2] {
-        [Self { from: one, to: other, effect }, Self { from: other, to: one, effect }]
+impl NetworkRule {
+    pub(crate) fn both(
+        one: NetworkEndpoint,
+        other: NetworkEndpoint,
+        impairment: NetworkImpairment,
+    ) -> [Self; 2] {
+        [Self { from: one, to: other, effect: impairment }, Self { from: other, to: one, effect: impairment }]
     }
 
     /// Cuts the members of one side off from the rest of the first `members`.
     pub(crate) fn partition(side: &[usize], members: usize) -> Vec<Self> {
         let others = || (1..=members).filter(|other| !side.contains(other));
-        let pairs = side.iter().flat_map(|one| others().map(|other| (End::Member(*one), End::Member(other))));
-        pairs.flat_map(|(one, other)| Self::both(one, other, Effect::Cut)).collect()
+        let pairs = side.iter().flat_map(|one| {
+            others().map(|other| (NetworkEndpoint::Member(*one), NetworkEndpoint::Member(other)))
+        });
+        pairs.flat_map(|(one, other)| Self::both(one, other, NetworkImpairment::Cut)).collect()
     }
 }
 
 /// The rules of each fault that lasts.
 #[derive(Default)]
-struct Rules(BTreeMap<usize, Vec<Rule>>);
+struct ActiveNetworkRules(BTreeMap<usize, Vec<NetworkRule>>);
 
-impl Rules {
-    fn effects(&self, (from, to): (End, End)) -> impl Iterator<Item = Effect> {
+impl ActiveNetworkRules {
+    fn effects(
+        &self,
+        (from, to): (NetworkEndpoint, NetworkEndpoint),
+    ) -> impl Iterator<Item = NetworkImpairment> {
         self.0
             .values()
             .flatten()
@@ -73,30 +82,32 @@ impl Rules {
             .map(|rule| rule.effect)
     }
 
-    fn has(&self, way: (End, End), effect: Effect) -> bool {
-        self.effects(way).any(|found| found == effect)
+    fn has(&self, direction: (NetworkEndpoint, NetworkEndpoint), impairment: NetworkImpairment) -> bool {
+        self.effects(direction).any(|found| found == impairment)
     }
 
-    fn delay(&self, way: (End, End)) -> Option<Millis> {
-        self.effects(way)
-            .filter_map(|effect| if let Effect::Delay(time) = effect { Some(time) } else { None })
+    fn delay(&self, direction: (NetworkEndpoint, NetworkEndpoint)) -> Option<Millis> {
+        self.effects(direction)
+            .filter_map(
+                |impairment| if let NetworkImpairment::Delay(time) = impairment { Some(time) } else { None },
+            )
             .max()
     }
 }
 
 /// Who opens the connections of a proxy.
 #[derive(Clone)]
-pub(super) enum Opener {
-    Known(End),
+pub(super) enum ConnectionInitiator {
+    Known(NetworkEndpoint),
     /// One of the members. These files have their process ids.
     Member(Arc<Vec<PathBuf>>),
 }
 
 /// A proxy for TCP.
 #[derive(Clone)]
-pub(super) struct Route {
-    pub(super) from: Opener,
-    pub(super) to: End,
+pub(super) struct ProxyRoute {
+    pub(super) from: ConnectionInitiator,
+    pub(super) to: NetworkEndpoint,
     /// They are tried in turn, until one accepts the connection.
     pub(super) addresses: watch::Receiver<Vec<SocketAddr>>,
 }
@@ -107,18 +118,18 @@ pub(super) fn fixed(addresses: Vec<SocketAddr>) -> watch::Receiver<Vec<SocketAdd
 }
 
 /// The proxies. They run on a thread of their own, so that busy clients do not delay a member's lease.
-pub(crate) struct Network {
+pub(crate) struct ProxyNetwork {
     runtime: Handle,
-    rules: watch::Sender<Rules>,
+    rules: watch::Sender<ActiveNetworkRules>,
     faults: AtomicUsize,
-    clock: Clock,
+    clock: RunClock,
     reconnections: Arc<Mutex<Vec<Millis>>>,
     /// The thread ends when this is dropped.
     _alive: oneshot::Sender<()>,
 }
 
-impl Network {
-    pub(super) fn start(clock: Clock) -> io::Result<Self> {
+impl ProxyNetwork {
+    pub(super) fn start(clock: RunClock) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (handle, (alive, dropped)) = (runtime.handle().clone(), oneshot::channel());
         std::thread::Builder::new().name("network".to_owned()).spawn(move || runtime.block_on(dropped))?;
@@ -127,21 +138,21 @@ impl Network {
     }
 
     /// Puts the rules in force for this time.
-    pub(crate) async fn impose(&self, rules: Vec<Rule>, duration: Millis) {
-        self.impose_during(rules, pause(duration)).await;
+    pub(crate) async fn apply_for(&self, rules: Vec<NetworkRule>, duration: Millis) {
+        self.apply_during(rules, pause(duration)).await;
     }
 
     /// Puts the rules in force until the future is ready.
-    pub(super) async fn impose_during<T>(&self, rules: Vec<Rule>, lasts: impl Future<Output = T>) -> T {
+    pub(super) async fn apply_during<T>(&self, rules: Vec<NetworkRule>, lasts: impl Future<Output = T>) -> T {
         let fault = self.faults.fetch_add(1, Ordering::Relaxed) + 1;
-        self.set(fault, rules);
+        self.set_rules(fault, rules);
         let result = lasts.await;
-        self.set(fault, Vec::new());
+        self.set_rules(fault, Vec::new());
         result
     }
 
     /// Replaces the rules of one fault.
-    pub(super) fn set(&self, fault: usize, rules: Vec<Rule>) {
+    pub(super) fn set_rules(&self, fault: usize, rules: Vec<NetworkRule>) {
         self.rules.send_modify(|all| drop(all.0.insert(fault, rules)));
     }
 
@@ -150,13 +161,13 @@ impl Network {
         self.reconnections.lock().clone()
     }
 
-    pub(super) fn relay(&self, at: SocketAddr, route: Route) -> io::Result<()> {
+    pub(super) fn relay(&self, at: SocketAddr, route: ProxyRoute) -> io::Result<()> {
         let listener = std::net::TcpListener::bind(at)?;
         listener.set_nonblocking(true)?;
         let _context = self.runtime.enter();
         let (listener, rules) = (TcpListener::from_std(listener)?, self.rules.subscribe());
         let (clock, reconnections) = (self.clock, self.reconnections.clone());
-        let is_federation = matches!(route.to, End::Cluster | End::OtherServer);
+        let is_federation = matches!(route.to, NetworkEndpoint::Cluster | NetworkEndpoint::OtherServer);
         let note = move || {
             if is_federation {
                 reconnections.lock().push(clock.now());
@@ -197,11 +208,14 @@ impl Network {
             loop {
                 let Ok((length, source)) = socket.recv_from(&mut buffer).await else { continue };
                 let Some(sender) = members.iter().position(|address| *address == source) else { continue };
-                let (way, rules) = ((End::Member(sender + 1), End::Member(member)), rules.borrow());
-                if rules.has(way, Effect::Cut) || rules.has(way, Effect::LoseGossip) {
+                let (direction, rules) =
+                    ((NetworkEndpoint::Member(sender + 1), NetworkEndpoint::Member(member)), rules.borrow());
+                if rules.has(direction, NetworkImpairment::Cut)
+                    || rules.has(direction, NetworkImpairment::LoseGossip)
+                {
                     continue;
                 }
-                let (delay, socket) = (rules.delay(way), socket.clone());
+                let (delay, socket) = (rules.delay(direction), socket.clone());
                 let datagram = buffer.get(..length).unwrap_or_default().to_vec();
                 tokio::spawn(async move {
                     if let Some(delay) = delay {
@@ -217,20 +231,22 @@ impl Network {
 
 async fn serve(
     mut client: TcpStream,
-    route: Route,
+    route: ProxyRoute,
     turn: usize,
-    mut rules: watch::Receiver<Rules>,
+    mut rules: watch::Receiver<ActiveNetworkRules>,
 ) -> io::Result<()> {
     let from = match route.from {
-        Opener::Known(end) => end,
-        Opener::Member(pid_files) => {
+        ConnectionInitiator::Known(endpoint) => endpoint,
+        ConnectionInitiator::Member(pid_files) => {
             let ends = (client.peer_addr()?, client.local_addr()?);
             let owner = tokio::task::spawn_blocking(move || sockets::owner(ends, &pid_files)).await?;
-            End::Member(owner.ok_or(io::ErrorKind::NotFound)? + 1)
+            NetworkEndpoint::Member(owner.ok_or(io::ErrorKind::NotFound)? + 1)
         }
     };
     let (there, back) = ((from, route.to), (route.to, from));
-    let is_open = |rules: &Rules| !rules.has(there, Effect::Cut) && !rules.has(back, Effect::Cut);
+    let is_open = |rules: &ActiveNetworkRules| {
+        !rules.has(there, NetworkImpairment::Cut) && !rules.has(back, NetworkImpairment::Cut)
+    };
     rules.wait_for(is_open).await.map_err(io::Error::other)?;
     let mut addresses = route.addresses.borrow().clone();
     let first = turn.checked_rem(addresses.len()).unwrap_or(0);
@@ -250,14 +266,17 @@ async fn serve(
 async fn pump(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
-    way: (End, End),
-    mut rules: watch::Receiver<Rules>,
+    direction: (NetworkEndpoint, NetworkEndpoint),
+    mut rules: watch::Receiver<ActiveNetworkRules>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 256 << 10];
     loop {
         let read = from.read(&mut buffer).await;
-        let delay =
-            rules.wait_for(|rules| !rules.has(way, Effect::Cut)).await.map_err(io::Error::other)?.delay(way);
+        let delay = rules
+            .wait_for(|rules| !rules.has(direction, NetworkImpairment::Cut))
+            .await
+            .map_err(io::Error::other)?
+            .delay(direction);
         if let Some(delay) = delay {
             pause(delay).await;
         }

@@ -11,20 +11,20 @@ use rustix::process::Signal;
 use tokio::sync::Mutex;
 
 use super::database::{HOSTS_MAX, PASSWORD_FILE};
-use super::network::{Effect, End, Network, Rule};
-use super::process::{self, DATABASE_FOLDER, Frozen, Guard};
-use super::{DEADLINE, write};
+use super::network::{NetworkEndpoint, NetworkImpairment, NetworkRule, ProxyNetwork};
+use super::process::{self, CleanupGuard, DATABASE_FOLDER, FrozenProcess};
+use super::{PROCESS_TIMEOUT, write};
 use crate::chaos::history::{Millis, pause};
 
 /// The node to which a fault happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum ReplicaRole {
     Primary,
     /// The standby for which commits wait.
     Standby,
 }
 
-impl Role {
+impl ReplicaRole {
     /// The script's command that names the node.
     fn command(self) -> &'static str {
         match self {
@@ -36,7 +36,7 @@ impl Role {
 
 /// What happens to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Harm {
+pub(crate) enum NodeFault {
     /// All its processes are killed. It starts again without waiting for a replacement.
     Restart,
     Kill,
@@ -49,24 +49,25 @@ pub(crate) enum Harm {
     CutFromMembers,
 }
 
-pub(crate) struct Nodes {
-    script: Script,
+pub(crate) struct DatabaseCluster {
+    script: DatabaseScript,
     /// In the order of the URL's hosts.
     names: Vec<String>,
-    pub(super) url: Url,
+    pub(super) url: DatabaseUrl,
     /// The database survives the loss of one node, so faults take turns.
-    turn: Mutex<()>,
+    fault_lock: Mutex<()>,
 }
 
-impl Nodes {
+impl DatabaseCluster {
     /// The guard must have been given the same script.
-    pub(super) async fn start(path: PathBuf, guard: Rc<Guard>) -> Result<Self, String> {
-        let script = Script { path, guard };
+    pub(super) async fn start(path: PathBuf, guard: Rc<CleanupGuard>) -> Result<Self, String> {
+        let script = DatabaseScript { path, guard };
         script.run("start", None).await?;
         let names = script.run("nodes", None).await?.lines().map(str::to_owned).collect();
-        let url = Url::parse(&script.run("url", None).await?).ok_or("the database's script prints no URL")?;
+        let url = DatabaseUrl::parse(&script.run("url", None).await?)
+            .ok_or("the database's script prints no URL")?;
         write(&script.guard.folder.join(PASSWORD_FILE), &url.password)?;
-        Ok(Self { script, names, url, turn: Mutex::default() })
+        Ok(Self { script, names, url, fault_lock: Mutex::default() })
     }
 
     pub(super) fn logs(&self) -> Vec<PathBuf> {
@@ -79,35 +80,41 @@ impl Nodes {
 
     /// Harms the node that has the role. That lasts for the time, and until another node has taken the role. Returns
     /// when all nodes work again. `members` counts the spare one too.
-    pub(crate) async fn harm(
+    pub(crate) async fn inject_fault(
         &self,
-        (harm, role): (Harm, Role),
+        (fault, role): (NodeFault, ReplicaRole),
         duration: Millis,
-        (network, members): (&Network, usize),
+        (network, members): (&ProxyNetwork, usize),
     ) -> Result<(), String> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.fault_lock.lock().await;
         let node = self.await_node(role, None).await?;
-        let frozen = match harm {
-            Harm::Restart | Harm::Kill | Harm::Freeze => self.freeze("pids", &node).await?,
-            Harm::Cut | Harm::Split => self.freeze("links", &node).await?,
-            Harm::CutFromMembers => BTreeMap::new(),
+        let frozen = match fault {
+            NodeFault::Restart | NodeFault::Kill | NodeFault::Freeze => self.freeze("pids", &node).await?,
+            NodeFault::Cut | NodeFault::Split => self.freeze("links", &node).await?,
+            NodeFault::CutFromMembers => BTreeMap::new(),
         };
-        let is_killed = matches!(harm, Harm::Restart | Harm::Kill);
+        let is_killed = matches!(fault, NodeFault::Restart | NodeFault::Kill);
         if is_killed {
             // They hang first, so that none notices the end of another.
-            frozen.keys().for_each(|pid| process::send(*pid, Signal::KILL));
+            frozen.keys().for_each(|pid| process::send_signal(*pid, Signal::KILL));
         }
-        let is_cut = matches!(harm, Harm::Cut | Harm::CutFromMembers);
-        let is_replaced = !matches!(harm, Harm::Restart | Harm::CutFromMembers);
+        let is_cut = matches!(fault, NodeFault::Cut | NodeFault::CutFromMembers);
+        let is_replaced = !matches!(fault, NodeFault::Restart | NodeFault::CutFromMembers);
         let host = self.names.iter().position(|name| *name == node).filter(|_| is_cut);
         let cut = |host| {
-            (1..=members).flat_map(move |one| Rule::both(End::Member(one), End::Database(host), Effect::Cut))
+            (1..=members).flat_map(move |one| {
+                NetworkRule::both(
+                    NetworkEndpoint::Member(one),
+                    NetworkEndpoint::Database(host),
+                    NetworkImpairment::Cut,
+                )
+            })
         };
         let lasts = async {
             pause(duration).await;
             if is_replaced { self.await_node(role, Some(&node)).await.map(drop) } else { Ok(()) }
         };
-        network.impose_during(host.into_iter().flat_map(cut).collect(), lasts).await?;
+        network.apply_during(host.into_iter().flat_map(cut).collect(), lasts).await?;
         drop(frozen);
         if is_killed {
             self.script.run("restart", Some(&node)).await?;
@@ -117,7 +124,7 @@ impl Nodes {
 
     /// Makes a planned change, by this command of the script.
     pub(crate) async fn change(&self, command: &str, duration: Millis) -> Result<(), String> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.fault_lock.lock().await;
         let changed = async {
             self.script.run(command, None).await?;
             self.script.run("ready", None).await.map(drop)
@@ -126,26 +133,30 @@ impl Nodes {
     }
 
     /// Waits until a node other than `except` has the role.
-    async fn await_node(&self, role: Role, except: Option<&str>) -> Result<String, String> {
+    async fn await_node(&self, role: ReplicaRole, except: Option<&str>) -> Result<String, String> {
         let began = Instant::now();
-        while began.elapsed() < DEADLINE {
+        while began.elapsed() < PROCESS_TIMEOUT {
             // The script fails while no node has the role.
             match self.script.run(role.command(), None).await {
                 Ok(node) if Some(node.as_str()) != except => return Ok(node),
                 _ => pause(500).await,
             }
         }
-        Err(format!("no node has become the database's {} after {} s", role.command(), DEADLINE.as_secs()))
+        Err(format!(
+            "no node has become the database's {} after {} s",
+            role.command(),
+            PROCESS_TIMEOUT.as_secs()
+        ))
     }
 
     /// Stops the processes that the command lists, and those that they start meanwhile.
-    async fn freeze(&self, command: &str, node: &str) -> Result<BTreeMap<u32, Frozen>, String> {
+    async fn freeze(&self, command: &str, node: &str) -> Result<BTreeMap<u32, FrozenProcess>, String> {
         let mut frozen = BTreeMap::new();
         loop {
             let known = frozen.len();
             for pid in self.script.run(command, Some(node)).await?.lines().filter_map(|pid| pid.parse().ok())
             {
-                frozen.entry(pid).or_insert_with(|| Frozen::new(&self.script.guard, pid));
+                frozen.entry(pid).or_insert_with(|| FrozenProcess::new(&self.script.guard, pid));
             }
             match frozen.len() {
                 0 => return Err(format!("{node} of the database has no processes")),
@@ -156,12 +167,12 @@ impl Nodes {
     }
 }
 
-struct Script {
+struct DatabaseScript {
     path: PathBuf,
-    guard: Rc<Guard>,
+    guard: Rc<CleanupGuard>,
 }
 
-impl Script {
+impl DatabaseScript {
     fn folder(&self) -> PathBuf {
         self.guard.folder.join(DATABASE_FOLDER)
     }
@@ -175,7 +186,7 @@ impl Script {
 
 /// `SCHEME://USER:PASSWORD@HOST,HOST/DATABASE`
 #[derive(Debug)]
-pub(super) struct Url {
+pub(super) struct DatabaseUrl {
     /// The scheme and the user.
     head: String,
     password: String,
@@ -183,17 +194,17 @@ pub(super) struct Url {
     database: String,
 }
 
-impl Url {
+impl DatabaseUrl {
     fn parse(url: &str) -> Option<Self> {
-        let (login, place) = url.split_once('@')?;
-        let ((head, password), (hosts, database)) = login.rsplit_once(':').zip(place.split_once('/'))?;
+        let (login, index) = url.split_once('@')?;
+        let ((head, password), (hosts, database)) = login.rsplit_once(':').zip(index.split_once('/'))?;
         let hosts: Vec<SocketAddr> = hosts.split(',').map(|host| host.parse().ok()).collect::<Option<_>>()?;
         let [head, password, database] = [head, password, database].map(str::to_owned);
         (hosts.len() <= HOSTS_MAX).then_some(Self { head, password, hosts, database })
     }
 
     /// The URL without the password, and with a proxy in place of each host.
-    pub(super) fn through(&self, proxies: &[SocketAddr]) -> String {
+    pub(super) fn with_proxies(&self, proxies: &[SocketAddr]) -> String {
         let hosts: Vec<String> = proxies.iter().take(self.hosts.len()).map(ToString::to_string).collect();
         format!("{}@{}/{}", self.head, hosts.join(","), self.database)
     }
@@ -205,9 +216,9 @@ mod tests {
 
     #[test]
     fn proxies_replace_the_hosts_and_password() {
-        let url = Url::parse("postgresql://stentor:secret@127.0.0.1:1,127.0.0.2:1/chat").unwrap();
+        let url = DatabaseUrl::parse("postgresql://stentor:secret@127.0.0.1:1,127.0.0.2:1/chat").unwrap();
         let proxies = [1, 2, 3].map(|port| SocketAddr::from(([127, 0, 0, 9], port)));
-        assert_eq!(url.through(&proxies), "postgresql://stentor@127.0.0.9:1,127.0.0.9:2/chat");
+        assert_eq!(url.with_proxies(&proxies), "postgresql://stentor@127.0.0.9:1,127.0.0.9:2/chat");
         assert_eq!(url.password, "secret");
     }
 }

@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::network::{End, Network, Opener, Route, Rule, fixed};
-use crate::chaos::history::{Clock, pause};
+use super::network::{ConnectionInitiator, NetworkEndpoint, NetworkRule, ProxyNetwork, ProxyRoute, fixed};
+use crate::chaos::history::{RunClock, pause};
 
 /// Member I listens at 127.0.0.I, and its proxies at 127.0.1.I.
 const MEMBERS: std::ops::RangeInclusive<u8> = 1..=254;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Partitions {
+pub(crate) struct PartitionProxyArgs {
     /// Has a folder for each member, with the file `pid`. The file `partition` lists the members that are cut off, and
     /// is copied to `partition.applied`. The program ends when that file is deleted
     folder: PathBuf,
@@ -20,7 +20,7 @@ pub(crate) struct Partitions {
     gossip_port: u16,
 }
 
-impl Partitions {
+impl PartitionProxyArgs {
     pub(crate) fn run(&self) -> Result<bool, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime
@@ -30,7 +30,7 @@ impl Partitions {
     }
 
     async fn follow(&self) -> io::Result<()> {
-        let (network, mut members, mut applied) = (Network::start(Clock::start())?, 0, None);
+        let (network, mut members, mut applied) = (ProxyNetwork::start(RunClock::start())?, 0, None);
         while let Ok(text) = std::fs::read_to_string(self.folder.join("partition")) {
             while MEMBERS.contains(&(members + 1)) && self.folder.join((members + 1).to_string()).exists() {
                 members += 1;
@@ -39,7 +39,7 @@ impl Partitions {
             }
             if applied.as_ref() != Some(&text) {
                 let side: Vec<usize> = text.split_whitespace().filter_map(|word| word.parse().ok()).collect();
-                network.set(0, Rule::partition(&side, members.into()));
+                network.set_rules(0, NetworkRule::partition(&side, members.into()));
                 std::fs::write(self.folder.join("partition.applied"), &text)?;
                 applied = Some(text);
             }
@@ -48,14 +48,16 @@ impl Partitions {
         Ok(())
     }
 
-    fn relay(&self, network: &Network, member: u8) -> io::Result<()> {
+    fn relay(&self, network: &ProxyNetwork, member: u8) -> io::Result<()> {
         let address = |net, member, port| SocketAddr::from(([127, 0, net, member], port));
         let pid_files = MEMBERS.map(|member| self.folder.join(format!("{member}/pid"))).collect();
-        let (from, addresses) =
-            (Opener::Member(Arc::new(pid_files)), fixed(vec![address(0, member, self.link_port)]));
+        let (from, addresses) = (
+            ConnectionInitiator::Member(Arc::new(pid_files)),
+            fixed(vec![address(0, member, self.link_port)]),
+        );
         network.relay(
             address(1, member, self.link_port),
-            Route { from, to: End::Member(member.into()), addresses },
+            ProxyRoute { from, to: NetworkEndpoint::Member(member.into()), addresses },
         )?;
         let gossips = MEMBERS.map(|member| address(0, member, self.gossip_port)).collect();
         network.relay_gossip(address(1, member, self.gossip_port), member.into(), gossips)

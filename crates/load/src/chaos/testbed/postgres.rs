@@ -11,18 +11,18 @@ use rustix::process::geteuid;
 use tokio::sync::{Mutex, watch};
 
 use super::database::PASSWORD_FILE;
-use super::process::{self, DATABASE_FOLDER, Ending, Frozen, Guard, Process};
-use super::{DEADLINE, private_folder, write};
+use super::process::{self, CleanupGuard, DATABASE_FOLDER, FrozenProcess, GuardedProcess, KillSignal};
+use super::{PROCESS_TIMEOUT, private_folder, write};
 use crate::chaos::history::{Millis, pause};
 
 /// PostgreSQL's programs, and the user who runs them.
-pub(super) struct Installation {
+pub(super) struct PostgresInstallation {
     folder: PathBuf,
     /// PostgreSQL refuses to run as root. Then it runs with these ids of the user `postgres`.
     user: Option<(u32, u32)>,
 }
 
-impl Installation {
+impl PostgresInstallation {
     pub(super) fn find() -> Result<Self, String> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         // Debian keeps the programs out of the path.
@@ -60,27 +60,27 @@ impl Installation {
 }
 
 /// One server of the database.
-struct Instance {
+struct PostgresInstance {
     data: PathBuf,
     address: SocketAddr,
-    process: Option<Process>,
+    process: Option<GuardedProcess>,
 }
 
-pub(crate) struct Postgres {
-    installation: Installation,
-    guard: Rc<Guard>,
+pub(crate) struct TestbedPostgres {
+    installation: PostgresInstallation,
+    guard: Rc<CleanupGuard>,
     password: String,
     /// The primary server, and the standby. Faults take turns by this lock.
-    instances: Mutex<(Instance, Instance)>,
+    instances: Mutex<(PostgresInstance, PostgresInstance)>,
     /// The address of the primary server, to which the proxies lead.
     pub(super) primary: watch::Sender<Vec<SocketAddr>>,
 }
 
-impl Postgres {
+impl TestbedPostgres {
     /// Creates and starts the database. It listens at the first address, and its standby at the second.
     pub(super) async fn start(
-        installation: Installation,
-        guard: Rc<Guard>,
+        installation: PostgresInstallation,
+        guard: Rc<CleanupGuard>,
         [first, second]: [SocketAddr; 2],
         has_standby: bool,
     ) -> Result<Self, String> {
@@ -95,7 +95,7 @@ impl Postgres {
             std::os::unix::fs::chown(path, user, group)
                 .map_err(|error| format!("{}: {error}", path.display()))?;
         }
-        let instance = |name, address| Instance { data: folder.join(name), address, process: None };
+        let instance = |name, address| PostgresInstance { data: folder.join(name), address, process: None };
         let instances = Mutex::new((instance("a", first), instance("b", second)));
         let database =
             Self { installation, guard, password, instances, primary: watch::Sender::new(vec![first]) };
@@ -114,7 +114,7 @@ impl Postgres {
             }
             database.launch(primary).await?;
             if has_standby {
-                database.follow(standby, primary).await?;
+                database.start_standby(standby, primary).await?;
             }
         }
         Ok(database)
@@ -135,7 +135,7 @@ impl Postgres {
         command
     }
 
-    fn client(&self, program: &str, of: &Instance) -> Command {
+    fn client(&self, program: &str, of: &PostgresInstance) -> Command {
         let mut command = self.command(program);
         command.args(["-h", &of.address.ip().to_string(), "-p", &of.address.port().to_string()]);
         command
@@ -146,7 +146,7 @@ impl Postgres {
     }
 
     /// Starts the server, and waits until it accepts connections.
-    async fn launch(&self, instance: &mut Instance) -> Result<(), String> {
+    async fn launch(&self, instance: &mut PostgresInstance) -> Result<(), String> {
         let mut postgres = self.client("postgres", instance);
         postgres.arg("-D").arg(&instance.data).args([
             "-k",
@@ -157,8 +157,12 @@ impl Postgres {
             "dynamic_shared_memory_type=mmap",
         ]);
         let pid_file = instance.data.join("postmaster.pid");
-        let process =
-            instance.process.insert(Process::spawn(&self.guard, &mut postgres, &self.log(), Ending::Quit)?);
+        let process = instance.process.insert(GuardedProcess::spawn(
+            &self.guard,
+            &mut postgres,
+            &self.log(),
+            KillSignal::Quit,
+        )?);
         let began = Instant::now();
         loop {
             let state = std::fs::read_to_string(&pid_file).unwrap_or_default();
@@ -166,7 +170,7 @@ impl Postgres {
             if is_ours && state.lines().nth(7).is_some_and(|state| state.starts_with("ready")) {
                 return Ok(());
             }
-            if process.status().is_some() || began.elapsed() > DEADLINE {
+            if process.status().is_some() || began.elapsed() > PROCESS_TIMEOUT {
                 return Err(format!("PostgreSQL does not start:\n{}", process::tail(&self.log())));
             }
             pause(50).await;
@@ -174,7 +178,11 @@ impl Postgres {
     }
 
     /// Makes `standby` a fresh copy of `primary`, and waits until it confirms each commit.
-    async fn follow(&self, standby: &mut Instance, primary: &Instance) -> Result<(), String> {
+    async fn start_standby(
+        &self,
+        standby: &mut PostgresInstance,
+        primary: &PostgresInstance,
+    ) -> Result<(), String> {
         // The folder is missing the first time. If it stays, pg_basebackup says so.
         let _ = tokio::fs::remove_dir_all(&standby.data).await;
         let mut copy = self.client("pg_basebackup", primary);
@@ -189,12 +197,12 @@ impl Postgres {
         self.await_standby(primary).await
     }
 
-    async fn await_standby(&self, primary: &Instance) -> Result<(), String> {
+    async fn await_standby(&self, primary: &PostgresInstance) -> Result<(), String> {
         let began = Instant::now();
-        let question =
+        let query =
             "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync' AND state = 'streaming'";
-        while self.sql(primary, question).await?.trim() == "0" {
-            if began.elapsed() > DEADLINE {
+        while self.sql(primary, query).await?.trim() == "0" {
+            if began.elapsed() > PROCESS_TIMEOUT {
                 return Err(format!("the standby does not follow:\n{}", process::tail(&self.log())));
             }
             pause(200).await;
@@ -202,25 +210,25 @@ impl Postgres {
         Ok(())
     }
 
-    async fn sql(&self, instance: &Instance, statement: &str) -> Result<String, String> {
+    async fn sql(&self, instance: &PostgresInstance, statement: &str) -> Result<String, String> {
         process::run(&self.guard, self.client("psql", instance).args(["-XAtd", "postgres", "-c", statement]))
             .await
     }
 
     pub(crate) async fn crash(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &mut *self.instances.lock().await;
-        primary.end().await;
+        primary.stop().await;
         pause(duration).await;
         self.launch(primary).await
     }
 
     pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &*self.instances.lock().await;
-        let Some(first) = primary.process.as_ref().map(Process::id) else { return Ok(()) };
+        let Some(first) = primary.process.as_ref().map(GuardedProcess::id) else { return Ok(()) };
         // The first process hangs before its children are listed, so that it starts no more.
-        let parent = Frozen::new(&self.guard, first);
+        let parent = FrozenProcess::new(&self.guard, first);
         let children: Vec<_> =
-            process::children(first).into_iter().map(|pid| Frozen::new(&self.guard, pid)).collect();
+            process::children(first).into_iter().map(|pid| FrozenProcess::new(&self.guard, pid)).collect();
         pause(duration).await;
         drop((parent, children));
         Ok(())
@@ -230,7 +238,7 @@ impl Postgres {
     /// reacts to both in the same way: it stops when it cannot write its log.
     pub(crate) async fn fill_disk(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &mut *self.instances.lock().await;
-        let Some(first) = primary.process.as_ref().map(Process::id) else { return Ok(()) };
+        let Some(first) = primary.process.as_ref().map(GuardedProcess::id) else { return Ok(()) };
         // Root in a container may not limit the processes of other users, so PostgreSQL's own user does it.
         let limit = async |pid: u32| {
             let mut prlimit = self.as_owner(Command::new("prlimit"));
@@ -242,7 +250,7 @@ impl Postgres {
             let _ = limit(child).await;
         }
         pause(duration).await;
-        primary.end().await;
+        primary.stop().await;
         self.launch(primary).await
     }
 
@@ -250,7 +258,7 @@ impl Postgres {
     pub(crate) async fn fail_over(&self, duration: Millis) -> Result<(), String> {
         let (primary, standby) = &mut *self.instances.lock().await;
         self.await_standby(primary).await?;
-        primary.end().await;
+        primary.stop().await;
         pause(duration).await;
         std::mem::swap(primary, standby);
         process::run(
@@ -259,14 +267,14 @@ impl Postgres {
         )
         .await?;
         self.primary.send_replace(vec![primary.address]);
-        self.follow(standby, primary).await
+        self.start_standby(standby, primary).await
     }
 }
 
-impl Instance {
-    async fn end(&mut self) {
+impl PostgresInstance {
+    async fn stop(&mut self) {
         if let Some(process) = self.process.take() {
-            process.end().await;
+            process.terminate().await;
         }
     }
 }

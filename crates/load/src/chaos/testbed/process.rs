@@ -16,7 +16,7 @@ use crate::chaos::history::pause;
 
 /// Waits for the end of its input, which also comes if this program is killed. Then it sends the signals of the last
 /// line, each written as `SIGNAL:PID`, has the database's script stop its nodes, and deletes the folder.
-const GUARD: &str = r#"
+const CLEANUP_SCRIPT: &str = r#"
 trap '' INT TERM HUP
 while read -r line; do orders=$line; done
 for order in $orders; do kill -s "${order%:*}" "${order#*:}"; kill -s CONT "${order#*:}"; done
@@ -29,20 +29,20 @@ for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done
 pub(super) const DATABASE_FOLDER: &str = "database";
 
 /// The folder of a run, and the process that cleans up if this program cannot.
-pub(super) struct Guard {
+pub(super) struct CleanupGuard {
     pub(super) folder: PathBuf,
     shell: RefCell<Child>,
-    orders: RefCell<BTreeSet<(u32, &'static str)>>,
+    pending_signals: RefCell<BTreeSet<(u32, &'static str)>>,
 }
 
-impl Guard {
+impl CleanupGuard {
     /// Creates the folder. PostgreSQL may run as another user, who must be able to pass through it. `script`
     /// is that of a database of several nodes.
     pub(super) fn new(folder: PathBuf, script: Option<&Path>) -> Result<Rc<Self>, String> {
         let failed = |error| format!("{}: {error}", folder.display());
         DirBuilder::new().mode(0o700).create(&folder).map_err(failed)?;
         let mut shell = Command::new("sh");
-        shell.args(["-c", GUARD, "guard"]).arg(&folder);
+        shell.args(["-c", CLEANUP_SCRIPT, "guard"]).arg(&folder);
         shell.arg(script.unwrap_or(Path::new(""))).arg(DATABASE_FOLDER).process_group(0);
         let shell = shell
             .stdin(Stdio::piped())
@@ -52,17 +52,17 @@ impl Guard {
             .map_err(failed)?;
         std::fs::set_permissions(&folder, std::os::unix::fs::PermissionsExt::from_mode(0o711))
             .map_err(failed)?;
-        Ok(Rc::new(Self { folder, shell: RefCell::new(shell), orders: RefCell::default() }))
+        Ok(Rc::new(Self { folder, shell: RefCell::new(shell), pending_signals: RefCell::default() }))
     }
 
-    fn order(&self, pid: u32, signal: &'static str, is_due: bool) {
-        let mut orders = self.orders.borrow_mut();
+    fn set_exit_signal(&self, pid: u32, signal: &'static str, is_due: bool) {
+        let mut pending_signals = self.pending_signals.borrow_mut();
         if is_due {
-            orders.insert((pid, signal));
+            pending_signals.insert((pid, signal));
         } else {
-            orders.remove(&(pid, signal));
+            pending_signals.remove(&(pid, signal));
         }
-        let line: String = orders.iter().map(|(pid, signal)| format!("{signal}:{pid} ")).collect();
+        let line: String = pending_signals.iter().map(|(pid, signal)| format!("{signal}:{pid} ")).collect();
         if let Some(input) = &mut self.shell.borrow_mut().stdin {
             // Without the guard, each process still ends when it is dropped.
             let _ = input.write_all(format!("{line}\n").as_bytes());
@@ -70,7 +70,7 @@ impl Guard {
     }
 }
 
-impl Drop for Guard {
+impl Drop for CleanupGuard {
     fn drop(&mut self) {
         // This closes the guard's input first.
         let _ = self.shell.get_mut().wait();
@@ -79,13 +79,13 @@ impl Drop for Guard {
 
 /// The signal that ends a process at once.
 #[derive(Clone, Copy)]
-pub(super) enum Ending {
+pub(super) enum KillSignal {
     Kill,
     /// PostgreSQL then ends its children, without writing anything, and frees its shared memory.
     Quit,
 }
 
-impl Ending {
+impl KillSignal {
     fn signal(self) -> (Signal, &'static str) {
         match self {
             Self::Kill => (Signal::KILL, "KILL"),
@@ -95,29 +95,29 @@ impl Ending {
 }
 
 /// A child process. It is ended when this value is dropped.
-pub(super) struct Process {
+pub(super) struct GuardedProcess {
     child: Child,
-    ending: Ending,
-    guard: Rc<Guard>,
+    kill_signal: KillSignal,
+    guard: Rc<CleanupGuard>,
     /// Files outside the folder of the run, which are deleted when the process has ended.
     pub(super) leftovers: Vec<String>,
 }
 
-impl Process {
+impl GuardedProcess {
     /// Starts the command in its own process group, which Ctrl-C does not reach. Its output is appended to `log`.
     pub(super) fn spawn(
-        guard: &Rc<Guard>,
+        guard: &Rc<CleanupGuard>,
         command: &mut Command,
         log: &Path,
-        ending: Ending,
+        kill_signal: KillSignal,
     ) -> Result<Self, String> {
         let name = command.get_program().display().to_string();
         let failed = |error| format!("cannot start {name}: {error}");
         let log = File::options().create(true).append(true).open(log).map_err(failed)?;
         command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log).process_group(0);
         let child = command.spawn().map_err(failed)?;
-        guard.order(child.id(), ending.signal().1, true);
-        Ok(Self { child, ending, guard: guard.clone(), leftovers: Vec::new() })
+        guard.set_exit_signal(child.id(), kill_signal.signal().1, true);
+        Ok(Self { child, kill_signal, guard: guard.clone(), leftovers: Vec::new() })
     }
 
     pub(super) fn id(&self) -> u32 {
@@ -126,18 +126,18 @@ impl Process {
 
     pub(super) fn signal(&mut self, signal: Signal) {
         if self.status().is_none() {
-            send(self.id(), signal);
+            send_signal(self.id(), signal);
         }
     }
 
     /// How the process ended. `None` while it runs.
     pub(super) fn status(&mut self) -> Option<ExitStatus> {
         let status = self.child.try_wait().ok().flatten()?;
-        self.guard.order(self.id(), self.ending.signal().1, false);
+        self.guard.set_exit_signal(self.id(), self.kill_signal.signal().1, false);
         Some(status)
     }
 
-    pub(super) async fn ended(&mut self) -> ExitStatus {
+    pub(super) async fn wait(&mut self) -> ExitStatus {
         loop {
             match self.status() {
                 Some(status) => return status,
@@ -147,41 +147,41 @@ impl Process {
     }
 
     /// Ends the process, without blocking the clients meanwhile.
-    pub(super) async fn end(mut self) {
-        self.signal(self.ending.signal().0);
-        self.ended().await;
+    pub(super) async fn terminate(mut self) {
+        self.signal(self.kill_signal.signal().0);
+        self.wait().await;
     }
 }
 
-impl Drop for Process {
+impl Drop for GuardedProcess {
     fn drop(&mut self) {
-        self.signal(self.ending.signal().0);
+        self.signal(self.kill_signal.signal().0);
         self.signal(Signal::CONT);
         let _ = self.child.wait();
         self.leftovers.iter().for_each(|file| drop(std::fs::remove_file(file)));
-        self.guard.order(self.id(), self.ending.signal().1, false);
+        self.guard.set_exit_signal(self.id(), self.kill_signal.signal().1, false);
     }
 }
 
 /// A process that hangs until this value is dropped.
-pub(super) struct Frozen(u32, Rc<Guard>);
+pub(super) struct FrozenProcess(u32, Rc<CleanupGuard>);
 
-impl Frozen {
-    pub(super) fn new(guard: &Rc<Guard>, pid: u32) -> Self {
-        guard.order(pid, "CONT", true);
-        send(pid, Signal::STOP);
+impl FrozenProcess {
+    pub(super) fn new(guard: &Rc<CleanupGuard>, pid: u32) -> Self {
+        guard.set_exit_signal(pid, "CONT", true);
+        send_signal(pid, Signal::STOP);
         Self(pid, guard.clone())
     }
 }
 
-impl Drop for Frozen {
+impl Drop for FrozenProcess {
     fn drop(&mut self) {
-        send(self.0, Signal::CONT);
-        self.1.order(self.0, "CONT", false);
+        send_signal(self.0, Signal::CONT);
+        self.1.set_exit_signal(self.0, "CONT", false);
     }
 }
 
-pub(super) fn send(process: u32, signal: Signal) {
+pub(super) fn send_signal(process: u32, signal: Signal) {
     // It fails only if the process has ended.
     let _ = process.try_into().ok().and_then(Pid::from_raw).map(|pid| kill_process(pid, signal));
 }
@@ -197,10 +197,10 @@ pub(super) fn children(parent: u32) -> Vec<u32> {
 }
 
 /// Runs a command to its end, and returns its output.
-pub(super) async fn run(guard: &Rc<Guard>, command: &mut Command) -> Result<String, String> {
-    let number = crate::chaos::random::fresh()?;
+pub(super) async fn run(guard: &Rc<CleanupGuard>, command: &mut Command) -> Result<String, String> {
+    let number = crate::chaos::random::system_random()?;
     let log = guard.folder.join(format!("output-{number:x}"));
-    let status = Process::spawn(guard, command, &log, Ending::Kill)?.ended().await;
+    let status = GuardedProcess::spawn(guard, command, &log, KillSignal::Kill)?.wait().await;
     let output = std::fs::read_to_string(&log).unwrap_or_default();
     let _ = std::fs::remove_file(&log);
     let name = command.get_program().display();

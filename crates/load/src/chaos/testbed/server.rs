@@ -13,27 +13,27 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::disk::Disk;
-use super::process::{self, Ending, Frozen, Guard, Process};
-use super::{DEADLINE, write};
+use super::disk::DiskImage;
+use super::process::{self, CleanupGuard, FrozenProcess, GuardedProcess, KillSignal};
+use super::{PROCESS_TIMEOUT, write};
 use crate::chaos::history::{Millis, pause};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub(crate) enum StopMethod {
     Kill,
     /// SIGTERM, at which a member moves its accounts to the others.
     Drain,
 }
 
 /// The program under test.
-pub(super) struct Program {
+pub(super) struct ServerBinary {
     pub(super) path: PathBuf,
-    pub(super) guard: Rc<Guard>,
+    pub(super) guard: Rc<CleanupGuard>,
     /// libfaketime, if the run shifts clocks.
     pub(super) faketime: Option<PathBuf>,
 }
 
-impl Program {
+impl ServerBinary {
     /// A command of the program at this path. The user's variables must not change its settings.
     fn command(&self, path: &Path) -> Command {
         let mut command = Command::new(path);
@@ -51,24 +51,37 @@ impl Program {
     }
 }
 
-pub(crate) struct Server {
+pub(crate) struct TestbedServer {
     /// Also the name of its files.
     pub(super) name: String,
-    program: Rc<Program>,
+    program: Rc<ServerBinary>,
     /// The file with which it starts next.
     path: RefCell<PathBuf>,
     /// Where it answers `/ready`.
     http: SocketAddr,
     /// The disk with its data, if the run cuts the power.
-    disk: Option<Disk>,
-    process: RefCell<Option<Process>>,
-    turn: Mutex<()>,
+    disk: Option<DiskImage>,
+    process: RefCell<Option<GuardedProcess>>,
+    fault_lock: Mutex<()>,
 }
 
-impl Server {
-    pub(super) fn new(name: String, program: Rc<Program>, http: SocketAddr, disk: Option<Disk>) -> Self {
-        let path = RefCell::new(program.path.clone());
-        Self { name, program, path, http, disk, process: RefCell::default(), turn: Mutex::default() }
+impl TestbedServer {
+    pub(super) fn new(
+        name: String,
+        server_binary: Rc<ServerBinary>,
+        http: SocketAddr,
+        disk: Option<DiskImage>,
+    ) -> Self {
+        let path = RefCell::new(server_binary.path.clone());
+        Self {
+            name,
+            program: server_binary,
+            path,
+            http,
+            disk,
+            process: RefCell::default(),
+            fault_lock: Mutex::default(),
+        }
     }
 
     pub(super) fn file(&self, extension: &str) -> PathBuf {
@@ -76,8 +89,8 @@ impl Server {
     }
 
     /// Faults that meet at one server take turns.
-    pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().await
+    pub(crate) async fn fault_lock(&self) -> MutexGuard<'_, ()> {
+        self.fault_lock.lock().await
     }
 
     /// Sets the program for its next starts, and for its commands.
@@ -92,7 +105,7 @@ impl Server {
     }
 
     /// Runs a command with its settings, and returns the output.
-    pub(crate) async fn ask(&self, arguments: &[&str]) -> Result<String, String> {
+    pub(crate) async fn run_command(&self, arguments: &[&str]) -> Result<String, String> {
         process::run(&self.program.guard, &mut self.command(arguments)).await
     }
 
@@ -100,7 +113,7 @@ impl Server {
         let mut command = self.command(&["serve"]);
         if let Some(disk) = &self.disk {
             let serve = std::mem::replace(&mut command, self.program.command(Path::new("unshare")));
-            command.args(disk.mounting()).arg(serve.get_program()).args(serve.get_args());
+            command.args(disk.mount_arguments()).arg(serve.get_program()).args(serve.get_args());
         }
         if let Some(library) = &self.program.faketime {
             let clock = self.file("clock");
@@ -110,7 +123,8 @@ impl Server {
             command.env("LD_PRELOAD", library).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_CACHE_DURATION", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
-        let mut process = Process::spawn(&self.program.guard, &mut command, &self.file("log"), Ending::Kill)?;
+        let mut process =
+            GuardedProcess::spawn(&self.program.guard, &mut command, &self.file("log"), KillSignal::Kill)?;
         if self.program.faketime.is_some() {
             process.leftovers = ["faketime_shm", "sem.faketime_sem"]
                 .map(|name| format!("/dev/shm/{name}_{}", process.id()))
@@ -122,22 +136,22 @@ impl Server {
     }
 
     /// Starts the server again if it has ended by itself, as systemd would. Returns how it ended.
-    pub(super) fn revive(&self) -> Result<Option<String>, String> {
-        let Some(ended) = self.ended() else { return Ok(None) };
+    pub(super) fn restart_if_exited(&self) -> Result<Option<String>, String> {
+        let Some(ended) = self.exit_reason() else { return Ok(None) };
         self.start()?;
         Ok(Some(ended))
     }
 
-    fn ended(&self) -> Option<String> {
+    fn exit_reason(&self) -> Option<String> {
         let status = self.process.borrow_mut().as_mut()?.status()?;
         Some(format!("{} ended by itself with {status}:\n{}", self.name, process::tail(&self.file("log"))))
     }
 
     /// Waits until clients can log in.
-    pub(crate) async fn ready(&self) -> Result<(), String> {
+    pub(crate) async fn wait_ready(&self) -> Result<(), String> {
         let began = Instant::now();
         while !matches!(timeout(Duration::from_secs(5), is_ready(self.http)).await, Ok(Ok(true))) {
-            if began.elapsed() > DEADLINE {
+            if began.elapsed() > PROCESS_TIMEOUT {
                 return Err(format!(
                     "{} does not get ready:\n{}",
                     self.name,
@@ -150,54 +164,57 @@ impl Server {
     }
 
     /// Like `ready`, for the first start: it fails as soon as the process ends.
-    pub(super) async fn first_ready(&self) -> Result<(), String> {
+    pub(super) async fn wait_first_ready(&self) -> Result<(), String> {
         let ended = async {
             loop {
-                match self.ended() {
+                match self.exit_reason() {
                     Some(ended) => return Err(ended),
                     None => pause(100).await,
                 }
             }
         };
-        tokio::select! { result = self.ready() => result, result = ended => result }
+        tokio::select! { result = self.wait_ready() => result, result = ended => result }
     }
 
-    pub(crate) async fn stop(&self, stop: Stop) {
+    pub(crate) async fn stop(&self, stop: StopMethod) {
         let Some(mut process) = self.process.take() else { return };
-        if stop == Stop::Drain {
+        if stop == StopMethod::Drain {
             process.signal(Signal::TERM);
             // systemd also kills a process that does not stop.
-            let _ = timeout(DEADLINE, process.ended()).await;
+            let _ = timeout(PROCESS_TIMEOUT, process.wait()).await;
         }
-        process.end().await;
+        process.terminate().await;
     }
 
     /// Ends the server, takes from its disk all that it has not synced, and starts it again after this time.
     pub(crate) async fn cut_power(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.turn().await;
+        let _turn = self.fault_lock().await;
         let disk = self.disk.as_ref().ok_or("the server has no disk of its own")?;
         let mut process = self.process.take().ok_or("the server does not run")?;
         process.signal(Signal::STOP);
-        disk.cut(process.end()).await?;
+        disk.cut_power(process.terminate()).await?;
         pause(duration).await;
         self.start()?;
-        self.ready().await
+        self.wait_ready().await
     }
 
     /// Starts the server, and drains it when it has been ready for this time.
     pub(crate) async fn run_for(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.turn().await;
+        let _turn = self.fault_lock().await;
         self.start()?;
-        self.ready().await?;
+        self.wait_ready().await?;
         pause(duration).await;
-        self.stop(Stop::Drain).await;
+        self.stop(StopMethod::Drain).await;
         Ok(())
     }
 
     pub(crate) async fn freeze(&self, duration: Millis) -> Result<(), String> {
-        let _turn = self.turn().await;
-        let frozen =
-            self.process.borrow().as_ref().map(|process| Frozen::new(&self.program.guard, process.id()));
+        let _turn = self.fault_lock().await;
+        let frozen = self
+            .process
+            .borrow()
+            .as_ref()
+            .map(|process| FrozenProcess::new(&self.program.guard, process.id()));
         pause(duration).await;
         drop(frozen);
         Ok(())

@@ -6,20 +6,20 @@ use std::path::PathBuf;
 
 /// Hands out free ports of one loopback address, which the run has chosen at random. Connections come from 127.0.0.1,
 /// so none takes the port of a server that is down.
-pub(super) struct Ports {
+pub(super) struct PortAllocator {
     address: Ipv4Addr,
     /// Keeps the system from choosing a port twice.
     held: Vec<(TcpListener, UdpSocket)>,
 }
 
-impl Ports {
+impl PortAllocator {
     pub(super) fn new(random: u64) -> Self {
         let [a, b, c, ..] = random.to_le_bytes();
         Self { address: Ipv4Addr::new(127, 100 + a % 100, b, 1 + c % 250), held: Vec::new() }
     }
 
     /// An address that is free for TCP and UDP, once this value is dropped.
-    pub(super) fn next(&mut self) -> io::Result<SocketAddr> {
+    pub(super) fn allocate(&mut self) -> io::Result<SocketAddr> {
         for _ in 0..100 {
             let listener = TcpListener::bind((self.address, 0))?;
             let address = listener.local_addr()?;
@@ -35,7 +35,7 @@ impl Ports {
 /// The index of the file with the id of the process that has opened this connection. All members connect from
 /// 127.0.0.1, so only the kernel's tables tell them apart.
 pub(super) fn owner((from, to): (SocketAddr, SocketAddr), pid_files: &[PathBuf]) -> Option<usize> {
-    let ends = format!("{} {}", in_table(from)?, in_table(to)?);
+    let ends = format!("{} {}", proc_net_address(from)?, proc_net_address(to)?);
     // A table that changes while it is read may lack a line.
     let inode = (0..3).find_map(|_| {
         let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
@@ -50,7 +50,7 @@ pub(super) fn owner((from, to): (SocketAddr, SocketAddr), pid_files: &[PathBuf])
 }
 
 /// An address as `/proc/net/tcp` writes it.
-fn in_table(address: SocketAddr) -> Option<String> {
+fn proc_net_address(address: SocketAddr) -> Option<String> {
     let SocketAddr::V4(address) = address else { return None };
     Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(address.ip().octets()), address.port()))
 }
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn connection_is_traced_to_its_process() {
-        let address = Ports::new(std::process::id().into()).next().unwrap();
+        let address = PortAllocator::new(std::process::id().into()).allocate().unwrap();
         let _listener = TcpListener::bind(address).unwrap();
         let connection = std::net::TcpStream::connect(address).unwrap();
         let file = std::env::temp_dir().join(format!("stentor-load-{}.pid", std::process::id()));

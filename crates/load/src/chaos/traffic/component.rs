@@ -9,49 +9,51 @@ use sha1::{Digest, Sha1};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Component, Kind, Phase, Traffic, inbox, stanzas};
-use crate::chaos::history::{Address, Millis, Recipient, Site, pause};
-use crate::chaos::random::Random;
+use super::{ComponentEndpoint, TrafficKind, TrafficPhase, TrafficState, inbox, stanzas};
+use crate::chaos::history::{HostingSite, MessageDestination, Millis, RecipientAddress, pause};
+use crate::chaos::random::SplitMix64;
 use crate::element::{self, escape};
-use crate::link::{Link, LinkError};
+use crate::link::{ClientError, ClientLink};
 use crate::target::expect;
-use crate::transport::Io;
+use crate::transport::LinkTransport;
 
 /// The time for a login, and the silence after which the component drops its connection.
-const PATIENCE: Millis = 15_000;
+const SILENCE_TIMEOUT: Millis = 15_000;
 /// After this silence it pings the server.
-const PING_AFTER: Millis = 2_000;
+const PING_DELAY: Millis = 2_000;
 
-pub(super) async fn live(traffic: Rc<Traffic>, component: Component, device: usize) {
-    let mut random = Random::new(traffic.plan.seed, device + 1);
+pub(super) async fn run_component(traffic: Rc<TrafficState>, component: ComponentEndpoint, device: usize) {
+    let mut split_mix = SplitMix64::new(traffic.plan.seed, device + 1);
     for address in component.addresses.iter().cycle() {
-        let error = match timeout(Duration::from_millis(PATIENCE), log_in(&component, *address)).await {
+        let error = match timeout(Duration::from_millis(SILENCE_TIMEOUT), log_in(&component, *address)).await
+        {
             Ok(Ok(link)) => {
                 let stream = traffic.history.borrow_mut().begin_stream(device, traffic.now());
-                let session = Session { traffic: &traffic, domain: &component.domain, device, stream, link };
-                let result = session.work(&mut random).await;
+                let session =
+                    ChaosComponent { traffic: &traffic, domain: &component.domain, device, stream, link };
+                let result = session.work(&mut split_mix).await;
                 traffic.history.borrow_mut().end_stream(stream, traffic.now());
                 let Err(error) = result else { return };
                 error
             }
             Ok(Err(error)) => error,
-            Err(_) => LinkError::Timeout(PATIENCE / 1000),
+            Err(_) => ClientError::Timeout(SILENCE_TIMEOUT / 1000),
         };
         traffic.report(device, traffic.phase(), Some(format!("a login ({error})")));
         pause(200).await;
     }
 }
 
-async fn log_in(component: &Component, address: SocketAddr) -> Result<Link, LinkError> {
+async fn log_in(component: &ComponentEndpoint, address: SocketAddr) -> Result<ClientLink, ClientError> {
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
-    let (mut link, mut text) = (Link::new(Io::Plain(socket)), String::new());
+    let (mut link, mut text) = (ClientLink::new(LinkTransport::Plain(socket)), String::new());
     link.is_component = true;
     let header = format!(
         "<stream:stream xmlns='jabber:component:accept' xmlns:stream='http://etherx.jabber.org/streams' to='{}'>",
         escape(&component.domain)
     );
-    link.raw().extend_from_slice(header.as_bytes());
+    link.raw_output().extend_from_slice(header.as_bytes());
     let id = loop {
         link.progress().await?;
         link.next_element(&mut text)?;
@@ -61,71 +63,73 @@ async fn log_in(component: &Component, address: SocketAddr) -> Result<Link, Link
     };
     let proof = Sha1::digest(format!("{id}{}", component.secret));
     let proof: String = proof.iter().map(|byte| format!("{byte:02x}")).collect();
-    link.raw().extend_from_slice(format!("<handshake>{proof}</handshake>").as_bytes());
+    link.raw_output().extend_from_slice(format!("<handshake>{proof}</handshake>").as_bytes());
     expect(&mut link, "the component's handshake", "handshake", &mut text).await?;
     Ok(link)
 }
 
-struct Session<'a> {
-    traffic: &'a Traffic,
+struct ChaosComponent<'a> {
+    traffic: &'a TrafficState,
     domain: &'a str,
     device: usize,
     stream: usize,
-    link: Link,
+    link: ClientLink,
 }
 
-impl Session<'_> {
+impl ChaosComponent<'_> {
     /// Works until the run ends, or the connection is lost.
-    async fn work(mut self, random: &mut Random) -> Result<(), LinkError> {
+    async fn work(mut self, split_mix: &mut SplitMix64) -> Result<(), ClientError> {
         let traffic = self.traffic;
         let (mut last_read, mut next_message, mut has_pinged) = (traffic.now(), 0, false);
-        while traffic.phase() != Phase::Leave {
+        while traffic.phase() != TrafficPhase::Leave {
             self.read()?;
             let now = traffic.now();
             traffic.report(self.device, traffic.phase(), None);
-            if now > last_read + PATIENCE {
-                return Err(LinkError::Silent(PATIENCE / 1000));
+            if now > last_read + SILENCE_TIMEOUT {
+                return Err(ClientError::Silent(SILENCE_TIMEOUT / 1000));
             }
-            if now > last_read + PING_AFTER && !std::mem::replace(&mut has_pinged, true) {
+            if now > last_read + PING_DELAY && !std::mem::replace(&mut has_pinged, true) {
                 let (from, to) = (escape(self.domain), escape(&traffic.plan.servers.cluster.domain));
                 let ping = format!(
                     "<iq type='get' id='ping' from='{from}' to='{to}'><ping xmlns='urn:xmpp:ping'/></iq>"
                 );
-                self.link.raw().extend_from_slice(ping.as_bytes());
+                self.link.raw_output().extend_from_slice(ping.as_bytes());
             }
-            if traffic.phase() == Phase::Talk
-                && traffic.plan.has(Kind::Component)
+            if traffic.phase() == TrafficPhase::Talk
+                && traffic.plan.has(TrafficKind::Component)
                 && next_message <= now
                 && !has_pinged
             {
-                next_message = now + random.within(1..traffic.plan.interval);
-                self.write(random.below(traffic.plan.accounts), now);
+                next_message = now + split_mix.within(1..traffic.plan.interval);
+                self.write(split_mix.below(traffic.plan.accounts), now);
             }
             if let Ok(result) = timeout(Duration::from_millis(50), self.link.progress()).await {
                 result?;
                 (last_read, has_pinged) = (traffic.now(), false);
             }
         }
-        traffic.report(self.device, Phase::Leave, None);
+        traffic.report(self.device, TrafficPhase::Leave, None);
         Ok(())
     }
 
     fn write(&mut self, account: usize, now: Millis) {
-        let (traffic, to) = (self.traffic, Address::Chat(Recipient { account, device: None }));
-        if traffic.cast.account_site(account) == Site::Cluster {
-            let number = traffic.history.borrow_mut().send(self.stream, to, now);
-            let stanza = stanzas::message(traffic, number, Some(traffic.cast.device_jid(self.device)), to);
-            self.link.raw().extend_from_slice(stanza.unwrap_or_default().as_bytes());
+        let (traffic, to) =
+            (self.traffic, MessageDestination::Chat(RecipientAddress { account, device: None }));
+        if traffic.topology.account_site(account) == HostingSite::Cluster {
+            let number = traffic.history.borrow_mut().record_sent(self.stream, to, now);
+            let stanza =
+                stanzas::message(traffic, number, Some(traffic.topology.device_jid(self.device)), to);
+            self.link.raw_output().extend_from_slice(stanza.unwrap_or_default().as_bytes());
         }
     }
 
     /// The link itself answers pings and the publications of push.
-    fn read(&mut self) -> Result<(), LinkError> {
+    fn read(&mut self) -> Result<(), ClientError> {
         let (traffic, mut text) = (self.traffic, String::new());
         while self.link.next_element(&mut text)? {
             if element::name(&text) == "message" {
                 inbox::record(traffic, self.stream, &text, |_| None);
-            } else if let Some(node) = element::attribute_of(&text, "publish", "node")
+            } else if let Some(node) = element::descendant_attribute(&text, "publish", "node")
                 && let Some(phone) = node.parse().ok().and_then(|device: usize| traffic.statuses.get(device))
             {
                 phone.has_push.set(true);

@@ -7,53 +7,53 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::plan::Role;
-use super::{Phase, Traffic};
-use crate::chaos::history::{Millis, Wait, pause};
-use crate::chaos::random::Random;
-use crate::link::{Link, LinkError};
-use crate::resume::{Return, Suspended};
-use crate::target::Target;
-use crate::transport::Io;
+use super::plan::DeviceRole;
+use super::{TrafficPhase, TrafficState};
+use crate::chaos::history::{Millis, WaitInterval, pause};
+use crate::chaos::random::SplitMix64;
+use crate::link::{ClientError, ClientLink};
+use crate::resume::{ResumeOutcome, SuspendedClientStream};
+use crate::target::LoadTarget;
+use crate::transport::LinkTransport;
 
 /// The time for the first attempt to log in. Each attempt that runs out gets more, for a slow machine.
-const ATTEMPT: Millis = 4_000;
-const ATTEMPT_MAX: Millis = 30_000;
+const LOGIN_TIMEOUT: Millis = 4_000;
+const LOGIN_TIMEOUT_MAX: Millis = 30_000;
 /// A client that has read nothing for this time asks for an acknowledgement.
-const PROBE_AFTER: Millis = 1_000;
+const PROBE_DELAY: Millis = 1_000;
 /// It drops a connection that is silent for this time. Outside the faults it is more patient.
-const SILENCE: Millis = 6_000;
-const CALM_SILENCE: Millis = 30_000;
+const SILENCE_TIMEOUT: Millis = 6_000;
+const FAULT_FREE_SILENCE_TIMEOUT: Millis = 30_000;
 /// Shorter waits are not recorded.
 const WAIT_MIN: Millis = 500;
 
 /// A message without an acknowledgement.
-pub(super) struct Unacknowledged {
+pub(super) struct UnackedMessage {
     /// The number of stanzas sent on the stream, up to this one.
     count: u32,
     pub(super) message: usize,
     pub(super) stanza: String,
 }
 
-pub(super) struct Connection {
-    traffic: Rc<Traffic>,
-    target: Target,
+pub(super) struct ResumingConnection {
+    traffic: Rc<TrafficState>,
+    target: LoadTarget,
     device: usize,
     account: u32,
     resource: &'static str,
     member: usize,
-    pub(super) link: Link,
-    suspended: Option<Suspended>,
+    pub(super) link: ClientLink,
+    suspended: Option<SuspendedClientStream>,
     /// The last connection that was left half open.
-    abandoned: Option<Link>,
-    unacknowledged: VecDeque<Unacknowledged>,
+    abandoned: Option<ClientLink>,
+    unacknowledged: VecDeque<UnackedMessage>,
     acknowledged: u32,
     last_read: Millis,
     waits_since: Option<Millis>,
 }
 
-impl Connection {
-    pub(super) fn new(traffic: Rc<Traffic>, role: &Role) -> Result<Self, String> {
+impl ResumingConnection {
+    pub(super) fn new(traffic: Rc<TrafficState>, role: &DeviceRole) -> Result<Self, String> {
         Ok(Self {
             target: traffic.plan.target(role)?,
             traffic,
@@ -61,7 +61,7 @@ impl Connection {
             account: role.account as u32,
             resource: role.resource(),
             member: role.device,
-            link: Link::new(Io::Taken),
+            link: ClientLink::new(LinkTransport::Taken),
             suspended: None,
             abandoned: None,
             unacknowledged: VecDeque::new(),
@@ -73,26 +73,28 @@ impl Connection {
 
     /// Tries the members in turn until one serves the client. Returns `None` if the stream was resumed, and else the
     /// messages that the old stream did not acknowledge.
-    pub(super) async fn log_in(&mut self, random: &mut Random) -> Option<Vec<Unacknowledged>> {
+    pub(super) async fn log_in(&mut self, split_mix: &mut SplitMix64) -> Option<Vec<UnackedMessage>> {
         self.waits_since.get_or_insert(self.traffic.now());
-        let (was_resumable, mut limit, mut error) = (self.suspended.is_some(), ATTEMPT, String::new());
+        let (was_resumable, mut limit, mut error) = (self.suspended.is_some(), LOGIN_TIMEOUT, String::new());
         let (link, how) = loop {
             self.traffic.report(self.device, self.traffic.phase(), Some(format!("a login{error}")));
             self.member = (self.member + 1) % self.target.servers.len().max(1);
             let attempt =
-                self.target.come_back(self.member, self.account, self.resource, &mut self.suspended);
+                self.target.reconnect(self.member, self.account, self.resource, &mut self.suspended);
             match timeout(Duration::from_millis(limit), attempt).await {
                 Ok(Ok(served)) => break served,
                 Ok(Err(failure)) => error = format!(" ({failure})"),
-                Err(_) => (error, limit) = (" (no answer)".to_owned(), (limit * 3 / 2).min(ATTEMPT_MAX)),
+                Err(_) => {
+                    (error, limit) = (" (no answer)".to_owned(), (limit * 3 / 2).min(LOGIN_TIMEOUT_MAX))
+                }
             }
-            pause(random.within(50..250)).await;
+            pause(split_mix.within(50..250)).await;
         };
         (self.link, self.last_read) = (link, self.traffic.now());
         self.end_wait();
-        let Return::Refused { unsent, .. } = how else {
+        let ResumeOutcome::Rejected { unsent, .. } = how else {
             self.traffic.history.borrow_mut().resumptions += 1;
-            self.note_acknowledgements();
+            self.record_acknowledgements();
             return None;
         };
         // The count in `<failed/>` acknowledges the messages before the unsent ones.
@@ -105,9 +107,9 @@ impl Connection {
 
     /// Drops the connection. The next login resumes the stream.
     pub(super) fn suspend(&mut self, is_half_open: bool) {
-        self.note_acknowledgements();
+        self.record_acknowledgements();
         self.suspended = self.link.suspend();
-        let link = std::mem::replace(&mut self.link, Link::new(Io::Taken));
+        let link = std::mem::replace(&mut self.link, ClientLink::new(LinkTransport::Taken));
         if is_half_open {
             self.abandoned = Some(link);
         }
@@ -119,35 +121,39 @@ impl Connection {
     }
 
     pub(super) fn send(&mut self, stanza: &str) {
-        self.link.stanza().extend_from_slice(stanza.as_bytes());
-        self.link.stanza_done();
+        self.link.begin_stanza().extend_from_slice(stanza.as_bytes());
+        self.link.end_stanza();
         self.waits_since.get_or_insert(self.traffic.now());
     }
 
     pub(super) fn send_message(&mut self, message: usize, stanza: String) {
         self.send(&stanza);
-        self.unacknowledged.push_back(Unacknowledged { count: self.link.sent(), message, stanza });
+        self.unacknowledged.push_back(UnackedMessage { count: self.link.sent(), message, stanza });
     }
 
     /// Writes, and waits until something was read or the time has come. Fails if the connection is lost or silent.
-    pub(super) async fn exchange(&mut self, until: Millis) -> Result<(), LinkError> {
+    pub(super) async fn exchange(&mut self, until: Millis) -> Result<(), ClientError> {
         let now = self.traffic.now();
-        if now > self.last_read + PROBE_AFTER && !self.link.is_ack_awaited() {
-            self.link.ask();
+        if now > self.last_read + PROBE_DELAY && !self.link.is_ack_awaited() {
+            self.link.request_ack();
         }
-        let silence = if self.traffic.phase() == Phase::Talk { SILENCE } else { CALM_SILENCE };
+        let silence = if self.traffic.phase() == TrafficPhase::Talk {
+            SILENCE_TIMEOUT
+        } else {
+            FAULT_FREE_SILENCE_TIMEOUT
+        };
         match timeout(Duration::from_millis(until.saturating_sub(now)), self.link.progress()).await {
             Ok(result) => {
                 self.last_read = self.traffic.now();
                 result
             }
-            Err(_) if now > self.last_read + silence => Err(LinkError::Silent(silence / 1000)),
+            Err(_) if now > self.last_read + silence => Err(ClientError::Silent(silence / 1000)),
             Err(_) => Ok(()),
         }
     }
 
     /// Records the acknowledgements that the link has read.
-    pub(super) fn note_acknowledgements(&mut self) {
+    pub(super) fn record_acknowledgements(&mut self) {
         let acknowledged = self.link.sent().wrapping_sub(self.link.unacknowledged());
         if acknowledged <= self.acknowledged {
             return;
@@ -162,21 +168,24 @@ impl Connection {
 
     fn acknowledge_oldest(&mut self) {
         if let Some(oldest) = self.unacknowledged.pop_front() {
-            self.traffic.history.borrow_mut().acknowledge(oldest.message, self.traffic.now());
+            self.traffic.history.borrow_mut().record_ack(oldest.message, self.traffic.now());
         }
     }
 
     /// The client is served, or goes away by its own will.
     pub(super) fn end_wait(&mut self) {
         let until = self.traffic.now();
-        let wait =
-            self.waits_since.take().filter(|from| from + WAIT_MIN <= until).map(|from| Wait { from, until });
+        let wait = self
+            .waits_since
+            .take()
+            .filter(|from| from + WAIT_MIN <= until)
+            .map(|from| WaitInterval { from, until });
         self.traffic.history.borrow_mut().waits.extend(wait);
     }
 
     /// Describes what the client is waiting for, if anything.
-    pub(super) fn need(&self) -> Option<String> {
-        let is_silent = self.traffic.now() > self.last_read + 3 * PROBE_AFTER;
+    pub(super) fn waiting_for(&self) -> Option<String> {
+        let is_silent = self.traffic.now() > self.last_read + 3 * PROBE_DELAY;
         (self.link.unacknowledged() > 0 || is_silent).then(|| "an acknowledgement".to_owned())
     }
 }

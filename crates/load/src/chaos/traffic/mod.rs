@@ -10,7 +10,7 @@ mod pacing;
 mod plan;
 mod receiver;
 mod requests;
-mod seat;
+mod room_session;
 mod stanzas;
 
 use std::cell::{Cell, RefCell};
@@ -18,15 +18,15 @@ use std::rc::Rc;
 
 use tokio::task::JoinSet;
 
-use self::pacing::Pacing;
-use self::plan::Role;
-pub(crate) use self::plan::{Component, Kind, Plan, Server, Servers};
-pub(crate) use self::receiver::Receiver;
-use super::history::{Cast, Clock, History, Millis};
+use self::pacing::TopicPacer;
+use self::plan::DeviceRole;
+pub(crate) use self::plan::{ComponentEndpoint, ServerEndpoints, TargetServers, TrafficKind, TrafficPlan};
+pub(crate) use self::receiver::ChaosWebhookReceiver;
+use super::history::{Millis, RunClock, RunHistory, TrafficTopology};
 
 /// The steps of a run, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Phase {
+pub(crate) enum TrafficPhase {
     /// Clients log in, and create rooms and nodes.
     Create,
     /// They enter the rooms, and subscribe to the nodes.
@@ -45,7 +45,7 @@ pub(crate) enum Phase {
 
 /// How a client's connection fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum ConnectionFault {
     /// Both sides notice it.
     Break,
     /// The server notices nothing. Its side stays open, and nobody reads it.
@@ -56,63 +56,66 @@ pub(crate) enum Cut {
 
 /// What a device tells the run, and what it is told.
 #[derive(Default)]
-struct Status {
+struct DeviceStatus {
     /// The last phase for which the device has nothing more to do.
-    done: Cell<Option<Phase>>,
+    done: Cell<Option<TrafficPhase>>,
     /// What it waits for otherwise.
-    need: RefCell<String>,
-    cut: Cell<Option<Cut>>,
+    waiting_for: RefCell<String>,
+    cut: Cell<Option<ConnectionFault>>,
     has_push: Cell<bool>,
 }
 
 /// The state that all clients share.
-pub(crate) struct Traffic {
-    pub(crate) history: RefCell<History>,
-    pub(crate) clock: Clock,
-    plan: Plan,
-    cast: Cast,
-    roles: Vec<Role>,
-    phase: Cell<Phase>,
-    statuses: Vec<Status>,
-    pacing: RefCell<Pacing>,
+pub(crate) struct TrafficState {
+    pub(crate) history: RefCell<RunHistory>,
+    pub(crate) clock: RunClock,
+    plan: TrafficPlan,
+    topology: TrafficTopology,
+    roles: Vec<DeviceRole>,
+    phase: Cell<TrafficPhase>,
+    statuses: Vec<DeviceStatus>,
+    pacing: RefCell<TopicPacer>,
 }
 
-impl Traffic {
-    pub(crate) fn new(plan: Plan, clock: Clock) -> Rc<Self> {
-        let (cast, roles) = plan.cast();
+impl TrafficState {
+    pub(crate) fn new(plan: TrafficPlan, clock: RunClock) -> Rc<Self> {
+        let (topology, roles) = plan.topology();
         Rc::new(Self {
-            history: RefCell::new(History { cast: cast.clone(), ..History::default() }),
+            history: RefCell::new(RunHistory { topology: topology.clone(), ..RunHistory::default() }),
             clock,
-            statuses: cast.devices.iter().map(|_| Status::default()).collect(),
-            pacing: RefCell::new(Pacing::new(&cast)),
-            phase: Cell::new(Phase::Create),
+            statuses: topology.devices.iter().map(|_| DeviceStatus::default()).collect(),
+            pacing: RefCell::new(TopicPacer::new(&topology)),
+            phase: Cell::new(TrafficPhase::Create),
             plan,
-            cast,
+            topology,
             roles,
         })
     }
 
     /// Starts all clients, and the receiver of the webhook if there is one. They run until the set is dropped.
-    pub(crate) fn start(self: &Rc<Self>, receiver: Option<Receiver>) -> Result<JoinSet<()>, String> {
+    pub(crate) fn start(
+        self: &Rc<Self>,
+        receiver: Option<ChaosWebhookReceiver>,
+    ) -> Result<JoinSet<()>, String> {
         let mut clients = JoinSet::new();
         if let Some(receiver) = receiver {
             self.history.borrow_mut().events = Some(Vec::new());
-            clients.spawn_local(receiver.live(self.clone()));
+            clients.spawn_local(receiver.run(self.clone()));
         }
         for role in &self.roles {
-            clients.spawn_local(client::Client::new(self.clone(), role.clone())?.live());
+            clients.spawn_local(client::ChaosClient::new(self.clone(), role.clone())?.run());
         }
         if let Some(component) = &self.plan.servers.component {
-            clients.spawn_local(component::live(self.clone(), component.clone(), self.roles.len()));
+            clients.spawn_local(component::run_component(self.clone(), component.clone(), self.roles.len()));
         }
         Ok(clients)
     }
 
-    pub(crate) fn phase(&self) -> Phase {
+    pub(crate) fn phase(&self) -> TrafficPhase {
         self.phase.get()
     }
 
-    pub(crate) fn enter(&self, phase: Phase) {
+    pub(crate) fn enter_phase(&self, phase: TrafficPhase) {
         self.phase.set(phase);
     }
 
@@ -120,17 +123,17 @@ impl Traffic {
     pub(crate) fn unfinished(&self) -> Vec<(usize, String)> {
         let busy =
             self.statuses.iter().enumerate().filter(|(_, status)| status.done.get() != Some(self.phase()));
-        busy.map(|(device, status)| (device, status.need.borrow().clone())).collect()
+        busy.map(|(device, status)| (device, status.waiting_for.borrow().clone())).collect()
     }
 
     /// Cuts the connections of one half of the clients. `half` chooses it.
-    pub(crate) fn cut(&self, cut: Cut, half: usize) {
+    pub(crate) fn cut_connections(&self, fault: ConnectionFault, half: usize) {
         let chosen = self
             .statuses
             .iter()
             .enumerate()
             .filter(|(device, _)| (device + device / 2 + half).is_multiple_of(2));
-        chosen.for_each(|(_, status)| status.cut.set(Some(cut)));
+        chosen.for_each(|(_, status)| status.cut.set(Some(fault)));
     }
 
     fn now(&self) -> Millis {
@@ -138,10 +141,10 @@ impl Traffic {
     }
 
     /// Notes what the device waits for in this phase. `None`: it has finished.
-    fn report(&self, device: usize, phase: Phase, need: Option<String>) {
+    fn report(&self, device: usize, phase: TrafficPhase, waiting_for: Option<String>) {
         if let Some(status) = self.statuses.get(device) {
-            status.done.set(need.is_none().then_some(phase));
-            status.need.replace(need.unwrap_or_default());
+            status.done.set(waiting_for.is_none().then_some(phase));
+            status.waiting_for.replace(waiting_for.unwrap_or_default());
         }
     }
 }

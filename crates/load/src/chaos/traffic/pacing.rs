@@ -5,60 +5,63 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::chaos::history::{Address, Cast};
+use crate::chaos::history::{MessageDestination, TrafficTopology};
 
 /// The most messages by which a reader may be behind.
 const LAG_MAX: u64 = 100;
 
-pub(super) struct Pacing {
-    topics: HashMap<Address, Topic>,
+pub(super) struct TopicPacer {
+    topics: HashMap<MessageDestination, TopicProgress>,
     /// For each message to a room or node: the number of messages to it, up to this one.
     positions: HashMap<usize, u64>,
 }
 
 #[derive(Default)]
-struct Topic {
+struct TopicProgress {
     sent: u64,
     /// The position of each reader: a device in a room, an account at a node.
     readers: BTreeMap<usize, u64>,
 }
 
-impl Pacing {
-    pub(super) fn new(cast: &Cast) -> Self {
+impl TopicPacer {
+    pub(super) fn new(topology: &TrafficTopology) -> Self {
         let mut pacing = Self { topics: HashMap::new(), positions: HashMap::new() };
-        for node in 0..cast.nodes.len() {
-            cast.subscribers(node).iter().for_each(|reader| pacing.join(Address::Node(node), reader.account));
+        for node in 0..topology.nodes.len() {
+            topology
+                .subscribers(node)
+                .iter()
+                .for_each(|reader| pacing.join(MessageDestination::ChaosNode(node), reader.account));
         }
         pacing
     }
 
-    pub(super) fn join(&mut self, topic: Address, reader: usize) {
+    pub(super) fn join(&mut self, topic: MessageDestination, reader: usize) {
         let topic = self.topics.entry(topic).or_default();
         topic.readers.insert(reader, topic.sent);
     }
 
-    pub(super) fn leave(&mut self, topic: Address, reader: usize) {
+    pub(super) fn leave(&mut self, topic: MessageDestination, reader: usize) {
         self.topics.entry(topic).or_default().readers.remove(&reader);
     }
 
-    pub(super) fn readers(&self, topic: Address) -> Vec<usize> {
+    pub(super) fn readers(&self, topic: MessageDestination) -> Vec<usize> {
         self.topics.get(&topic).map(|topic| topic.readers.keys().copied().collect()).unwrap_or_default()
     }
 
-    pub(super) fn has_room(&self, topic: Address) -> bool {
+    pub(super) fn has_capacity(&self, topic: MessageDestination) -> bool {
         self.topics
             .get(&topic)
             .is_none_or(|topic| topic.readers.values().all(|read| topic.sent - read < LAG_MAX))
     }
 
-    pub(super) fn note_sent(&mut self, topic: Address, message: usize) {
+    pub(super) fn record_sent(&mut self, topic: MessageDestination, message: usize) {
         if let Some(topic) = self.topics.get_mut(&topic) {
             topic.sent += 1;
             self.positions.insert(message, topic.sent);
         }
     }
 
-    pub(super) fn note_read(&mut self, topic: Address, reader: usize, message: usize) {
+    pub(super) fn record_read(&mut self, topic: MessageDestination, reader: usize, message: usize) {
         let read = self.topics.get_mut(&topic).and_then(|topic| topic.readers.get_mut(&reader));
         if let Some((read, position)) = read.zip(self.positions.get(&message)) {
             *read = (*read).max(*position);

@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 
-use crate::chaos::history::{Account, Cast, Device, Millis, Node, Recipient, Room, Site};
+use crate::chaos::history::{
+    ChaosAccount, ChaosDevice, ChaosNode, ChaosRoom, HostingSite, Millis, RecipientAddress, TrafficTopology,
+};
 use crate::common::server_name;
-use crate::scram::KeyCache;
-use crate::target::{Mechanism, Resumption, Target};
-use crate::tls::{Trust, connector};
+use crate::scram::ScramKeyCache;
+use crate::target::{LoadTarget, MechanismChoice, ResumptionPolicy};
+use crate::tls::{TrustPolicy, connector};
 
 /// The accounts that share a room, and a node.
-const GROUP: usize = 6;
+const GROUP_SIZE: usize = 6;
 
 /// A kind of traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Kind {
+pub(crate) enum TrafficKind {
     /// Chats to bare and full addresses, with carbons and archive queries
     Chats,
     /// Messages in rooms
@@ -50,7 +52,7 @@ pub(crate) enum Kind {
 
 /// The addresses of a cluster or of a single server.
 #[derive(Clone, Debug)]
-pub(crate) struct Server {
+pub(crate) struct ServerEndpoints {
     pub(crate) domain: String,
     pub(crate) rooms_domain: String,
     pub(crate) clients: Vec<SocketAddr>,
@@ -60,18 +62,18 @@ pub(crate) struct Server {
 
 /// How the component connects to the cluster.
 #[derive(Clone)]
-pub(crate) struct Component {
+pub(crate) struct ComponentEndpoint {
     pub(crate) domain: String,
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) secret: String,
 }
 
 /// The servers of a run, and how to log in there.
-pub(crate) struct Servers {
-    pub(crate) cluster: Server,
+pub(crate) struct TargetServers {
+    pub(crate) cluster: ServerEndpoints,
     pub(crate) pubsub_domain: String,
-    pub(crate) other: Option<Server>,
-    pub(crate) component: Option<Component>,
+    pub(crate) other: Option<ServerEndpoints>,
+    pub(crate) component: Option<ComponentEndpoint>,
     /// `None`: any certificate is accepted.
     pub(crate) trusted: Option<Vec<CertificateDer<'static>>>,
     pub(crate) is_direct_tls: bool,
@@ -81,13 +83,13 @@ pub(crate) struct Servers {
 }
 
 /// The traffic of a run.
-pub(crate) struct Plan {
-    pub(crate) servers: Servers,
+pub(crate) struct TrafficPlan {
+    pub(crate) servers: TargetServers,
     /// The tag of this run. It tells its messages, rooms and nodes from those of earlier runs.
     pub(crate) tag: String,
     pub(crate) seed: u64,
     pub(crate) accounts: usize,
-    pub(crate) kinds: Vec<Kind>,
+    pub(crate) kinds: Vec<TrafficKind>,
     /// The address of the push service, if the cluster has an app for it.
     pub(crate) push_service: Option<SocketAddr>,
     /// The mean time between two messages of one client.
@@ -95,7 +97,7 @@ pub(crate) struct Plan {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Transport {
+enum TransportKind {
     Tcp,
     WebSocket,
     Bosh,
@@ -103,32 +105,32 @@ enum Transport {
 
 /// What one phone or laptop does.
 #[derive(Clone, Debug)]
-pub(super) struct Role {
+pub(super) struct DeviceRole {
     pub(super) device: usize,
     pub(super) account: usize,
     pub(super) is_phone: bool,
-    transport: Transport,
+    transport: TransportKind,
     pub(super) rooms: Vec<usize>,
     pub(super) owned_rooms: Vec<usize>,
     /// The room to which its account subscribes.
-    pub(super) follows: Option<usize>,
-    pub(super) publishes: Option<usize>,
-    pub(super) subscribes: Option<(usize, Recipient)>,
+    pub(super) subscribed_room: Option<usize>,
+    pub(super) published_node: Option<usize>,
+    pub(super) node_subscription: Option<(usize, RecipientAddress)>,
 }
 
-impl Role {
+impl DeviceRole {
     pub(super) fn resource(&self) -> &'static str {
         if self.is_phone { "phone" } else { "laptop" }
     }
 }
 
-impl Servers {
-    pub(crate) fn site(&self, account: usize) -> Site {
-        if self.other.is_some() && account % 4 == 3 { Site::OtherServer } else { Site::Cluster }
+impl TargetServers {
+    pub(crate) fn site(&self, account: usize) -> HostingSite {
+        if self.other.is_some() && account % 4 == 3 { HostingSite::OtherServer } else { HostingSite::Cluster }
     }
 
-    fn at(&self, site: Site) -> &Server {
-        self.other.as_ref().filter(|_| site == Site::OtherServer).unwrap_or(&self.cluster)
+    fn at(&self, site: HostingSite) -> &ServerEndpoints {
+        self.other.as_ref().filter(|_| site == HostingSite::OtherServer).unwrap_or(&self.cluster)
     }
 
     fn localpart(&self, account: usize) -> String {
@@ -140,132 +142,153 @@ impl Servers {
     }
 }
 
-impl Plan {
-    pub(super) fn has(&self, kind: Kind) -> bool {
+impl TrafficPlan {
+    pub(super) fn has(&self, kind: TrafficKind) -> bool {
         self.kinds.contains(&kind)
     }
 
     /// The cast, and the role of each of its devices but the component, which is the last.
-    pub(super) fn cast(&self) -> (Cast, Vec<Role>) {
-        let (mut cast, mut roles) = (Cast::default(), Vec::new());
+    pub(super) fn topology(&self) -> (TrafficTopology, Vec<DeviceRole>) {
+        let (mut topology, mut roles) = (TrafficTopology::default(), Vec::new());
         for account in 0..self.accounts {
             let (jid, site) = (self.servers.jid(account), self.servers.site(account));
             for is_phone in [false, true] {
-                let has_web = !is_phone && self.has(Kind::Web) && !self.servers.at(site).web.is_empty();
+                let has_web =
+                    !is_phone && self.has(TrafficKind::Web) && !self.servers.at(site).web.is_empty();
                 let transport = match account % 4 {
-                    1 if has_web => Transport::WebSocket,
-                    2 if has_web => Transport::Bosh,
-                    _ => Transport::Tcp,
+                    1 if has_web => TransportKind::WebSocket,
+                    2 if has_web => TransportKind::Bosh,
+                    _ => TransportKind::Tcp,
                 };
-                let (rooms, owned_rooms, follows, publishes, subscribes) = Default::default();
-                let role = Role {
+                let (rooms, owned_rooms, subscribed_room, published_node, node_subscription) =
+                    Default::default();
+                let role = DeviceRole {
                     device: roles.len(),
                     account,
                     is_phone,
                     transport,
                     rooms,
                     owned_rooms,
-                    follows,
-                    publishes,
-                    subscribes,
+                    subscribed_room,
+                    published_node,
+                    node_subscription,
                 };
                 let nickname = format!("{}-{}", self.servers.localpart(account), role.resource());
-                cast.devices.push(Device { jid: format!("{jid}/{}", role.resource()), account, nickname });
+                topology.devices.push(ChaosDevice {
+                    jid: format!("{jid}/{}", role.resource()),
+                    account,
+                    nickname,
+                });
                 roles.push(role);
             }
-            cast.accounts.push(Account { jid, site });
+            topology.accounts.push(ChaosAccount { jid, site });
         }
-        for group in roles.chunks_mut(2 * GROUP) {
-            if [Kind::Rooms, Kind::Private, Kind::Reentry].iter().any(|kind| self.has(*kind)) {
-                self.add_room(&mut cast, Site::Cluster, group.iter_mut());
+        for group in roles.chunks_mut(2 * GROUP_SIZE) {
+            if [TrafficKind::Rooms, TrafficKind::Private, TrafficKind::Reentry]
+                .iter()
+                .any(|kind| self.has(*kind))
+            {
+                self.add_room(&mut topology, HostingSite::Cluster, group.iter_mut());
                 self.add_room(
-                    &mut cast,
-                    Site::OtherServer,
+                    &mut topology,
+                    HostingSite::OtherServer,
                     group.iter_mut().filter(|role| role.account % 2 == 1),
                 );
             }
-            if self.has(Kind::Subscribers) {
-                self.add_subscribed_room(&mut cast, group);
+            if self.has(TrafficKind::Subscribers) {
+                self.add_subscribed_room(&mut topology, group);
             }
-            if self.has(Kind::Nodes) {
-                self.add_node(&mut cast, group);
+            if self.has(TrafficKind::Nodes) {
+                self.add_node(&mut topology, group);
             }
         }
         if let Some(component) = &self.servers.component {
             let jid = format!("bot@{}", component.domain);
-            cast.devices.push(Device { jid: jid.clone(), account: self.accounts, nickname: String::new() });
-            cast.accounts.push(Account { jid, site: Site::Component });
+            topology.devices.push(ChaosDevice {
+                jid: jid.clone(),
+                account: self.accounts,
+                nickname: String::new(),
+            });
+            topology.accounts.push(ChaosAccount { jid, site: HostingSite::Component });
         }
-        (cast, roles)
+        (topology, roles)
     }
 
     /// Adds a room, if one of the occupants has an account at that site, and so may create it.
-    fn add_room<'a>(&self, cast: &mut Cast, site: Site, occupants: impl Iterator<Item = &'a mut Role>) {
-        let (room, mut occupants) = (cast.rooms.len(), occupants.collect::<Vec<_>>());
-        let Some(owner) = occupants.iter_mut().find(|role| cast.account_site(role.account) == site) else {
+    fn add_room<'a>(
+        &self,
+        topology: &mut TrafficTopology,
+        site: HostingSite,
+        occupants: impl Iterator<Item = &'a mut DeviceRole>,
+    ) {
+        let (room, mut occupants) = (topology.rooms.len(), occupants.collect::<Vec<_>>());
+        let Some(owner) = occupants.iter_mut().find(|role| topology.account_site(role.account) == site)
+        else {
             return;
         };
         owner.owned_rooms.push(room);
         occupants.into_iter().for_each(|role| role.rooms.push(room));
         let jid = format!("{}-{room}@{}", self.tag, self.servers.at(site).rooms_domain);
-        cast.rooms.push(Room { jid, site, subscribers: Vec::new() });
+        topology.rooms.push(ChaosRoom { jid, site, subscribers: Vec::new() });
     }
 
     /// Adds a room to which the group's accounts at the cluster subscribe. The first laptop creates it.
-    fn add_subscribed_room(&self, cast: &mut Cast, group: &mut [Role]) {
-        let (room, mut subscribers) = (cast.rooms.len(), Vec::new());
-        for role in group.iter_mut().filter(|role| cast.account_site(role.account) == Site::Cluster) {
-            role.follows = Some(room);
+    fn add_subscribed_room(&self, topology: &mut TrafficTopology, group: &mut [DeviceRole]) {
+        let (room, mut subscribers) = (topology.rooms.len(), Vec::new());
+        for role in
+            group.iter_mut().filter(|role| topology.account_site(role.account) == HostingSite::Cluster)
+        {
+            role.subscribed_room = Some(room);
             role.owned_rooms.extend(subscribers.is_empty().then_some(room));
             subscribers.extend((!role.is_phone).then_some(role.account));
         }
         let jid = format!("{}-{room}@{}", self.tag, self.servers.cluster.rooms_domain);
-        cast.rooms.extend((!subscribers.is_empty()).then_some(Room {
+        topology.rooms.extend((!subscribers.is_empty()).then_some(ChaosRoom {
             jid,
-            site: Site::Cluster,
+            site: HostingSite::Cluster,
             subscribers,
         }));
     }
 
     /// Adds a node. The first laptop publishes. Each phone subscribes, for itself or for its account.
-    fn add_node(&self, cast: &mut Cast, group: &mut [Role]) {
-        let (node, mut subscribers) = (cast.nodes.len(), Vec::new());
+    fn add_node(&self, topology: &mut TrafficTopology, group: &mut [DeviceRole]) {
+        let (node, mut subscribers) = (topology.nodes.len(), Vec::new());
         for role in group.iter_mut().filter(|role| role.is_phone) {
             let device = role.account.is_multiple_of(2).then_some(role.device);
-            let subscriber = Recipient { account: role.account, device };
-            role.subscribes = Some((node, subscriber));
+            let subscriber = RecipientAddress { account: role.account, device };
+            role.node_subscription = Some((node, subscriber));
             subscribers.push(subscriber);
         }
         if let Some(publisher) = group.first_mut() {
-            publisher.publishes = Some(node);
+            publisher.published_node = Some(node);
         }
-        cast.nodes.push(Node { name: format!("{}-{node}", self.tag), subscribers });
+        topology.nodes.push(ChaosNode { name: format!("{}-{node}", self.tag), subscribers });
     }
 
     /// How the device of this role logs in.
-    pub(super) fn target(&self, role: &Role) -> Result<Target, String> {
+    pub(super) fn target(&self, role: &DeviceRole) -> Result<LoadTarget, String> {
         let servers = &self.servers;
-        let (server, is_tcp) = (servers.at(servers.site(role.account)), role.transport == Transport::Tcp);
-        let trust = servers.trusted.clone().map_or(Trust::Anyone, Trust::Certificates);
+        let (server, is_tcp) = (servers.at(servers.site(role.account)), role.transport == TransportKind::Tcp);
+        let trust = servers.trusted.clone().map_or(TrustPolicy::Anyone, TrustPolicy::Certificates);
         let is_direct_tls = is_tcp && servers.is_direct_tls;
-        Ok(Target {
+        Ok(LoadTarget {
             domain: server.domain.clone(),
             servers: if is_tcp { server.clients.clone() } else { server.web.clone() },
             is_direct_tls,
-            websocket: (role.transport == Transport::WebSocket).then(|| "/ws".to_owned()),
-            bosh: (role.transport == Transport::Bosh).then(|| "/bosh".to_owned()),
+            websocket: (role.transport == TransportKind::WebSocket).then(|| "/ws".to_owned()),
+            bosh: (role.transport == TransportKind::Bosh).then(|| "/bosh".to_owned()),
             connector: connector(trust, is_direct_tls).map_err(|error| error.to_string())?,
             server_name: server_name(&server.domain)?,
             sources: Vec::new(),
             next_source: AtomicUsize::new(0),
-            mechanism: Mechanism::Auto,
-            keys: KeyCache::default(),
+            mechanism: MechanismChoice::Auto,
+            keys: ScramKeyCache::default(),
             stream_management: Some(1),
-            resumption: Some(Resumption { seconds: 300, stay_away: 0, away_seconds: 0 }),
+            resumption: Some(ResumptionPolicy { seconds: 300, stay_away: 0, away_seconds: 0 }),
             login_timeout: Duration::MAX,
             user: servers.user.clone(),
             password: servers.password.clone(),
-            elsewhere: None,
+            remote: None,
         })
     }
 }

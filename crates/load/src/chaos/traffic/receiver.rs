@@ -15,17 +15,17 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::{Traffic, stanzas};
-use crate::chaos::history::{Event, pause};
-use crate::chaos::random::fresh;
+use super::{TrafficState, stanzas};
+use crate::chaos::history::{WebhookRecord, pause};
+use crate::chaos::random::system_random;
 
 /// One in so many requests is refused. The next one is accepted, but its connection ends without an answer.
-const REFUSED_ONE_IN: u64 = 200;
+const REJECTED_ONE_IN: u64 = 200;
 /// The size of a request. The server's are far smaller.
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 
 /// See the module.
-pub(crate) struct Receiver {
+pub(crate) struct ChaosWebhookReceiver {
     listener: TcpListener,
     pub(crate) address: SocketAddr,
     key: Vec<u8>,
@@ -33,7 +33,7 @@ pub(crate) struct Receiver {
 }
 
 #[derive(Default)]
-struct Request {
+struct WebhookPost {
     /// The phone to wake, if this is a notification.
     device: Option<usize>,
     id: String,
@@ -42,12 +42,12 @@ struct Request {
     body: Vec<u8>,
 }
 
-impl Receiver {
+impl ChaosWebhookReceiver {
     /// Listens on loopback, with a new secret.
     pub(crate) async fn new() -> Result<Self, String> {
         let failed = |error: io::Error| format!("cannot listen for webhooks: {error}");
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
-        let key = [fresh()?, fresh()?, fresh()?].map(u64::to_le_bytes).concat();
+        let key = [system_random()?, system_random()?, system_random()?].map(u64::to_le_bytes).concat();
         Ok(Self { address: listener.local_addr().map_err(failed)?, listener, key, requests: Cell::new(0) })
     }
 
@@ -57,7 +57,7 @@ impl Receiver {
     }
 
     /// Writes all events into the history, until the future is dropped.
-    pub(crate) async fn live(self, traffic: Rc<Traffic>) {
+    pub(crate) async fn run(self, traffic: Rc<TrafficState>) {
         let (receiver, mut connections) = (Rc::new(self), JoinSet::new());
         loop {
             match receiver.listener.accept().await {
@@ -70,22 +70,22 @@ impl Receiver {
         }
     }
 
-    async fn serve(self: Rc<Self>, socket: TcpStream, traffic: Rc<Traffic>) -> Option<()> {
+    async fn serve(self: Rc<Self>, socket: TcpStream, traffic: Rc<TrafficState>) -> Option<()> {
         let mut socket = BufReader::new(socket);
         loop {
-            let request = Request::read(&mut socket).await?;
-            if let Some(phone) = request.device.and_then(|device| traffic.statuses.get(device)) {
+            let webhook_post = WebhookPost::read(&mut socket).await?;
+            if let Some(phone) = webhook_post.device.and_then(|device| traffic.statuses.get(device)) {
                 phone.has_push.set(true);
                 traffic.history.borrow_mut().pushes += 1;
                 socket.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n").await.ok()?;
                 continue;
             }
-            let turn = self.requests.replace(self.requests.get() + 1) % REFUSED_ONE_IN;
+            let turn = self.requests.replace(self.requests.get() + 1) % REJECTED_ONE_IN;
             if turn == 0 {
                 socket.write_all(b"HTTP/1.1 503 Not Now\r\nContent-Length: 0\r\n\r\n").await.ok()?;
                 continue;
             }
-            self.record(&request, &traffic);
+            self.record(&webhook_post, &traffic);
             if turn == 1 {
                 return None;
             }
@@ -93,35 +93,39 @@ impl Receiver {
         }
     }
 
-    fn is_signed(&self, request: &Request) -> bool {
+    fn is_signed(&self, webhook_post: &WebhookPost) -> bool {
         let Ok(mac) = Hmac::<Sha256>::new_from_slice(&self.key) else { return false };
-        let mac =
-            mac.chain_update(format!("{}.{}.", request.id, request.timestamp)).chain_update(&request.body);
+        let mac = mac
+            .chain_update(format!("{}.{}.", webhook_post.id, webhook_post.timestamp))
+            .chain_update(&webhook_post.body);
         let expected = format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()));
-        request.signatures.split(' ').any(|signature| signature == expected)
+        webhook_post.signatures.split(' ').any(|signature| signature == expected)
     }
 
-    fn record(&self, request: &Request, traffic: &Traffic) {
-        let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-        let is_signed = self.is_signed(request);
-        let events = body.get("events").and_then(Value::as_array).into_iter().flatten().map(|event| {
-            let text = |path| event.pointer(path).and_then(Value::as_str);
-            // The label is the text of a message, or of an item's only element.
-            let of_item = || text("/data/xml")?.split(['>', '<']).nth(2);
-            Event {
-                at: traffic.now(),
-                id: text("/id").unwrap_or_default().to_owned(),
-                kind: text("/type").unwrap_or_default().to_owned(),
-                account: text("/data/account").map(str::to_owned),
-                message: text("/data/body").or_else(of_item).and_then(|it| stanzas::labelled(traffic, it)),
-                is_signed,
-            }
-        });
+    fn record(&self, webhook_post: &WebhookPost, traffic: &TrafficState) {
+        let body: Value = serde_json::from_slice(&webhook_post.body).unwrap_or_default();
+        let is_signed = self.is_signed(webhook_post);
+        let events =
+            body.get("events").and_then(Value::as_array).into_iter().flatten().map(|webhook_record| {
+                let text = |path| webhook_record.pointer(path).and_then(Value::as_str);
+                // The label is the text of a message, or of an item's only element.
+                let of_item = || text("/data/xml")?.split(['>', '<']).nth(2);
+                WebhookRecord {
+                    at: traffic.now(),
+                    id: text("/id").unwrap_or_default().to_owned(),
+                    kind: text("/type").unwrap_or_default().to_owned(),
+                    account: text("/data/account").map(str::to_owned),
+                    message: text("/data/body")
+                        .or_else(of_item)
+                        .and_then(|it| stanzas::parse_label(traffic, it)),
+                    is_signed,
+                }
+            });
         traffic.history.borrow_mut().events.get_or_insert_default().extend(events);
     }
 }
 
-impl Request {
+impl WebhookPost {
     /// `None` if the connection ends first.
     async fn read(socket: &mut BufReader<TcpStream>) -> Option<Self> {
         let (mut socket, mut request, mut length) = (socket.take(REQUEST_BYTES_MAX), Self::default(), 0);

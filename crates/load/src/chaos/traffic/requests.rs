@@ -2,17 +2,17 @@
 //! repeated with the same id, as `docs/nodes.md` tells publishers to do.
 
 use super::inbox;
-use super::stanzas::Query;
+use super::stanzas::IqTemplate;
 use crate::chaos::history::Millis;
 use crate::element;
 
 /// The time after which a request is sent again.
-const REPEAT_AFTER: Millis = 4_000;
+const RETRY_TIMEOUT: Millis = 4_000;
 /// The server recognises a repeated publication for two minutes. A client gives up well before.
 const PUBLICATION_TIME_MAX: Millis = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum IqPurpose {
     Carbons,
     /// Creates or subscribes to something.
     Setup,
@@ -26,71 +26,78 @@ pub(super) enum Purpose {
     Unread,
 }
 
-struct Request {
+struct OutstandingIq {
     id: String,
-    purpose: Purpose,
-    query: Query,
+    purpose: IqPurpose,
+    query: IqTemplate,
     first_sent: Option<Millis>,
     due: Millis,
     error: Option<String>,
 }
 
 #[derive(Default)]
-pub(super) struct Requests {
-    open: Vec<Request>,
+pub(super) struct OutstandingIqs {
+    pending: Vec<OutstandingIq>,
     count: u64,
 }
 
-impl Requests {
-    pub(super) fn add(&mut self, purpose: Purpose, query: Query) {
+impl OutstandingIqs {
+    pub(super) fn add(&mut self, purpose: IqPurpose, iq_template: IqTemplate) {
         self.count += 1;
         let id = format!("request-{}", self.count);
-        self.open.push(Request { id, purpose, query, first_sent: None, due: 0, error: None });
+        self.pending.push(OutstandingIq {
+            id,
+            purpose,
+            query: iq_template,
+            first_sent: None,
+            due: 0,
+            error: None,
+        });
     }
 
     /// The client has a new stream. All requests are due again, except the one that was about the old stream.
     pub(super) fn restart(&mut self) {
-        self.open.retain(|request| request.purpose != Purpose::Carbons);
-        self.open.iter_mut().for_each(|request| request.due = 0);
+        self.pending.retain(|request| request.purpose != IqPurpose::Carbons);
+        self.pending.iter_mut().for_each(|request| request.due = 0);
     }
 
     pub(super) fn is_publishing(&self) -> bool {
-        self.open.iter().any(|request| matches!(request.purpose, Purpose::Publication(_)))
+        self.pending.iter().any(|request| matches!(request.purpose, IqPurpose::Publication(_)))
     }
 
     /// The stanzas to send now, each with its purpose if it is a repeat.
-    pub(super) fn take_due(&mut self, now: Millis) -> Vec<(String, Option<Purpose>)> {
-        self.open.retain(|request| {
-            !matches!(request.purpose, Purpose::Publication(_))
+    pub(super) fn take_due(&mut self, now: Millis) -> Vec<(String, Option<IqPurpose>)> {
+        self.pending.retain(|request| {
+            !matches!(request.purpose, IqPurpose::Publication(_))
                 || request.first_sent.is_none_or(|first| now < first + PUBLICATION_TIME_MAX)
         });
-        let due = self.open.iter_mut().filter(|request| request.due <= now);
+        let due = self.pending.iter_mut().filter(|request| request.due <= now);
         due.map(|request| {
             let repeated = request.first_sent.map(|_| request.purpose);
             request.first_sent.get_or_insert(now);
-            request.due = now + REPEAT_AFTER;
+            request.due = now + RETRY_TIMEOUT;
             (request.query.iq(&request.id), repeated)
         })
         .collect()
     }
 
     /// Handles an iq. Returns the purpose of the request that it completes.
-    pub(super) fn take_answer(&mut self, iq: &str) -> Option<Purpose> {
+    pub(super) fn on_response(&mut self, iq: &str) -> Option<IqPurpose> {
         let id = element::attribute(iq, "id")?;
-        let (index, request) = self.open.iter_mut().enumerate().find(|(_, request)| request.id == id)?;
+        let (index, request) = self.pending.iter_mut().enumerate().find(|(_, request)| request.id == id)?;
         let is_done = match (element::attribute(iq, "type")?, request.purpose) {
-            ("result", _) | ("error", Purpose::Cleanup) => true,
+            ("result", _) | ("error", IqPurpose::Cleanup) => true,
             // The first attempt has created it.
-            ("error", Purpose::Setup) => inbox::condition(iq) == "conflict",
+            ("error", IqPurpose::Setup) => inbox::condition(iq) == "conflict",
             _ => false,
         };
         request.error = Some(inbox::condition(iq).to_owned());
-        is_done.then(|| self.open.remove(index).purpose)
+        is_done.then(|| self.pending.remove(index).purpose)
     }
 
     /// Describes what the client is waiting for, if anything.
-    pub(super) fn need(&self) -> Option<String> {
-        let request = self.open.first()?;
+    pub(super) fn waiting_for(&self) -> Option<String> {
+        let request = self.pending.first()?;
         let error = request.error.as_ref().map(|error| format!(" (it got {error})")).unwrap_or_default();
         Some(format!("the result of {}{error}", request.query.iq(&request.id)))
     }

@@ -2,21 +2,21 @@
 
 use std::net::SocketAddr;
 
-use super::Traffic;
-use crate::chaos::history::{Address, ITEMS_READ};
+use super::TrafficState;
+use crate::chaos::history::{ITEMS_READ, MessageDestination};
 use crate::element::escape;
 
 const PUBSUB: &str = "http://jabber.org/protocol/pubsub";
 pub(super) const MUC: &str = "http://jabber.org/protocol/muc";
 
 /// The recipient and the payload of an iq. Without a recipient, it goes to the own account.
-pub(super) struct Query {
+pub(super) struct IqTemplate {
     kind: &'static str,
     to: Option<String>,
     payload: String,
 }
 
-impl Query {
+impl IqTemplate {
     fn set(to: Option<String>, payload: String) -> Self {
         Self { kind: "set", to, payload }
     }
@@ -28,27 +28,34 @@ impl Query {
 }
 
 /// The id and the text of a message.
-pub(super) fn label(traffic: &Traffic, message: usize) -> String {
+pub(super) fn label(traffic: &TrafficState, message: usize) -> String {
     format!("{}-{message}", traffic.plan.tag)
 }
 
 /// The message with this label, if it is one of this run.
-pub(super) fn labelled(traffic: &Traffic, label: &str) -> Option<usize> {
+pub(super) fn parse_label(traffic: &TrafficState, label: &str) -> Option<usize> {
     label.strip_prefix(&traffic.plan.tag)?.strip_prefix('-')?.parse().ok()
 }
 
 /// A message. Only a component names its sender. `None` for a node, which takes a [`publication`].
-pub(super) fn message(traffic: &Traffic, number: usize, from: Option<&str>, to: Address) -> Option<String> {
-    let cast = &traffic.cast;
+pub(super) fn message(
+    traffic: &TrafficState,
+    number: usize,
+    from: Option<&str>,
+    to: MessageDestination,
+) -> Option<String> {
+    let topology = &traffic.topology;
     let (kind, to, mark) = match to {
-        Address::Chat(to) => ("chat", cast.recipient_jid(to).to_owned(), String::new()),
-        Address::Room(room) => ("groupchat", cast.room_jid(room).to_owned(), String::new()),
-        Address::Occupant { room, device } => (
+        MessageDestination::Chat(to) => ("chat", topology.recipient_jid(to).to_owned(), String::new()),
+        MessageDestination::ChaosRoom(room) => {
+            ("groupchat", topology.room_jid(room).to_owned(), String::new())
+        }
+        MessageDestination::Occupant { room, device } => (
             "chat",
-            format!("{}/{}", cast.room_jid(room), cast.nickname(device)),
+            format!("{}/{}", topology.room_jid(room), topology.nickname(device)),
             format!("<x xmlns='{MUC}#user'/>"),
         ),
-        Address::Node(_) => return None,
+        MessageDestination::ChaosNode(_) => return None,
     };
     let (label, to) = (label(traffic, number), escape(&to));
     let from = from.map(|from| format!(" from='{}'", escape(from))).unwrap_or_default();
@@ -58,18 +65,21 @@ pub(super) fn message(traffic: &Traffic, number: usize, from: Option<&str>, to: 
     ))
 }
 
-pub(super) fn enable_carbons() -> Query {
-    Query::set(None, "<enable xmlns='urn:xmpp:carbons:2'/>".to_owned())
+pub(super) fn enable_carbons() -> IqTemplate {
+    IqTemplate::set(None, "<enable xmlns='urn:xmpp:carbons:2'/>".to_owned())
 }
 
 /// Enables or disables push (XEP-0357). The node at the push service is the number of the device.
-pub(super) fn push(verb: &str, service: &str, device: usize) -> Query {
-    Query::set(None, format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)))
+pub(super) fn push(verb: &str, service: &str, device: usize) -> IqTemplate {
+    IqTemplate::set(
+        None,
+        format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='{device}'/>", escape(service)),
+    )
 }
 
 /// The same with the cluster's app for Web Push. The URL ends with the number of the device. Nobody decrypts the
 /// notifications, so the key is the base point of its curve.
-pub(super) fn web_push(verb: &str, domain: &str, service: SocketAddr, device: usize) -> Query {
+pub(super) fn web_push(verb: &str, domain: &str, service: SocketAddr, device: usize) -> IqTemplate {
     const KEY: &str =
         "BGsX0fLhLEJH-Lzm5WOkQPJ3A32BLeszoPShOUXYmMKWT-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU";
     let url = format!("http://{service}/push/{device}");
@@ -77,85 +87,89 @@ pub(super) fn web_push(verb: &str, domain: &str, service: SocketAddr, device: us
     let fields =
         fields.map(|(name, value)| format!("<field var='{name}'><value>{value}</value></field>")).concat();
     let form = format!("<x xmlns='jabber:x:data' type='submit'>{fields}</x>");
-    Query::set(
+    IqTemplate::set(
         None,
         format!("<{verb} xmlns='urn:xmpp:push:0' jid='{}' node='app'>{form}</{verb}>", escape(domain)),
     )
 }
 
 /// Subscribes to a room's messages (MucSub). That creates a room which does not exist.
-pub(super) fn follow_room(room: &str, nickname: &str) -> Query {
+pub(super) fn subscribe_to_room(room: &str, nickname: &str) -> IqTemplate {
     let event = "<event node='urn:xmpp:mucsub:nodes:messages'/>";
     let payload =
         format!("<subscribe xmlns='urn:xmpp:mucsub:0' nick='{}'>{event}</subscribe>", escape(nickname));
-    Query::set(Some(room.to_owned()), payload)
+    IqTemplate::set(Some(room.to_owned()), payload)
 }
 
 /// Asks for the unread counts of all chats (XEP-0430).
-pub(super) fn unread_counts() -> Query {
-    Query { kind: "get", to: None, payload: "<inbox xmlns='urn:xmpp:inbox:1' messages='false'/>".to_owned() }
+pub(super) fn unread_counts() -> IqTemplate {
+    IqTemplate {
+        kind: "get",
+        to: None,
+        payload: "<inbox xmlns='urn:xmpp:inbox:1' messages='false'/>".to_owned(),
+    }
 }
 
 /// Accepts the default settings of a new room, which opens it.
-pub(super) fn open_room(room: &str) -> Query {
+pub(super) fn open_room(room: &str) -> IqTemplate {
     to_room(room, "<x xmlns='jabber:x:data' type='submit'/>")
 }
 
-pub(super) fn destroy_room(room: &str) -> Query {
+pub(super) fn destroy_room(room: &str) -> IqTemplate {
     to_room(room, "<destroy/>")
 }
 
-fn to_room(room: &str, order: &str) -> Query {
-    Query::set(Some(room.to_owned()), format!("<query xmlns='{MUC}#owner'>{order}</query>"))
+fn to_room(room: &str, command: &str) -> IqTemplate {
+    IqTemplate::set(Some(room.to_owned()), format!("<query xmlns='{MUC}#owner'>{command}</query>"))
 }
 
 /// Creates a node whose notifications wait for subscribers that are offline.
-pub(super) fn create_node(traffic: &Traffic, node: usize) -> Query {
-    let order = format!(
+pub(super) fn create_node(traffic: &TrafficState, node: usize) -> IqTemplate {
+    let command = format!(
         "<create node='{}'/><configure><x xmlns='jabber:x:data' type='submit'>\
          <field var='FORM_TYPE' type='hidden'><value>{PUBSUB}#node_config</value></field>\
          <field var='pubsub#notification_type'><value>normal</value></field></x></configure>",
-        traffic.cast.node_name(node)
+        traffic.topology.node_name(node)
     );
-    to_service(traffic, "", &order)
+    to_service(traffic, "", &command)
 }
 
-pub(super) fn delete_node(traffic: &Traffic, node: usize) -> Query {
-    to_service(traffic, "#owner", &format!("<delete node='{}'/>", traffic.cast.node_name(node)))
+pub(super) fn delete_node(traffic: &TrafficState, node: usize) -> IqTemplate {
+    to_service(traffic, "#owner", &format!("<delete node='{}'/>", traffic.topology.node_name(node)))
 }
 
-pub(super) fn subscribe(traffic: &Traffic, node: usize, jid: &str) -> Query {
+pub(super) fn subscribe(traffic: &TrafficState, node: usize, jid: &str) -> IqTemplate {
     to_service(
         traffic,
         "",
-        &format!("<subscribe node='{}' jid='{}'/>", traffic.cast.node_name(node), escape(jid)),
+        &format!("<subscribe node='{}' jid='{}'/>", traffic.topology.node_name(node), escape(jid)),
     )
 }
 
 /// The item has no id, so a repeat that the server does not recognise becomes a second item.
-pub(super) fn publication(traffic: &Traffic, node: usize, message: usize) -> Query {
-    let (node, label) = (traffic.cast.node_name(node), label(traffic, message));
-    let order = format!(
+pub(super) fn publication(traffic: &TrafficState, node: usize, message: usize) -> IqTemplate {
+    let (node, label) = (traffic.topology.node_name(node), label(traffic, message));
+    let command = format!(
         "<publish node='{node}'><item><body xmlns='urn:stentor:chaos'>{label}</body></item></publish>"
     );
-    to_service(traffic, "", &order)
+    to_service(traffic, "", &command)
 }
 
 /// Asks for the newest items of a node.
-pub(super) fn items(traffic: &Traffic, node: usize) -> Query {
-    let order = format!("<items node='{}' max_items='{ITEMS_READ}'/>", traffic.cast.node_name(node));
-    Query { kind: "get", ..to_service(traffic, "", &order) }
+pub(super) fn items(traffic: &TrafficState, node: usize) -> IqTemplate {
+    let command = format!("<items node='{}' max_items='{ITEMS_READ}'/>", traffic.topology.node_name(node));
+    IqTemplate { kind: "get", ..to_service(traffic, "", &command) }
 }
 
-fn to_service(traffic: &Traffic, suffix: &str, order: &str) -> Query {
+fn to_service(traffic: &TrafficState, suffix: &str, command: &str) -> IqTemplate {
     let to = Some(traffic.plan.servers.pubsub_domain.clone());
-    Query::set(to, format!("<pubsub xmlns='{PUBSUB}{suffix}'>{order}</pubsub>"))
+    IqTemplate::set(to, format!("<pubsub xmlns='{PUBSUB}{suffix}'>{command}</pubsub>"))
 }
 
 /// Asks for a page of an archive (XEP-0313). `set` has the elements of XEP-0059.
-pub(super) fn archive_page(room: Option<&str>, query_id: &str, set: &str) -> Query {
+pub(super) fn archive_page(room: Option<&str>, query_id: &str, set: &str) -> IqTemplate {
     let payload = format!(
         "<query xmlns='urn:xmpp:mam:2' queryid='{query_id}'><set xmlns='http://jabber.org/protocol/rsm'>{set}</set></query>"
     );
-    Query::set(room.map(str::to_owned), payload)
+    IqTemplate::set(room.map(str::to_owned), payload)
 }

@@ -2,33 +2,35 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::messages::{conversation, is_delivered, may_repeat};
-use super::{Check, Findings};
-use crate::chaos::history::{Address, Event, History, Message, Site};
+use super::messages::{conversation, is_delivered, may_duplicate};
+use super::{CheckFindings, InvariantCheck};
+use crate::chaos::history::{HostingSite, MessageDestination, RunHistory, TrackedMessage, WebhookRecord};
 
 /// The kinds of the events that an accepted message must have, each with its account if it has one.
-fn due(history: &History, message: &Message) -> Vec<(&'static str, Option<usize>)> {
-    let (cast, sender) = (&history.cast, history.account_of(message.stream));
+fn due(history: &RunHistory, message: &TrackedMessage) -> Vec<(&'static str, Option<usize>)> {
+    let (topology, sender) = (&history.topology, history.account_of(message.stream));
     let recipient = match message.to {
-        Address::Chat(to) => to.account,
-        Address::Occupant { device, .. } => cast.account_of(device),
-        Address::Room(room) if cast.room_site(room) == Site::Cluster => return vec![("room.message", None)],
-        Address::Room(_) => return Vec::new(),
-        Address::Node(_) => return vec![("item.published", None)],
+        MessageDestination::Chat(to) => to.account,
+        MessageDestination::Occupant { device, .. } => topology.account_of(device),
+        MessageDestination::ChaosRoom(room) if topology.room_site(room) == HostingSite::Cluster => {
+            return vec![("room.message", None)];
+        }
+        MessageDestination::ChaosRoom(_) => return Vec::new(),
+        MessageDestination::ChaosNode(_) => return vec![("item.published", None)],
     };
     let sides = [("message.sent", sender), ("message.received", recipient)].into_iter();
     let sides = sides.take(if sender == recipient { 1 } else { 2 });
-    let local = sides.filter(|(_, account)| cast.account_site(*account) == Site::Cluster);
+    let local = sides.filter(|(_, account)| topology.account_site(*account) == HostingSite::Cluster);
     local.map(|(kind, account)| (kind, Some(account))).collect()
 }
 
 /// What an event says. Its id must always stand for the same.
-fn subject(event: &Event) -> (&str, Option<usize>, Option<&str>) {
-    (&event.kind, event.message, event.account.as_deref())
+fn subject(webhook_record: &WebhookRecord) -> (&str, Option<usize>, Option<&str>) {
+    (&webhook_record.kind, webhook_record.message, webhook_record.account.as_deref())
 }
 
 /// A message that was acknowledged or delivered, and not refused, must have its events.
-pub(super) fn check_due(history: &History, findings: &mut Findings) {
+pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
     let Some(events) = &history.events else { return };
     let arrived: HashSet<_> = events.iter().map(subject).collect();
     for (number, message) in history.messages.iter().enumerate() {
@@ -36,36 +38,39 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
             continue;
         }
         for (kind, account) in due(history, message) {
-            let account = account.map(|account| history.cast.account_jid(account));
+            let account = account.map(|account| history.topology.account_jid(account));
             let has_it = arrived.contains(&(kind, Some(number), account));
-            findings
-                .expect(Check::Events, has_it, Some(number), || format!("its event {kind} did not arrive"));
+            findings.expect(InvariantCheck::Events, has_it, Some(number), || {
+                format!("its event {kind} did not arrive")
+            });
         }
     }
 }
 
 /// Checks each event. It may arrive again, and behind later ones, if it has the same id.
-pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
+pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings) {
     let Some(events) = &history.events else { return };
-    findings.expect(Check::Evidence, !events.is_empty(), None, || "the webhook got no event".to_owned());
+    findings
+        .expect(InvariantCheck::Evidence, !events.is_empty(), None, || "the webhook got no event".to_owned());
     let (mut subjects, mut ids, mut latest) = (HashMap::new(), HashMap::new(), HashMap::new());
-    for event in events {
-        let Event { id, kind, message: number, .. } = event;
+    for webhook_record in events {
+        let WebhookRecord { id, kind, message: number, .. } = webhook_record;
         let mut expect = |holds, what: &str| {
-            findings.expect(Check::Events, holds, *number, || format!("the event {kind} {id} {what}"));
+            findings
+                .expect(InvariantCheck::Events, holds, *number, || format!("the event {kind} {id} {what}"));
         };
-        expect(event.is_signed, "came with a wrong signature");
+        expect(webhook_record.is_signed, "came with a wrong signature");
         expect(kind != "webhook.dropped", "counts events that were dropped");
-        if let Some(before) = subjects.insert(id, subject(event)) {
-            expect(before == subject(event), "has the id of another event");
+        if let Some(before) = subjects.insert(id, subject(webhook_record)) {
+            expect(before == subject(webhook_record), "has the id of another event");
             continue;
         }
         let Some(message) = number.and_then(|number| history.messages.get(number)) else { continue };
         // A refused message that its client sends again is a new one, and another server's repeat is stored again.
         let is_refused = !message.errors.is_empty();
-        if ids.insert(subject(event), id).is_some() {
-            let is_permitted =
-                kind != "message.sent" && may_repeat(history, message, Site::Cluster, event.at);
+        if ids.insert(subject(webhook_record), id).is_some() {
+            let is_permitted = kind != "message.sent"
+                && may_duplicate(history, message, HostingSite::Cluster, webhook_record.at);
             expect(is_refused || is_permitted, "came before with another id");
         } else if !is_refused && kind != "message.offline" {
             // `message.offline` has no such order. It is made when a device turns out to be away.

@@ -2,14 +2,18 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Check, Findings};
-use crate::chaos::history::{Address, Arrival, History, Message, Millis, Owner, Recipient, Site};
+use super::{CheckFindings, InvariantCheck};
+use crate::chaos::history::{
+    ArchiveOwner, HostingSite, MessageArrival, MessageDestination, Millis, RecipientAddress, RunHistory,
+    TrackedMessage,
+};
 
 /// An acknowledged message without an error must reach its recipient. A message without an acknowledgement may be
 /// lost, but if somebody got it, it counts as accepted.
-pub(super) fn check_due(history: &History, findings: &mut Findings) {
-    let cast = &history.cast;
-    let of_rooms = history.archives.iter().filter(|archive| matches!(archive.owner, Owner::Room(_)));
+pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
+    let topology = &history.topology;
+    let of_rooms =
+        history.archives.iter().filter(|archive| matches!(archive.owner, ArchiveOwner::ChaosRoom(_)));
     let in_rooms: HashSet<usize> =
         of_rooms.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
     for (number, message) in history.messages.iter().enumerate() {
@@ -18,15 +22,17 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
             continue;
         }
         let archive = match message.to {
-            Address::Chat(to) => Owner::Account(to.account),
-            Address::Occupant { device, .. } => Owner::Account(cast.account_of(device)),
-            Address::Room(room) => Owner::Room(room),
-            Address::Node(node) => {
-                for subscriber in cast.subscribers(node) {
+            MessageDestination::Chat(to) => ArchiveOwner::ChaosAccount(to.account),
+            MessageDestination::Occupant { device, .. } => {
+                ArchiveOwner::ChaosAccount(topology.account_of(device))
+            }
+            MessageDestination::ChaosRoom(room) => ArchiveOwner::ChaosRoom(room),
+            MessageDestination::ChaosNode(node) => {
+                for subscriber in topology.subscribers(node) {
                     let what =
-                        || format!("the subscriber {} was not notified", cast.recipient_jid(*subscriber));
+                        || format!("the subscriber {} was not notified", topology.recipient_jid(*subscriber));
                     findings.expect(
-                        Check::Lost,
+                        InvariantCheck::Lost,
                         has_reached(history, message, *subscriber),
                         Some(number),
                         what,
@@ -43,19 +49,19 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
 
 /// Each device of both accounts gets a chat that was sent while its stream was ready. A stream that ended may lack
 /// the last messages of a conversation, but none before one that it got.
-fn check_carbons(history: &History, findings: &mut Findings) {
+fn check_carbons(history: &RunHistory, findings: &mut CheckFindings) {
     let mut streams_of = HashMap::<usize, Vec<_>>::new();
     for (number, stream) in history.streams.iter().enumerate() {
         streams_of.entry(history.account_of(number)).or_default().push((number, stream));
     }
     let mut has_later = HashSet::new();
     for (number, message) in history.messages.iter().enumerate().rev() {
-        let Address::Chat(to) = message.to else { continue };
+        let MessageDestination::Chat(to) = message.to else { continue };
         if !message.errors.is_empty() || !is_delivered(history, message) {
             continue;
         }
         let sender = history.device_of(message.stream);
-        let accounts = [to.account, history.cast.account_of(sender)];
+        let accounts = [to.account, history.topology.account_of(sender)];
         for (index, stream) in accounts.iter().filter_map(|account| streams_of.get(account)).flatten() {
             if stream.device == sender || stream.ready.is_none_or(|ready| ready >= message.sent) {
                 continue;
@@ -67,8 +73,8 @@ fn check_carbons(history: &History, findings: &mut Findings) {
             }
             let has_it = has_it || message.pages.iter().any(|(_, stream)| stream == index);
             if history.has_lasted(stream.ended) || has_later.contains(&conversation) {
-                let jid = history.cast.device_jid(stream.device);
-                let archive = Owner::Account(history.account_of(*index));
+                let jid = history.topology.device_jid(stream.device);
+                let archive = ArchiveOwner::ChaosAccount(history.account_of(*index));
                 findings.expect_delivery(has_it, number, archive, || {
                     format!("{jid} was online, and did not get it")
                 });
@@ -78,119 +84,143 @@ fn check_carbons(history: &History, findings: &mut Findings) {
 }
 
 /// Checks each arrival and each error.
-pub(super) fn check_arrivals(history: &History, findings: &mut Findings) {
+pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings) {
     let (mut latest, mut latest_of_device) = (HashMap::new(), HashMap::new());
     for (number, message) in history.messages.iter().enumerate() {
         check_errors(history, number, message, findings);
         for (index, arrival) in message.arrivals.iter().enumerate() {
             let device = history.device_of(arrival.stream);
-            let jid = history.cast.device_jid(device);
+            let jid = history.topology.device_jid(device);
             let what = || format!("{jid} got it, and it was not for this client");
-            findings.expect(Check::Misdelivered, is_for(history, message, device), Some(number), what);
+            findings.expect(
+                InvariantCheck::Misdelivered,
+                is_for(history, message, device),
+                Some(number),
+                what,
+            );
 
             let earlier = message.arrivals.get(..index).unwrap_or_default();
-            let is_repeat = earlier.iter().any(|earlier| is_doubled(history, earlier, arrival));
-            let site = history.cast.account_site(history.cast.account_of(device));
-            let is_permitted = || may_repeat(history, message, site, arrival.at);
+            let is_repeat = earlier.iter().any(|earlier| is_duplicate(history, earlier, arrival));
+            let site = history.topology.account_site(history.topology.account_of(device));
+            let is_permitted = || may_duplicate(history, message, site, arrival.at);
             findings.expect_once(is_repeat, is_permitted, number, || format!("{jid} got it twice"));
 
             // Messages that waited for an earlier stream may come behind newer ones, because the archive shows their
             // order. No archive has notifications.
-            let (latest, reader, is_judged) = if let (Address::Node(_), Site::Cluster) = (message.to, site) {
-                let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
-                (&mut latest_of_device, device, is_first)
-            } else {
-                let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
-                let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
-                (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
-            };
+            let (latest, reader, is_judged) =
+                if let (MessageDestination::ChaosNode(_), HostingSite::Cluster) = (message.to, site) {
+                    let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
+                    (&mut latest_of_device, device, is_first)
+                } else {
+                    let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
+                    let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
+                    (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
+                };
             if is_judged && !is_in_room_twice(message) {
                 let before = latest.insert((reader, conversation(message)), (arrival.order, number));
                 let (order, other) = before.unwrap_or_default();
                 let what =
                     || format!("{jid} got it before message {other}, which the same client sent earlier");
-                findings.expect(Check::OutOfOrder, order <= arrival.order, Some(number), what);
+                findings.expect(InvariantCheck::OutOfOrder, order <= arrival.order, Some(number), what);
             }
         }
     }
 }
 
 /// Such a message has no single place, and an occupant may have been there only for its repeat.
-fn is_in_room_twice(message: &Message) -> bool {
+fn is_in_room_twice(message: &TrackedMessage) -> bool {
     let mut ids = message.arrivals.iter().filter_map(|arrival| arrival.archive_id.as_ref());
-    matches!(message.to, Address::Room(_)) && ids.next().is_some_and(|first| ids.any(|id| id != first))
+    matches!(message.to, MessageDestination::ChaosRoom(_))
+        && ids.next().is_some_and(|first| ids.any(|id| id != first))
 }
 
-fn check_errors(history: &History, number: usize, message: &Message, findings: &mut Findings) {
+fn check_errors(history: &RunHistory, number: usize, message: &TrackedMessage, findings: &mut CheckFindings) {
     let Some(last) = message.errors.last() else { return };
     let recipient = match message.to {
-        Address::Chat(to) => history.cast.account_site(to.account),
-        Address::Room(room) => history.cast.room_site(room),
-        Address::Occupant { device, .. } => history.cast.account_site(history.cast.account_of(device)),
-        Address::Node(_) => Site::Cluster,
+        MessageDestination::Chat(to) => history.topology.account_site(to.account),
+        MessageDestination::ChaosRoom(room) => history.topology.room_site(room),
+        MessageDestination::Occupant { device, .. } => {
+            history.topology.account_site(history.topology.account_of(device))
+        }
+        MessageDestination::ChaosNode(_) => HostingSite::Cluster,
     };
     // A message that may be repeated on its way has an outcome for each time.
-    let may_repeat = may_repeat(history, message, recipient, last.at);
-    let holds = !is_delivered(history, message) || (may_repeat && !matches!(message.to, Address::Chat(_)));
+    let may_repeat = may_duplicate(history, message, recipient, last.at);
+    let holds =
+        !is_delivered(history, message) || (may_repeat && !matches!(message.to, MessageDestination::Chat(_)));
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
-    findings.expect(Check::DeliveredAndRefused, holds, Some(number), what);
+    findings.expect(InvariantCheck::DeliveredAndRefused, holds, Some(number), what);
     let what = || format!("its sender got the error {}, and nothing had failed", last.condition);
     let has_cause =
-        has_cause(history, message, last.at) || super::scripts::is_refused(history, number, message);
-    findings.expect(Check::Refused, has_cause, Some(number), what);
+        has_cause(history, message, last.at) || super::scripts::is_rejected(history, number, message);
+    findings.expect(InvariantCheck::Refused, has_cause, Some(number), what);
     let on = |stream| message.errors.iter().filter(|error| error.stream == Some(stream)).count();
     let is_repeat = message
         .errors
         .iter()
         .filter_map(|error| error.stream)
-        .any(|stream| on(stream) > 1 + message.repeated.len());
+        .any(|stream| on(stream) > 1 + message.resent.len());
     findings.expect_once(is_repeat, || may_repeat, number, || "its sender got two errors".to_owned());
 }
 
 /// Returns whether the message can have been refused by the time `until`: a server had a fault, or the sender or the
 /// recipient has left the room.
-fn has_cause(history: &History, message: &Message, until: Millis) -> bool {
+fn has_cause(history: &RunHistory, message: &TrackedMessage, until: Millis) -> bool {
     let has_left = |room, device| {
-        let mut stays = history.stays.iter().filter(|stay| stay.room == room && stay.device == device);
-        stays.any(|stay| stay.ended.is_some_and(|ended| (message.sent..=until).contains(&ended)))
+        let mut occupant_sessions = history
+            .occupant_sessions
+            .iter()
+            .filter(|occupant_session| occupant_session.room == room && occupant_session.device == device);
+        occupant_sessions.any(|occupant_session| {
+            occupant_session.ended.is_some_and(|ended| (message.sent..=until).contains(&ended))
+        })
     };
     let sender = history.device_of(message.stream);
-    !history.is_calm(message.sent, until)
+    !history.is_fault_free(message.sent, until)
         || match message.to {
-            Address::Room(room) => has_left(room, sender),
-            Address::Occupant { room, device } => has_left(room, sender) || has_left(room, device),
-            Address::Chat(_) | Address::Node(_) => false,
+            MessageDestination::ChaosRoom(room) => has_left(room, sender),
+            MessageDestination::Occupant { room, device } => has_left(room, sender) || has_left(room, device),
+            MessageDestination::Chat(_) | MessageDestination::ChaosNode(_) => false,
         }
 }
 
 /// Messages with the same key keep their order.
-pub(super) fn conversation(message: &Message) -> (usize, Address) {
+pub(super) fn conversation(message: &TrackedMessage) -> (usize, MessageDestination) {
     match message.to {
-        Address::Chat(to) => (message.stream, Address::Chat(Recipient { device: None, ..to })),
+        MessageDestination::Chat(to) => {
+            (message.stream, MessageDestination::Chat(RecipientAddress { device: None, ..to }))
+        }
         to => (message.stream, to),
     }
 }
 
 /// A new stream may get again what the client has not acknowledged on the old one. But the message must have the same
 /// archive id, by which a client recognises it. A fault can also make a server forget the last acknowledgements.
-fn is_doubled(history: &History, earlier: &Arrival, later: &Arrival) -> bool {
+fn is_duplicate(history: &RunHistory, earlier: &MessageArrival, later: &MessageArrival) -> bool {
     let has_other_id =
         earlier.archive_id.as_ref().zip(later.archive_id.as_ref()).is_some_and(|(a, b)| a != b);
     let was_acknowledged = history.device_of(earlier.stream) == history.device_of(later.stream)
         && !earlier.is_carbon
         && history.streams.get(earlier.stream).is_some_and(|stream| earlier.order < stream.acknowledged);
     earlier.stream == later.stream
-        || (was_acknowledged && history.is_calm(earlier.at, later.at))
+        || (was_acknowledged && history.is_fault_free(earlier.at, later.at))
         || (has_other_id && history.account_of(earlier.stream) == history.account_of(later.stream))
 }
 
 /// Returns whether the promise permits that the message is at `end` twice by the time `until`. The cluster may repeat
 /// what it sends to a component. Servers repeat a message only on a new connection, or after a takeover.
-pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until: Millis) -> bool {
-    let start = history.cast.account_site(history.account_of(message.stream));
+pub(super) fn may_duplicate(
+    history: &RunHistory,
+    message: &TrackedMessage,
+    end: HostingSite,
+    until: Millis,
+) -> bool {
+    let start = history.topology.account_site(history.account_of(message.stream));
     let middle = match message.to {
-        Address::Room(room) | Address::Occupant { room, .. } => history.cast.room_site(room),
-        Address::Chat(_) | Address::Node(_) => start,
+        MessageDestination::ChaosRoom(room) | MessageDestination::Occupant { room, .. } => {
+            history.topology.room_site(room)
+        }
+        MessageDestination::Chat(_) | MessageDestination::ChaosNode(_) => start,
     };
     let has_reconnected = || {
         history
@@ -199,41 +229,48 @@ pub(super) fn may_repeat(history: &History, message: &Message, end: Site, until:
             .is_none_or(|times| times.iter().any(|at| (message.sent..=until).contains(at)))
     };
     [(start, middle), (middle, end)].into_iter().any(|hop| match hop {
-        (Site::Cluster, Site::Component) => true,
-        (Site::Cluster, Site::OtherServer) => has_reconnected() || !history.is_calm(message.sent, until),
-        (Site::OtherServer, Site::Cluster) => has_reconnected(),
+        (HostingSite::Cluster, HostingSite::Component) => true,
+        (HostingSite::Cluster, HostingSite::OtherServer) => {
+            has_reconnected() || !history.is_fault_free(message.sent, until)
+        }
+        (HostingSite::OtherServer, HostingSite::Cluster) => has_reconnected(),
         _ => false,
     })
 }
 
-fn has_reached(history: &History, message: &Message, recipient: Recipient) -> bool {
+fn has_reached(history: &RunHistory, message: &TrackedMessage, recipient: RecipientAddress) -> bool {
     let paged = message.pages.iter().map(|(_, stream)| *stream);
     let mut streams = message.arrivals.iter().map(|arrival| arrival.stream).chain(paged);
-    streams.any(|stream| history.cast.is_meant(history.device_of(stream), recipient))
+    streams.any(|stream| history.topology.is_addressed(history.device_of(stream), recipient))
 }
 
 /// Returns whether a recipient got the message. A chat for a device that is away may go to another one of its account.
-pub(super) fn is_delivered(history: &History, message: &Message) -> bool {
+pub(super) fn is_delivered(history: &RunHistory, message: &TrackedMessage) -> bool {
     let account = match message.to {
-        Address::Chat(to) => to.account,
-        Address::Occupant { device, .. } => history.cast.account_of(device),
-        Address::Room(_) | Address::Node(_) => return !message.arrivals.is_empty(),
+        MessageDestination::Chat(to) => to.account,
+        MessageDestination::Occupant { device, .. } => history.topology.account_of(device),
+        MessageDestination::ChaosRoom(_) | MessageDestination::ChaosNode(_) => {
+            return !message.arrivals.is_empty();
+        }
     };
-    has_reached(history, message, Recipient { account, device: None })
+    has_reached(history, message, RecipientAddress { account, device: None })
 }
 
-fn is_for(history: &History, message: &Message, device: usize) -> bool {
-    let cast = &history.cast;
-    let is_party = |account| [account, history.account_of(message.stream)].contains(&cast.account_of(device));
+fn is_for(history: &RunHistory, message: &TrackedMessage, device: usize) -> bool {
+    let topology = &history.topology;
+    let is_party =
+        |account| [account, history.account_of(message.stream)].contains(&topology.account_of(device));
     match message.to {
-        Address::Chat(to) => is_party(to.account),
-        Address::Occupant { device, .. } => is_party(cast.account_of(device)),
-        Address::Room(room) => {
-            cast.room_subscribers(room).contains(&cast.account_of(device))
-                || history.stays.iter().any(|stay| stay.device == device && stay.room == room)
+        MessageDestination::Chat(to) => is_party(to.account),
+        MessageDestination::Occupant { device, .. } => is_party(topology.account_of(device)),
+        MessageDestination::ChaosRoom(room) => {
+            topology.room_subscribers(room).contains(&topology.account_of(device))
+                || history.occupant_sessions.iter().any(|occupant_session| {
+                    occupant_session.device == device && occupant_session.room == room
+                })
         }
-        Address::Node(node) => {
-            cast.subscribers(node).iter().any(|subscriber| cast.is_meant(device, *subscriber))
+        MessageDestination::ChaosNode(node) => {
+            topology.subscribers(node).iter().any(|subscriber| topology.is_addressed(device, *subscriber))
         }
     }
 }

@@ -3,7 +3,6 @@
 
 mod archives;
 mod events;
-mod life;
 mod messages;
 mod pushes;
 mod recovery;
@@ -12,14 +11,17 @@ mod scripts;
 mod subscribers;
 #[cfg(test)]
 mod tests;
+mod trace;
 
 use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
-pub(crate) use self::recovery::Recovery;
+pub(crate) use self::recovery::FaultRecovery;
 pub(crate) use self::scripts::SCRIPT;
-use super::history::{Address, History, Message, Millis, Owner, Site, seconds};
+use super::history::{
+    ArchiveOwner, HostingSite, MessageDestination, Millis, RunHistory, TrackedMessage, seconds,
+};
 
 /// The violations of one check that are shown in full. All are counted.
 const EXAMPLES_MAX: usize = 4;
@@ -27,7 +29,7 @@ const EXAMPLES_MAX: usize = 4;
 /// One part of the promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Check {
+pub(crate) enum InvariantCheck {
     Lost,
     Doubled,
     OutOfOrder,
@@ -45,7 +47,7 @@ pub(crate) enum Check {
     Evidence,
 }
 
-impl Check {
+impl InvariantCheck {
     const ALL: [Self; 15] = [
         Self::Lost,
         Self::Doubled,
@@ -65,7 +67,7 @@ impl Check {
     ];
 
     /// The name of a violation, and what the check counts.
-    pub(crate) fn words(self) -> (&'static str, &'static str) {
+    pub(crate) fn labels(self) -> (&'static str, &'static str) {
         match self {
             Self::Lost => ("lost", "deliveries that were due"),
             Self::Doubled => ("doubled", "arrivals, errors and archive entries"),
@@ -88,7 +90,7 @@ impl Check {
 
 /// What the verdict asks for besides the promise.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Demands {
+pub(crate) struct VerdictThresholds {
     /// A run with fewer acknowledged messages proves nothing.
     pub(crate) acknowledged_min: u64,
     /// The longest time from the start of a fault until all clients are served again.
@@ -96,24 +98,24 @@ pub(crate) struct Demands {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Verdict {
+pub(crate) struct ChaosVerdict {
     pub(crate) passed: bool,
     pub(crate) deliveries: u64,
-    pub(crate) messages: BTreeMap<&'static str, Counts>,
+    pub(crate) messages: BTreeMap<&'static str, MessageKindCounts>,
     /// Repeats between servers and to the component, which the promise permits.
     pub(crate) permitted_repeats: u64,
     /// Lost deliveries that the client can fetch from an archive. Stentor promises more, but the XEPs do not.
     pub(crate) lost_but_archived: u64,
     /// Doubles of messages that their sender sent again. Stentor recognises these, but XEP-0198 permits them.
     pub(crate) doubled_by_sender: u64,
-    pub(crate) checks: Vec<Outcome>,
-    pub(crate) faults: Vec<Recovery>,
+    pub(crate) checks: Vec<InvariantResult>,
+    pub(crate) faults: Vec<FaultRecovery>,
     pub(crate) longest_wait_seconds: f64,
 }
 
 /// The messages of one kind.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Counts {
+pub(crate) struct MessageKindCounts {
     pub(crate) sent: u64,
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
@@ -122,25 +124,25 @@ pub(crate) struct Counts {
 
 /// The result of one check.
 #[derive(Debug, Serialize)]
-pub(crate) struct Outcome {
-    pub(crate) check: Check,
+pub(crate) struct InvariantResult {
+    pub(crate) check: InvariantCheck,
     pub(crate) checked: u64,
     pub(crate) violations: u64,
     /// The violations that concern a message, by its kind.
     pub(crate) kinds: BTreeMap<&'static str, u64>,
-    pub(crate) examples: Vec<Violation>,
+    pub(crate) examples: Vec<InvariantViolation>,
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Violation {
+pub(crate) struct InvariantViolation {
     pub(crate) what: String,
     /// All events of the message that it concerns.
     pub(crate) life: Vec<String>,
 }
 
 /// Judges a run that has ended.
-pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
-    let mut findings = Findings::default();
+pub(crate) fn evaluate(history: &RunHistory, thresholds: &VerdictThresholds) -> ChaosVerdict {
+    let mut findings = CheckFindings::default();
     messages::check_due(history, &mut findings);
     messages::check_arrivals(history, &mut findings);
     scripts::check(history, &mut findings);
@@ -155,17 +157,17 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
     events::check_due(history, &mut findings);
     events::check_arrivals(history, &mut findings);
     pushes::check(history, &mut findings);
-    let faults = recovery::check(history, demands, &mut findings);
+    let faults = recovery::check(history, thresholds, &mut findings);
     let messages = count(history);
-    check_evidence(&messages, demands, &mut findings);
-    Verdict {
+    check_evidence(&messages, thresholds, &mut findings);
+    ChaosVerdict {
         passed: findings.violations.is_empty(),
         deliveries: history.arrivals,
         messages,
         permitted_repeats: findings.permitted_repeats,
         lost_but_archived: count_archived(history, &findings.missed),
         doubled_by_sender: count_resent(history, &findings),
-        checks: Check::ALL.map(|check| findings.outcome(check, history)).into(),
+        checks: InvariantCheck::ALL.map(|check| findings.outcome(check, history)).into(),
         faults,
         longest_wait_seconds: seconds(
             history.waits.iter().map(|wait| wait.until - wait.from).max().unwrap_or(0),
@@ -174,8 +176,8 @@ pub(crate) fn judge(history: &History, demands: &Demands) -> Verdict {
 }
 
 /// The number of deliveries and events that are due and have not happened yet.
-pub(crate) fn missing_deliveries(history: &History) -> usize {
-    let mut findings = Findings::default();
+pub(crate) fn missing_deliveries(history: &RunHistory) -> usize {
+    let mut findings = CheckFindings::default();
     messages::check_due(history, &mut findings);
     rooms::check_due(history, &mut findings);
     subscribers::check_due(history, &mut findings);
@@ -184,98 +186,109 @@ pub(crate) fn missing_deliveries(history: &History) -> usize {
 }
 
 /// The number of wrong entries in the clients' lists of occupants.
-pub(crate) fn wrong_occupants(history: &History) -> usize {
-    let mut findings = Findings::default();
+pub(crate) fn wrong_occupants(history: &RunHistory) -> usize {
+    let mut findings = CheckFindings::default();
     rooms::check_occupants(history, &mut findings);
     findings.violations.len()
 }
 
 #[derive(Default)]
-struct Findings {
-    checked: BTreeMap<Check, u64>,
+struct CheckFindings {
+    checked: BTreeMap<InvariantCheck, u64>,
     /// Each with the number of its message, if it concerns one.
-    violations: Vec<(Check, Option<usize>, String)>,
+    violations: Vec<(InvariantCheck, Option<usize>, String)>,
     permitted_repeats: u64,
     /// The message of each lost delivery, and the archive in which the client would look for it.
-    missed: Vec<(usize, Owner)>,
+    missed: Vec<(usize, ArchiveOwner)>,
 }
 
-impl Findings {
+impl CheckFindings {
     /// Counts one case of a check. `what` describes the violation if the case does not hold.
-    fn expect(&mut self, check: Check, holds: bool, message: Option<usize>, what: impl FnOnce() -> String) {
+    fn expect(
+        &mut self,
+        check: InvariantCheck,
+        holds: bool,
+        message: Option<usize>,
+        what: impl FnOnce() -> String,
+    ) {
         *self.checked.entry(check).or_default() += 1;
         if !holds {
             self.violations.push((check, message, what()));
         }
     }
 
-    /// Counts a case of [`Check::Lost`]. The client can look for the message in `archive`.
+    /// Counts a case of [`InvariantCheck::Lost`]. The client can look for the message in `archive`.
     fn expect_delivery(
         &mut self,
         has_it: bool,
         message: usize,
-        archive: Owner,
+        archive: ArchiveOwner,
         what: impl FnOnce() -> String,
     ) {
         self.missed.extend((!has_it).then_some((message, archive)));
-        self.expect(Check::Lost, has_it, Some(message), what);
+        self.expect(InvariantCheck::Lost, has_it, Some(message), what);
     }
 
-    /// Counts a case of [`Check::Doubled`].
+    /// Counts a case of [`InvariantCheck::Doubled`].
     fn expect_once(
         &mut self,
-        is_repeat: bool,
+        is_duplicate: bool,
         is_permitted: impl FnOnce() -> bool,
         message: usize,
         what: impl FnOnce() -> String,
     ) {
-        let is_excused = is_repeat && is_permitted();
+        let is_excused = is_duplicate && is_permitted();
         self.permitted_repeats += u64::from(is_excused);
-        self.expect(Check::Doubled, !is_repeat || is_excused, Some(message), what);
+        self.expect(InvariantCheck::Doubled, !is_duplicate || is_excused, Some(message), what);
     }
 
     /// The examples are the first violation of each kind of message.
-    fn outcome(&self, check: Check, history: &History) -> Outcome {
+    fn outcome(&self, check: InvariantCheck, history: &RunHistory) -> InvariantResult {
         let checked = self.checked.get(&check).copied().unwrap_or(0);
-        let mut outcome =
-            Outcome { check, checked, violations: 0, kinds: BTreeMap::new(), examples: Vec::new() };
+        let mut result =
+            InvariantResult { check, checked, violations: 0, kinds: BTreeMap::new(), examples: Vec::new() };
         for (_, number, what) in self.violations.iter().filter(|(of, ..)| *of == check) {
-            outcome.violations += 1;
+            result.violations += 1;
             let is_new_kind = number.and_then(|number| history.messages.get(number)).is_none_or(|message| {
-                let count = outcome.kinds.entry(kind(history, message)).or_default();
+                let count = result.kinds.entry(kind(history, message)).or_default();
                 *count += 1;
                 *count == 1
             });
-            if is_new_kind && outcome.examples.len() < EXAMPLES_MAX {
-                let life = number.map(|number| life::of(history, number)).unwrap_or_default();
-                outcome.examples.push(Violation { what: what.clone(), life });
+            if is_new_kind && result.examples.len() < EXAMPLES_MAX {
+                let life = number.map(|number| trace::message_trace(history, number)).unwrap_or_default();
+                result.examples.push(InvariantViolation { what: what.clone(), life });
             }
         }
-        outcome
+        result
     }
 }
 
-fn kind(history: &History, message: &Message) -> &'static str {
-    let (cast, from) = (&history.cast, history.cast.account_site(history.account_of(message.stream)));
+fn kind(history: &RunHistory, message: &TrackedMessage) -> &'static str {
+    let (topology, from) =
+        (&history.topology, history.topology.account_site(history.account_of(message.stream)));
     match message.to {
-        Address::Chat(to) => match (from, cast.account_site(to.account)) {
-            (Site::Component, _) => "chats from the component",
-            (_, Site::Component) => "chats to the component",
-            (Site::Cluster, Site::Cluster) => "chats in the cluster",
-            (Site::Cluster, _) => "chats to the other server",
-            (_, Site::Cluster) => "chats from the other server",
+        MessageDestination::Chat(to) => match (from, topology.account_site(to.account)) {
+            (HostingSite::Component, _) => "chats from the component",
+            (_, HostingSite::Component) => "chats to the component",
+            (HostingSite::Cluster, HostingSite::Cluster) => "chats in the cluster",
+            (HostingSite::Cluster, _) => "chats to the other server",
+            (_, HostingSite::Cluster) => "chats from the other server",
             _ => "chats at the other server",
         },
-        Address::Room(room) if !cast.room_subscribers(room).is_empty() => "rooms with subscribers",
-        Address::Room(room) if cast.room_site(room) == Site::Cluster => "rooms of the cluster",
-        Address::Room(_) => "rooms of the other server",
-        Address::Occupant { .. } => "private messages in rooms",
-        Address::Node(_) => "publications",
+        MessageDestination::ChaosRoom(room) if !topology.room_subscribers(room).is_empty() => {
+            "rooms with subscribers"
+        }
+        MessageDestination::ChaosRoom(room) if topology.room_site(room) == HostingSite::Cluster => {
+            "rooms of the cluster"
+        }
+        MessageDestination::ChaosRoom(_) => "rooms of the other server",
+        MessageDestination::Occupant { .. } => "private messages in rooms",
+        MessageDestination::ChaosNode(_) => "publications",
     }
 }
 
-fn count(history: &History) -> BTreeMap<&'static str, Counts> {
-    let mut kinds = BTreeMap::<_, Counts>::new();
+fn count(history: &RunHistory) -> BTreeMap<&'static str, MessageKindCounts> {
+    let mut kinds = BTreeMap::<_, MessageKindCounts>::new();
     for message in &history.messages {
         let counts = kinds.entry(kind(history, message)).or_default();
         counts.sent += 1;
@@ -286,7 +299,7 @@ fn count(history: &History) -> BTreeMap<&'static str, Counts> {
     kinds
 }
 
-fn count_archived(history: &History, missed: &[(usize, Owner)]) -> u64 {
+fn count_archived(history: &RunHistory, missed: &[(usize, ArchiveOwner)]) -> u64 {
     let mut absent: HashSet<_> = missed.iter().copied().collect();
     for archive in &history.archives {
         for (number, _) in &archive.entries {
@@ -296,20 +309,24 @@ fn count_archived(history: &History, missed: &[(usize, Owner)]) -> u64 {
     missed.iter().filter(|delivery| !absent.contains(delivery)).count() as u64
 }
 
-fn count_resent(history: &History, findings: &Findings) -> u64 {
-    let doubles = findings.violations.iter().filter(|(check, ..)| *check == Check::Doubled);
+fn count_resent(history: &RunHistory, findings: &CheckFindings) -> u64 {
+    let doubles = findings.violations.iter().filter(|(check, ..)| *check == InvariantCheck::Doubled);
     let messages = doubles.filter_map(|(_, number, _)| history.messages.get((*number)?));
-    messages.filter(|message| !message.repeated.is_empty()).count() as u64
+    messages.filter(|message| !message.resent.is_empty()).count() as u64
 }
 
 /// A server that accepts nothing, or refuses everything, loses nothing. Such a run must not pass.
-fn check_evidence(messages: &BTreeMap<&'static str, Counts>, demands: &Demands, findings: &mut Findings) {
+fn check_evidence(
+    messages: &BTreeMap<&'static str, MessageKindCounts>,
+    thresholds: &VerdictThresholds,
+    findings: &mut CheckFindings,
+) {
     /// Fewer messages of a kind may mostly be refused by chance.
     const SAMPLE_MIN: u64 = 20;
     let accepted: u64 =
         messages.values().map(|counts| counts.acknowledged.saturating_sub(counts.refused)).sum();
-    let least = demands.acknowledged_min;
-    findings.expect(Check::Evidence, accepted >= least, None, || {
+    let least = thresholds.acknowledged_min;
+    findings.expect(InvariantCheck::Evidence, accepted >= least, None, || {
         format!("only {accepted} messages were acknowledged and not refused; a run needs {least} to prove anything")
     });
     for (kind, counts) in messages.iter().filter(|(_, counts)| counts.sent >= SAMPLE_MIN) {
@@ -320,7 +337,7 @@ fn check_evidence(messages: &BTreeMap<&'static str, Counts>, demands: &Demands, 
             )
         };
         findings.expect(
-            Check::Evidence,
+            InvariantCheck::Evidence,
             2 * counts.refused <= counts.sent && counts.deliveries > 0,
             None,
             what,

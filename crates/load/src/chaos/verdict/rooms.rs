@@ -3,46 +3,60 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use super::{Check, Findings};
-use crate::chaos::history::{Address, Arrival, History, Message, Owner, Site};
+use super::{CheckFindings, InvariantCheck};
+use crate::chaos::history::{
+    ArchiveOwner, HostingSite, MessageArrival, MessageDestination, RunHistory, TrackedMessage,
+};
 
 /// An occupant gets each message that was sent after it had entered, and that the room passed on to anybody. A stay
 /// that ended may lack the last messages, but none that the room's archive has before one that arrived.
-pub(super) fn check_due(history: &History, findings: &mut Findings) {
-    for room in 0..history.cast.rooms.len() {
-        let stays: Vec<_> = history.stays.iter().enumerate().filter(|(_, stay)| stay.room == room).collect();
+pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
+    for room in 0..history.topology.rooms.len() {
+        let occupant_sessions: Vec<_> = history
+            .occupant_sessions
+            .iter()
+            .enumerate()
+            .filter(|(_, occupant_session)| occupant_session.room == room)
+            .collect();
         let archived = in_order(history, room);
         let places: HashMap<usize, usize> =
             archived.iter().enumerate().map(|(place, (number, _))| (*number, place)).collect();
         let mut reached = HashMap::new();
         for (place, (_, message)) in archived.iter().enumerate() {
-            reached.extend(message.arrivals.iter().filter_map(|arrival| Some((arrival.stay?, place))));
+            reached.extend(
+                message.arrivals.iter().filter_map(|arrival| Some((arrival.occupant_session?, place))),
+            );
         }
         for (number, message) in history.messages.iter().enumerate() {
             let place = places.get(&number);
-            if message.to != Address::Room(room) || (message.arrivals.is_empty() && place.is_none()) {
+            if message.to != MessageDestination::ChaosRoom(room)
+                || (message.arrivals.is_empty() && place.is_none())
+            {
                 continue;
             }
-            for (index, stay) in stays.iter().take_while(|(_, stay)| stay.entered < message.sent) {
+            for (index, occupant_session) in occupant_sessions
+                .iter()
+                .take_while(|(_, occupant_session)| occupant_session.entered < message.sent)
+            {
                 let has_later =
                     || place.zip(reached.get(index)).is_some_and(|(place, reached)| place <= reached);
                 // Nobody waits for a message without an acknowledgement, so it can come after the last stays.
                 let first = message.arrivals.iter().map(|arrival| arrival.at).min();
                 let is_late = message.acknowledged.is_none()
-                    && first.zip(stay.ended).is_some_and(|(first, ended)| first > ended);
-                if (history.has_lasted(stay.ended) && !is_late) || has_later() {
+                    && first.zip(occupant_session.ended).is_some_and(|(first, ended)| first > ended);
+                if (history.has_lasted(occupant_session.ended) && !is_late) || has_later() {
                     let has_it = message
                         .arrivals
                         .iter()
-                        .any(|arrival| history.device_of(arrival.stream) == stay.device);
-                    let jid = history.cast.device_jid(stay.device);
+                        .any(|arrival| history.device_of(arrival.stream) == occupant_session.device);
+                    let jid = history.topology.device_jid(occupant_session.device);
                     let what = || {
                         format!(
                             "{jid} was in the room since {:.3} s, and did not get it",
-                            history.shown(stay.entered)
+                            history.display_seconds(occupant_session.entered)
                         )
                     };
-                    findings.expect_delivery(has_it, number, Owner::Room(room), what);
+                    findings.expect_delivery(has_it, number, ArchiveOwner::ChaosRoom(room), what);
                 }
             }
         }
@@ -50,20 +64,20 @@ pub(super) fn check_due(history: &History, findings: &mut Findings) {
 }
 
 /// All occupants get the messages in the order of the room's archive.
-pub(super) fn check_order(history: &History, findings: &mut Findings) {
-    for room in 0..history.cast.rooms.len() {
+pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
+    for room in 0..history.topology.rooms.len() {
         let mut latest = HashMap::new();
         for (number, message) in in_order(history, room) {
             // A repeat says nothing about the order, also if it arrives in a later stay.
             let mut devices = HashSet::new();
-            for arrival @ Arrival { stay, order, stream, .. } in &message.arrivals {
+            for arrival @ MessageArrival { occupant_session, order, stream, .. } in &message.arrivals {
                 let is_first = devices.insert(history.device_of(*stream))
                     && !repeats_for_an_earlier_stream(history, message, arrival);
-                let Some(stay) = stay.filter(|_| is_first) else { continue };
-                let (before, other) = latest.insert(stay, (*order, number)).unwrap_or_default();
-                let jid = history.cast.device_jid(history.device_of(*stream));
+                let Some(occupant_session) = occupant_session.filter(|_| is_first) else { continue };
+                let (before, other) = latest.insert(occupant_session, (*order, number)).unwrap_or_default();
+                let jid = history.topology.device_jid(history.device_of(*stream));
                 let what = || format!("{jid} got it before message {other}, which the room has first");
-                findings.expect(Check::OutOfOrder, before <= *order, Some(number), what);
+                findings.expect(InvariantCheck::OutOfOrder, before <= *order, Some(number), what);
             }
         }
     }
@@ -71,15 +85,19 @@ pub(super) fn check_order(history: &History, findings: &mut Findings) {
 
 /// True for a late copy, to a client of another server, of a message from before its login. That server has dropped
 /// the first copy, since the client was offline.
-fn repeats_for_an_earlier_stream(history: &History, message: &Message, arrival: &Arrival) -> bool {
+fn repeats_for_an_earlier_stream(
+    history: &RunHistory,
+    message: &TrackedMessage,
+    arrival: &MessageArrival,
+) -> bool {
     arrival.is_delayed
-        && history.cast.account_site(history.account_of(arrival.stream)) == Site::OtherServer
+        && history.topology.account_site(history.account_of(arrival.stream)) == HostingSite::OtherServer
         && history.streams.get(arrival.stream).is_some_and(|stream| message.sent < stream.began)
 }
 
 /// The messages of the room's archive, with their numbers. Those that it has twice have no single place.
-pub(super) fn in_order(history: &History, room: usize) -> Vec<(usize, &Message)> {
-    let archives = history.archives.iter().filter(|archive| archive.owner == Owner::Room(room));
+pub(super) fn in_order(history: &RunHistory, room: usize) -> Vec<(usize, &TrackedMessage)> {
+    let archives = history.archives.iter().filter(|archive| archive.owner == ArchiveOwner::ChaosRoom(room));
     let numbers: Vec<usize> =
         archives.flat_map(|archive| &archive.entries).map(|(number, _)| *number).collect();
     let mut seen = HashSet::new();
@@ -89,39 +107,39 @@ pub(super) fn in_order(history: &History, room: usize) -> Vec<(usize, &Message)>
 }
 
 /// In the end, each occupant sees exactly those who are in the room.
-pub(super) fn check_occupants(history: &History, findings: &mut Findings) {
-    let cast = &history.cast;
-    for view in &history.views {
-        let stays = history.stays.iter().filter(|stay| stay.room == view.room && stay.ended.is_none());
-        let present: BTreeSet<&str> = stays.map(|stay| cast.nickname(stay.device)).collect();
+pub(super) fn check_occupants(history: &RunHistory, findings: &mut CheckFindings) {
+    let topology = &history.topology;
+    for view in &history.occupant_lists {
+        let occupant_sessions = history.occupant_sessions.iter().filter(|occupant_session| {
+            occupant_session.room == view.room && occupant_session.ended.is_none()
+        });
+        let present: BTreeSet<&str> =
+            occupant_sessions.map(|occupant_session| topology.nickname(occupant_session.device)).collect();
         let seen: BTreeSet<&str> = view.nicknames.iter().map(String::as_str).collect();
-        let (jid, room) = (cast.device_jid(view.device), cast.room_jid(view.room));
+        let (jid, room) = (topology.device_jid(view.device), topology.room_jid(view.room));
         for nickname in seen.union(&present) {
             let is_present = present.contains(nickname);
-            findings.expect(
-                Check::Ghosts,
-                is_present && seen.contains(nickname),
-                None,
-                || match is_present {
+            findings.expect(InvariantCheck::Ghosts, is_present && seen.contains(nickname), None, || {
+                match is_present {
                     true => format!("{jid} does not see {nickname}, who is in {room}"),
                     false => format!("{jid} still sees {nickname}, who has left {room}"),
-                },
-            );
+                }
+            });
         }
     }
 }
 
 /// No room removes an occupant whose stream goes on.
-pub(super) fn check_removals(history: &History, findings: &mut Findings) {
-    for stay in &history.stays {
-        findings.expect(Check::ThrownOut, stay.removal.is_none(), None, || {
+pub(super) fn check_removals(history: &RunHistory, findings: &mut CheckFindings) {
+    for occupant_session in &history.occupant_sessions {
+        findings.expect(InvariantCheck::ThrownOut, occupant_session.removal.is_none(), None, || {
             format!(
                 "{} entered {} at {:.3} s, and was removed at {:.3} s with {}",
-                history.cast.device_jid(stay.device),
-                history.cast.room_jid(stay.room),
-                history.shown(stay.entered),
-                history.shown(stay.ended.unwrap_or(stay.entered)),
-                stay.removal.as_deref().unwrap_or_default(),
+                history.topology.device_jid(occupant_session.device),
+                history.topology.room_jid(occupant_session.room),
+                history.display_seconds(occupant_session.entered),
+                history.display_seconds(occupant_session.ended.unwrap_or(occupant_session.entered)),
+                occupant_session.removal.as_deref().unwrap_or_default(),
             )
         });
     }

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::{Check, Findings};
-use crate::chaos::history::{Address, History, Message, Site};
+use super::{CheckFindings, InvariantCheck};
+use crate::chaos::history::{HostingSite, MessageDestination, RunHistory, TrackedMessage};
 
 /// The script. A message's number ends its id. The service answers with nothing.
 pub(crate) const SCRIPT: &str = r#"
@@ -28,31 +28,32 @@ function room_message(message) ask_at(5, message) end
 "#;
 
 /// True if the message passes the script of its sender.
-fn is_scripted(history: &History, message: &Message) -> bool {
+fn is_scripted(history: &RunHistory, message: &TrackedMessage) -> bool {
     history.has_script
-        && history.cast.account_site(history.account_of(message.stream)) == Site::Cluster
-        && !matches!(message.to, Address::Node(_))
+        && history.topology.account_site(history.account_of(message.stream)) == HostingSite::Cluster
+        && !matches!(message.to, MessageDestination::ChaosNode(_))
 }
 
 /// True if the script refuses the message with this number.
-pub(super) fn is_refused(history: &History, number: usize, message: &Message) -> bool {
+pub(super) fn is_rejected(history: &RunHistory, number: usize, message: &TrackedMessage) -> bool {
     is_scripted(history, message) && number % 50 == 7
 }
 
 /// Each other message has one count, and its sender has no more counts than messages.
-pub(super) fn check(history: &History, findings: &mut Findings) {
+pub(super) fn check(history: &RunHistory, findings: &mut CheckFindings) {
     let (mut counted, mut sent) = (HashMap::new(), HashMap::<usize, u64>::new());
     for (number, message) in history.messages.iter().enumerate().filter(|(_, it)| is_scripted(history, it)) {
-        let mut expect =
-            |holds, what: &str| findings.expect(Check::Scripts, holds, Some(number), || what.to_owned());
-        if is_refused(history, number, message) {
+        let mut expect = |holds, what: &str| {
+            findings.expect(InvariantCheck::Scripts, holds, Some(number), || what.to_owned())
+        };
+        if is_rejected(history, number, message) {
             expect(message.arrivals.is_empty(), "it was delivered, and the script refuses it");
             continue;
         }
         let account = history.account_of(message.stream);
         // A message that was refused later counts anew if its client sends it again.
         *sent.entry(account).or_default() +=
-            if message.errors.is_empty() { 1 } else { 1 + message.repeated.len() as u64 };
+            if message.errors.is_empty() { 1 } else { 1 + message.resent.len() as u64 };
         for arrival in &message.arrivals {
             expect(arrival.count.is_some(), "it lacks the script's change");
             let other = arrival.count.and_then(|count| counted.insert((account, count), number));
@@ -61,7 +62,7 @@ pub(super) fn check(history: &History, findings: &mut Findings) {
     }
     for ((account, count), number) in counted {
         let holds = Some(&count) <= sent.get(&account);
-        findings.expect(Check::Scripts, holds, Some(number), || {
+        findings.expect(InvariantCheck::Scripts, holds, Some(number), || {
             "its count is above its sender's messages".to_owned()
         });
     }

@@ -3,51 +3,52 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::rooms::in_order;
-use super::{Check, Findings};
-use crate::chaos::history::{Address, History, Owner};
+use super::{CheckFindings, InvariantCheck};
+use crate::chaos::history::{ArchiveOwner, MessageDestination, RunHistory};
 
 /// The highest count that the server shows.
 const UNREAD_MAX: u64 = 999;
 
 /// Some device of each subscriber gets each message that the room has passed on to anybody.
-pub(super) fn check_due(history: &History, findings: &mut Findings) {
+pub(super) fn check_due(history: &RunHistory, findings: &mut CheckFindings) {
     for (number, message) in history.messages.iter().enumerate().filter(|(_, it)| !it.arrivals.is_empty()) {
-        let Address::Room(room) = message.to else { continue };
-        for account in history.cast.room_subscribers(room) {
+        let MessageDestination::ChaosRoom(room) = message.to else { continue };
+        for account in history.topology.room_subscribers(room) {
             let has_it = message.arrivals.iter().any(|it| history.account_of(it.stream) == *account);
-            let what = || format!("the subscriber {} did not get it", history.cast.account_jid(*account));
-            findings.expect_delivery(has_it, number, Owner::Room(room), what);
+            let what = || format!("the subscriber {} did not get it", history.topology.account_jid(*account));
+            findings.expect_delivery(has_it, number, ArchiveOwner::ChaosRoom(room), what);
         }
     }
 }
 
 /// A stream gets the messages in the room's order. It may begin anywhere, but leaves none out.
-pub(super) fn check_order(history: &History, findings: &mut Findings) {
-    for room in (0..history.cast.rooms.len()).filter(|room| !history.cast.room_subscribers(*room).is_empty())
+pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
+    for room in
+        (0..history.topology.rooms.len()).filter(|room| !history.topology.room_subscribers(*room).is_empty())
     {
         let (mut latest, archived) = (HashMap::new(), in_order(history, room));
-        for (place, (number, message)) in archived.into_iter().enumerate() {
+        for (index, (number, message)) in archived.into_iter().enumerate() {
             for arrival in &message.arrivals {
-                let Some((order, before)) = latest.insert(arrival.stream, (arrival.order, place)) else {
+                let Some((order, before)) = latest.insert(arrival.stream, (arrival.order, index)) else {
                     continue;
                 };
-                let jid = history.cast.device_jid(history.device_of(arrival.stream));
+                let jid = history.topology.device_jid(history.device_of(arrival.stream));
                 let what = || format!("{jid} got it before a message that the room has first");
-                findings.expect(Check::OutOfOrder, order <= arrival.order, Some(number), what);
+                findings.expect(InvariantCheck::OutOfOrder, order <= arrival.order, Some(number), what);
                 let what = || format!("{jid} got it, and not the message before it");
-                findings.expect(Check::Lost, place <= before + 1, Some(number), what);
+                findings.expect(InvariantCheck::Lost, index <= before + 1, Some(number), what);
             }
         }
     }
 }
 
 /// The unread messages of a chat are those in its archive behind the account's own last one.
-pub(super) fn check_unread(history: &History, findings: &mut Findings) {
-    let cast = &history.cast;
+pub(super) fn check_unread(history: &RunHistory, findings: &mut CheckFindings) {
+    let topology = &history.topology;
     for (account, listed) in &history.unread {
         let is_read_by = |owner| match owner {
-            Owner::Room(room) => cast.room_subscribers(room).contains(account),
-            other => other == Owner::Account(*account),
+            ArchiveOwner::ChaosRoom(room) => topology.room_subscribers(room).contains(account),
+            other => other == ArchiveOwner::ChaosAccount(*account),
         };
         // A chat has no count to compare if a message arrived while the lists were read.
         let mut expected = BTreeMap::<&str, Option<u64>>::new();
@@ -55,9 +56,11 @@ pub(super) fn check_unread(history: &History, findings: &mut Findings) {
         for message in entries.filter_map(|(number, _)| history.messages.get(*number)) {
             let sender = history.account_of(message.stream);
             let chat = match message.to {
-                Address::Room(room) => cast.room_jid(room),
-                Address::Chat(to) => cast.account_jid(if sender == *account { to.account } else { sender }),
-                Address::Occupant { .. } | Address::Node(_) => continue,
+                MessageDestination::ChaosRoom(room) => topology.room_jid(room),
+                MessageDestination::Chat(to) => {
+                    topology.account_jid(if sender == *account { to.account } else { sender })
+                }
+                MessageDestination::Occupant { .. } | MessageDestination::ChaosNode(_) => continue,
             };
             let is_late = message.arrivals.iter().any(|it| Some(it.at) > history.drained);
             let count = expected.entry(chat).or_insert(Some(0));
@@ -66,9 +69,9 @@ pub(super) fn check_unread(history: &History, findings: &mut Findings) {
                 .map(|count| if sender == *account { 0 } else { UNREAD_MAX.min(count + 1) });
         }
         for (chat, count) in expected.into_iter().filter_map(|(chat, count)| Some((chat, count?))) {
-            let (jid, shown) = (cast.account_jid(*account), listed.get(chat).copied().unwrap_or(0));
+            let (jid, shown) = (topology.account_jid(*account), listed.get(chat).copied().unwrap_or(0));
             let what = || format!("{jid} has {count} unread messages of {chat}, and its list shows {shown}");
-            findings.expect(Check::Unread, shown == count, None, what);
+            findings.expect(InvariantCheck::Unread, shown == count, None, what);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Certificates that other servers may show, and the domains that they prove (S078, S079 of docs/security.md). The
 //! result is the same whichever side connected.
 
-use super::judge;
+use super::domain_verifier;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CustomExtension, DnType,
     ExtendedKeyUsagePurpose as Usage, GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints, OtherNameValue,
@@ -12,12 +12,12 @@ use rustls_pki_types::CertificateDer;
 
 const XMPP_ADDRESS: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 8, 5];
 
-struct Authority {
+struct TestIssuer {
     certificate: Certificate,
     issuer: Issuer<'static, KeyPair>,
 }
 
-fn authority(name: &str, by: Option<&Authority>, change: impl FnOnce(&mut CertificateParams)) -> Authority {
+fn authority(name: &str, by: Option<&TestIssuer>, change: impl FnOnce(&mut CertificateParams)) -> TestIssuer {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
@@ -27,7 +27,7 @@ fn authority(name: &str, by: Option<&Authority>, change: impl FnOnce(&mut Certif
         None => params.self_signed(&key),
         Some(by) => params.signed_by(&key, &by.issuer),
     };
-    Authority { certificate: certificate.expect("a certificate"), issuer: Issuer::new(params, key) }
+    TestIssuer { certificate: certificate.expect("a certificate"), issuer: Issuer::new(params, key) }
 }
 
 fn dns(name: &str) -> SanType {
@@ -49,7 +49,7 @@ fn service(name: &str) -> CustomExtension {
 }
 
 /// A certificate with these names, issued by `by`.
-fn leaf(by: &Authority, names: Vec<SanType>, change: impl FnOnce(&mut CertificateParams)) -> Certificate {
+fn leaf(by: &TestIssuer, names: Vec<SanType>, change: impl FnOnce(&mut CertificateParams)) -> Certificate {
     let mut params = CertificateParams::default();
     params.subject_alt_names = names;
     params.extended_key_usages = vec![Usage::ServerAuth];
@@ -57,10 +57,10 @@ fn leaf(by: &Authority, names: Vec<SanType>, change: impl FnOnce(&mut Certificat
     params.signed_by(&KeyPair::generate().expect("a key"), &by.issuer).expect("a certificate")
 }
 
-fn trusting(authorities: &[&Authority]) -> RootCertStore {
+fn trusting(authorities: &[&TestIssuer]) -> RootCertStore {
     let mut roots = RootCertStore::empty();
-    for authority in authorities {
-        roots.add(authority.certificate.der().clone()).expect("an authority");
+    for test_issuer in authorities {
+        roots.add(test_issuer.certificate.der().clone()).expect("an authority");
     }
     roots
 }
@@ -73,7 +73,7 @@ fn check(
     expected: Result<(), &str>,
 ) {
     let chain: Vec<CertificateDer<'static>> = chain.iter().map(|one| one.der().clone()).collect();
-    match (judge(Some(&chain), roots)(domain), expected) {
+    match (domain_verifier(Some(&chain), roots)(domain), expected) {
         (Ok(()), Ok(())) => {}
         (Err(why), Err(expected)) if why.contains(expected) => {}
         (found, expected) => panic!("{what}: {found:?} instead of {expected:?}"),
@@ -81,7 +81,7 @@ fn check(
 }
 
 /// The name of the case, the certificate's names, the domain to prove, and the expected result.
-type Named = (&'static str, Vec<SanType>, &'static str, Result<(), &'static str>);
+type NameTestCase = (&'static str, Vec<SanType>, &'static str, Result<(), &'static str>);
 
 const OTHER: Result<(), &str> = Err("is not for");
 
@@ -89,7 +89,7 @@ const OTHER: Result<(), &str> = Err("is not for");
 fn only_subject_alternative_names_count() {
     let root = authority("Root", None, |_| {});
     let roots = trusting(&[&root]);
-    let table: Vec<Named> = vec![
+    let table: Vec<NameTestCase> = vec![
         ("the name", vec![dns("example.org")], "example.org", Ok(())),
         ("in capitals", vec![dns("EXAMPLE.org")], "example.org", Ok(())),
         ("one of several", vec![dns("a.example"), dns("example.org")], "example.org", Ok(())),
@@ -148,8 +148,8 @@ fn expired_or_client_certificate_is_refused() {
         ("for whatever", vec![], Ok(())),
     ];
     for (what, usage, expected) in usages {
-        let shown = leaf(&root, vec![dns("example.org")], |params| params.extended_key_usages = usage);
-        check(what, &roots, &[&shown], "example.org", expected);
+        let registration = leaf(&root, vec![dns("example.org")], |params| params.extended_key_usages = usage);
+        check(what, &roots, &[&registration], "example.org", expected);
     }
     let dates = |from: i32, to: i32| {
         leaf(&root, vec![dns("example.org")], |params| {
@@ -197,8 +197,8 @@ fn any_path_to_a_trusted_authority_counts() {
     own.extended_key_usages = vec![Usage::ServerAuth];
     let own = own.self_signed(&KeyPair::generate().expect("a key")).expect("a certificate");
     check("its own", &roots, &[&own], "example.org", untrusted);
-    assert!(judge(None, &roots)("example.org").is_err_and(|why| why.contains("no certificate")));
-    assert!(judge(Some(&[]), &roots)("example.org").is_err());
+    assert!(domain_verifier(None, &roots)("example.org").is_err_and(|why| why.contains("no certificate")));
+    assert!(domain_verifier(Some(&[]), &roots)("example.org").is_err());
 }
 
 /// RFC 5280 4.2.1.10

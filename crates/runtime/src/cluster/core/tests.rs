@@ -1,5 +1,5 @@
 use super::*;
-use crate::cluster::links::TlsMaterial;
+use crate::cluster::links::ClusterCertificates;
 use bytes::Bytes;
 use rcgen::{CertificateParams, KeyPair};
 use rustls::pki_types::PrivateKeyDer;
@@ -13,30 +13,30 @@ fn info(name: &str) -> MemberInfo {
         link: address,
         gossip: address,
         weight: 1,
-        wire: Version::RANGE,
-        settings: 0,
+        wire_versions: WireVersion::RANGE,
+        settings_digest: 0,
         levels: Default::default(),
     }
 }
 
-fn tls(name: &str) -> Tls {
+fn tls(name: &str) -> ClusterTls {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(vec![format!("{name}.stentor-cluster")]).expect("a name");
     let chain = vec![params.self_signed(&key).expect("signed").der().clone()];
     let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-    Tls::new(name, TlsMaterial { authority: chain.clone(), chain, key }).expect("it is for that name")
+    ClusterTls::new(name, ClusterCertificates { ca: chain.clone(), chain, key }).expect("it is for that name")
 }
 
-async fn core() -> Core {
+async fn core() -> ClusterCore {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
-    Core::new(Parts {
+    ClusterCore::new(ClusterCoreParts {
         info: info("a"),
         cluster: "c1".into(),
         keys: GossipKeys::new(&[[7; 32].into()]).expect("a key"),
         socket: Rc::new(socket),
-        ways: Arc::new(Ways::new(tls("a"), unbounded_channel().0)),
-        published: Arc::new(Published::new()),
-        register: Asking::new(std::sync::mpsc::channel().0),
+        links_state: Arc::new(ClusterLinks::new(tls("a"), unbounded_channel().0)),
+        published: Arc::new(ClusterWatches::new()),
+        register: RegisterClient::new(std::sync::mpsc::channel().0),
         joining: oneshot::channel().0,
     })
 }
@@ -45,13 +45,13 @@ async fn core() -> Core {
 #[actix_rt::test]
 async fn gossip_does_not_queue_for_unlinked_members() {
     let (mut core, other) = (core().await, MemberId(2));
-    core.joined(MemberId(1));
+    core.on_joined(MemberId(1));
     core.connect(other, info("b"));
-    let swap = || GossipOutput::Tell(other, PeerMessage::Membership(Bytes::from_static(b"all")));
-    let waiting = |core: &Core| core.members.get(&other).expect("it is known").channel.waiting().0;
+    let swap = || GossipOutput::SendOnLink(other, PeerMessage::Membership(Bytes::from_static(b"all")));
+    let waiting = |core: &ClusterCore| core.members.get(&other).expect("it is known").channel.waiting().0;
     core.gossip(|_, _, out| out.push(swap()));
     assert_eq!(waiting(&core), 0, "another follows once they are linked");
-    core.tell(other, PeerMessage::Version(1));
+    core.send_peer_message(other, PeerMessage::Version(1));
     assert_eq!(waiting(&core), 1, "what the steward says waits for the link");
     core.members.get_mut(&other).expect("it is known").is_linked = true;
     core.gossip(|_, _, out| out.push(swap()));

@@ -1,35 +1,43 @@
 //! Frames that arrived over a link. Each waits for the table that its sender used, and is then handed on.
 
-use super::super::Input;
-use super::super::limits::WARNING_MS;
-use super::super::peers::Ways;
-use crate::start::Shared;
+use super::super::ClusterInput;
+use super::super::limits::WARNING_INTERVAL_MS;
+use super::super::peers::ClusterLinks;
+use crate::start::RuntimeShared;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{ToMember, open};
-use stentor_cluster::link::{Arrived, Weight};
-use stentor_cluster::wire::{Carried, WireError};
+use stentor_cluster::arbiter::{ToMember, unpack};
+use stentor_cluster::link::{CreditCost, ReceivedFrame};
+use stentor_cluster::wire::{FramePayload, WireError};
 use stentor_engine::MemberId;
 
 /// The frames that arrived over one link.
-pub(super) struct Arrivals {
+pub(super) struct FrameDispatcher {
     member: MemberId,
-    shared: Arc<Shared>,
-    ways: Arc<Ways>,
+    shared: Arc<RuntimeShared>,
+    links_state: Arc<ClusterLinks>,
     /// Frames that wait for a newer table. The link's credit limits them, because it is returned only when they are
     /// handed on.
-    held: VecDeque<Arrived>,
+    held: VecDeque<ReceivedFrame>,
     /// The newest version of the table that this member was reported to use.
-    heard: u64,
+    reported_version: u64,
     /// Frames that could not be read.
     malformed: u64,
     /// When the next warning may be logged.
     warned: u64,
 }
 
-impl Arrivals {
-    pub(super) fn new(member: MemberId, shared: Arc<Shared>, ways: Arc<Ways>) -> Self {
-        Self { member, shared, ways, held: VecDeque::new(), heard: 0, malformed: 0, warned: 0 }
+impl FrameDispatcher {
+    pub(super) fn new(member: MemberId, shared: Arc<RuntimeShared>, links_state: Arc<ClusterLinks>) -> Self {
+        Self {
+            member,
+            shared,
+            links_state,
+            held: VecDeque::new(),
+            reported_version: 0,
+            malformed: 0,
+            warned: 0,
+        }
     }
 
     /// The number of waiting frames, and of frames that could not be read.
@@ -39,47 +47,61 @@ impl Arrivals {
 
     /// Accepts frames, in order. Each is handed on once its sender's table is installed here. Returns the credit of
     /// the frames that were handed on in this call.
-    pub(super) fn take(&mut self, now: u64, frames: Vec<Arrived>) -> Vec<Weight> {
+    pub(super) fn receive(&mut self, now: u64, frames: Vec<ReceivedFrame>) -> Vec<CreditCost> {
         self.held.extend(frames);
         // A sender never returns to an older table.
-        let Some(newest) = self.held.back().map(|arrived| arrived.table) else { return Vec::new() };
-        let installed = self.ways.version();
-        if newest > installed.max(self.heard) {
-            self.heard = newest;
-            self.ways.tell(Input::Newer(newest));
+        let Some(newest) = self.held.back().map(|received_frame| received_frame.table) else {
+            return Vec::new();
+        };
+        let installed = self.links_state.version();
+        if newest > installed.max(self.reported_version) {
+            self.reported_version = newest;
+            self.links_state.send_input(ClusterInput::NewerTable(newest));
         }
         let (mut items, mut weights) = (Vec::new(), Vec::new());
-        while let Some(arrived) = self.held.pop_front_if(|arrived| arrived.table <= installed) {
-            self.hand_on(now, arrived, &mut items, &mut weights);
+        while let Some(received_frame) =
+            self.held.pop_front_if(|received_frame| received_frame.table <= installed)
+        {
+            self.dispatch(now, received_frame, &mut items, &mut weights);
         }
-        self.to_arbiters(&mut items);
+        self.send_to_arbiters(&mut items);
         weights
     }
 
     /// Hands a frame to the arbiters or to the steward. A message for the steward keeps its place behind earlier
     /// frames. Its credit returns only after the steward has handled it.
-    fn hand_on(&mut self, now: u64, arrived: Arrived, items: &mut Vec<ToMember>, weights: &mut Vec<Weight>) {
-        match arrived.frame.decode() {
-            Ok(Carried::Peer(message)) => {
-                self.to_arbiters(items);
-                return self.ways.tell(Input::Told(self.member, message, arrived.weight));
+    fn dispatch(
+        &mut self,
+        now: u64,
+        received_frame: ReceivedFrame,
+        items: &mut Vec<ToMember>,
+        weights: &mut Vec<CreditCost>,
+    ) {
+        match received_frame.frame.decode() {
+            Ok(FramePayload::Peer(message)) => {
+                self.send_to_arbiters(items);
+                return self.links_state.send_input(ClusterInput::Message(
+                    self.member,
+                    message,
+                    received_frame.weight,
+                ));
             }
-            Ok(carried) => open(carried, items),
+            Ok(frame_payload) => unpack(frame_payload, items),
             Err(error) => self.malformed(now, error),
         }
-        weights.push(arrived.weight);
+        weights.push(received_frame.weight);
     }
 
-    fn to_arbiters(&self, items: &mut Vec<ToMember>) {
+    fn send_to_arbiters(&self, items: &mut Vec<ToMember>) {
         if !items.is_empty() {
-            self.shared.from_member(self.member, std::mem::take(items));
+            self.shared.dispatch_from_member(self.member, std::mem::take(items));
         }
     }
 
     fn malformed(&mut self, now: u64, error: WireError) {
         self.malformed += 1;
         if now >= self.warned {
-            self.warned = now + WARNING_MS;
+            self.warned = now + WARNING_INTERVAL_MS;
             tracing::warn!(member = self.member.0, %error, "ignored a frame from a member");
         }
     }

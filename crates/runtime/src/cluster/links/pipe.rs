@@ -1,6 +1,6 @@
 //! The bytes of one connection between members: unread input and unwritten output.
 
-use crate::socket::Socket;
+use crate::socket::MovableSocket;
 use bytes::{Buf, BytesMut};
 use std::io;
 use std::pin::{Pin, pin};
@@ -12,15 +12,15 @@ use tokio_rustls::TlsStream;
 const READ_BYTES: usize = 64 * 1024;
 
 /// A connection with its buffers.
-pub(super) struct Pipe {
-    stream: TlsStream<Socket>,
+pub(super) struct BufferedLinkStream {
+    stream: TlsStream<MovableSocket>,
     pub(super) input: BytesMut,
     pub(super) output: BytesMut,
     is_flushed: bool,
 }
 
-impl Pipe {
-    pub(super) fn new(stream: TlsStream<Socket>) -> Self {
+impl BufferedLinkStream {
+    pub(super) fn new(stream: TlsStream<MovableSocket>) -> Self {
         Self { stream, input: BytesMut::new(), output: BytesMut::new(), is_flushed: true }
     }
 

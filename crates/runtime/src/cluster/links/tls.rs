@@ -17,9 +17,9 @@ const SUFFIX: &str = "stentor-cluster";
 
 /// A member's certificate and key, and the authority that it trusts.
 #[derive(Debug)]
-pub struct TlsMaterial {
+pub struct ClusterCertificates {
     /// The cluster's authority, which issues the members' certificates.
-    pub authority: Vec<CertificateDer<'static>>,
+    pub ca: Vec<CertificateDer<'static>>,
     /// The member's certificate, and those between it and the authority. If it has an extended key usage, it must
     /// allow both server and client authentication.
     pub chain: Vec<CertificateDer<'static>>,
@@ -27,15 +27,15 @@ pub struct TlsMaterial {
     pub key: PrivateKeyDer<'static>,
 }
 
-impl Clone for TlsMaterial {
+impl Clone for ClusterCertificates {
     fn clone(&self) -> Self {
-        Self { authority: self.authority.clone(), chain: self.chain.clone(), key: self.key.clone_key() }
+        Self { ca: self.ca.clone(), chain: self.chain.clone(), key: self.key.clone_key() }
     }
 }
 
 /// Why certificates cannot be used. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum TlsError {
+pub enum ClusterTlsError {
     /// The name is no label of a DNS name.
     #[error("{0:?} cannot name a member: use letters, digits and hyphens, at most 63")]
     Name(String),
@@ -49,44 +49,44 @@ pub enum TlsError {
 
 /// The TLS settings for both roles.
 #[derive(Clone)]
-pub(crate) struct Tls {
+pub(crate) struct ClusterTls {
     pub(super) acceptor: TlsAcceptor,
     pub(super) connector: TlsConnector,
 }
 
 /// The DNS name in a member's certificate.
-pub(in crate::cluster) fn server_name(member: &str) -> Result<ServerName<'static>, TlsError> {
+pub(in crate::cluster) fn server_name(member: &str) -> Result<ServerName<'static>, ClusterTlsError> {
     let name = format!("{member}.{SUFFIX}");
     let is_label = (1..=63).contains(&member.len()) && !member.contains('.');
-    let parsed = ServerName::try_from(name).map_err(|_| TlsError::Name(member.to_owned()))?;
-    if is_label { Ok(parsed) } else { Err(TlsError::Name(member.to_owned())) }
+    let parsed = ServerName::try_from(name).map_err(|_| ClusterTlsError::Name(member.to_owned()))?;
+    if is_label { Ok(parsed) } else { Err(ClusterTlsError::Name(member.to_owned())) }
 }
 
 /// True if a certificate has the name of this member. TLS has checked its chain before.
-pub(super) fn is_of(certificate: Option<&CertificateDer<'_>>, member: &str) -> bool {
+pub(super) fn is_issued_to(certificate: Option<&CertificateDer<'_>>, member: &str) -> bool {
     let parsed = certificate.and_then(|certificate| ParsedCertificate::try_from(certificate).ok());
     let name = server_name(member).ok();
     parsed.zip(name).is_some_and(|(parsed, name)| verify_server_name(&parsed, &name).is_ok())
 }
 
-impl Tls {
+impl ClusterTls {
     /// For the member of this name.
     ///
     /// # Errors
-    /// See [`TlsError`].
-    pub(crate) fn new(member: &str, material: TlsMaterial) -> Result<Self, TlsError> {
+    /// See [`ClusterTlsError`].
+    pub(crate) fn new(member: &str, material: ClusterCertificates) -> Result<Self, ClusterTlsError> {
         let name = server_name(member)?;
-        if !is_of(material.chain.first(), member) {
-            return Err(TlsError::OtherName(name.to_str().into_owned()));
+        if !is_issued_to(material.chain.first(), member) {
+            return Err(ClusterTlsError::OtherName(name.to_str().into_owned()));
         }
-        let unusable = |error: rustls::Error| TlsError::Unusable(error.to_string());
+        let unusable = |error: rustls::Error| ClusterTlsError::Unusable(error.to_string());
         let mut roots = RootCertStore::empty();
-        for certificate in material.authority {
+        for certificate in material.ca {
             roots.add(certificate).map_err(unusable)?;
         }
         let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
-        let clients = clients.build().map_err(|error| TlsError::Unusable(error.to_string()))?;
+        let clients = clients.build().map_err(|error| ClusterTlsError::Unusable(error.to_string()))?;
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?

@@ -1,28 +1,28 @@
 //! Members join, leave and answer for each other.
 
-use super::world::{EMPTY, World, create, settled, until, users};
+use super::harness::{EMPTY, InProcessCluster, create, settled, until, users};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use stentor_cluster::Ending;
-use stentor_engine::{Command, Reply};
-use stentor_runtime::cluster::{EndingError, JoinError, Liveness};
+use stentor_cluster::MembershipEnd;
+use stentor_engine::{CommandReply, EntityCommand};
+use stentor_runtime::cluster::{ClusterJoinError, MemberLiveness, MembershipEndedError};
 use stentor_xmpp::BareJid;
 
 #[actix_rt::test]
 async fn members_share_slots_and_answer_for_each_other() {
-    let world = World::new();
-    let members = world.of(&["a", "b", "c"]).await;
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
     assert!(members.iter().all(|member| users().iter().any(|user| member.owns(user))), "users everywhere");
     for user in users() {
-        assert_eq!(a.ask(&user, create()).await, Some(Reply::Done));
-        assert_eq!(b.ask(&user, Command::Describe).await, Some(EMPTY));
-        assert_eq!(c.ask(&user, create()).await, Some(Reply::Exists));
+        assert_eq!(a.request(&user, create()).await, Some(CommandReply::Done));
+        assert_eq!(b.request(&user, EntityCommand::Describe).await, Some(EMPTY));
+        assert_eq!(c.request(&user, create()).await, Some(CommandReply::Exists));
     }
     until("gossip knows all", || async {
         let status = a.status().await;
-        status.members.iter().all(|member| member.liveness == Liveness::Alive)
+        status.members.iter().all(|member| member.liveness == MemberLiveness::Alive)
     })
     .await;
     let status = a.status().await;
@@ -32,27 +32,27 @@ async fn members_share_slots_and_answer_for_each_other() {
 
 #[actix_rt::test]
 async fn requests_wait_until_slots_have_owners() {
-    let world = World::new();
-    let member = world.start("a").await.expect("it joins");
+    let cluster = InProcessCluster::new();
+    let member = cluster.start("a").await.expect("it joins");
     for user in users() {
-        assert_eq!(member.ask(&user, create()).await, Some(Reply::Done));
+        assert_eq!(member.request(&user, create()).await, Some(CommandReply::Done));
     }
 }
 
 #[actix_rt::test]
 async fn others_take_over_a_dead_members_users() {
-    let world = World::new();
-    let members = world.of(&["a", "b", "c"]).await;
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
     for user in users() {
-        assert_eq!(a.ask(&user, create()).await, Some(Reply::Done));
+        assert_eq!(a.request(&user, create()).await, Some(CommandReply::Done));
     }
     let lost: Vec<_> = users().into_iter().filter(|user| b.owns(user)).collect();
     b.handle.abandon();
-    assert_eq!(b.handle.ended().await, Ending::Left);
+    assert_eq!(b.handle.ended().await, MembershipEnd::Left);
     // At this moment no member owns these users.
     for user in &lost {
-        assert_eq!(a.ask(user, Command::Describe).await, Some(EMPTY), "{user:?}");
+        assert_eq!(a.request(user, EntityCommand::Describe).await, Some(EMPTY), "{user:?}");
     }
     settled(&[a, c]).await;
     assert!(a.handle.table().member(b.id).is_none());
@@ -61,18 +61,18 @@ async fn others_take_over_a_dead_members_users() {
 
 #[actix_rt::test]
 async fn users_are_served_while_a_member_drains() {
-    let world = World::new();
-    let members = world.of(&["a", "b", "c"]).await;
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
     for user in users() {
-        assert_eq!(c.ask(&user, create()).await, Some(Reply::Done));
+        assert_eq!(c.request(&user, create()).await, Some(CommandReply::Done));
     }
     let is_over = Arc::new(AtomicBool::new(false));
-    let (administration, goes_on) = (a.runtime.administration(), Arc::clone(&is_over));
+    let (administration, goes_on) = (a.runtime.handle(), Arc::clone(&is_over));
     let asking = actix_rt::spawn(async move {
         while !goes_on.load(Ordering::SeqCst) {
             for user in users() {
-                let answer = administration.ask(user.clone(), Command::Describe).await;
+                let answer = administration.request(user.clone(), EntityCommand::Describe).await;
                 assert_eq!(answer, Some(EMPTY), "{user:?}");
             }
         }
@@ -81,9 +81,9 @@ async fn users_are_served_while_a_member_drains() {
     b.handle.drained().await;
     assert_eq!(b.handle.table().slots_of(b.id).count(), 0);
     // After this, every message that others had sent to this member has been returned.
-    b.runtime.administration().end_sessions().await;
+    b.runtime.handle().end_sessions().await;
     b.handle.leave();
-    assert_eq!(b.handle.ended().await, Ending::Left);
+    assert_eq!(b.handle.ended().await, MembershipEnd::Left);
     b.handle.stopped().await;
     settled(&[a, c]).await;
     is_over.store(true, Ordering::SeqCst);
@@ -92,19 +92,23 @@ async fn users_are_served_while_a_member_drains() {
 
 #[actix_rt::test]
 async fn messages_of_a_newer_table_wait_for_it() {
-    let world = World::new();
-    let aside = world.other_way();
+    let cluster = InProcessCluster::new();
+    let aside = cluster.with_separate_faults();
     let a = aside.start("a").await.expect("it joins");
-    let b = world.start("b").await.expect("it joins");
+    let b = cluster.start("b").await.expect("it joins");
     settled(&[&a, &b]).await;
     let ours: Vec<_> = users().into_iter().filter(|user| a.owns(user)).collect();
     aside.store.hides_table.store(true, Ordering::SeqCst);
-    let c = world.start("c").await.expect("it joins");
+    let c = cluster.start("c").await.expect("it joins");
     until("b knows", || async { b.handle.table().member(c.id).is_some() }).await;
-    let administration = b.runtime.administration();
+    let administration = b.runtime.handle();
     let asking = actix_rt::spawn(async move {
         for user in ours {
-            assert_eq!(administration.ask(user.clone(), create()).await, Some(Reply::Done), "{user:?}");
+            assert_eq!(
+                administration.request(user.clone(), create()).await,
+                Some(CommandReply::Done),
+                "{user:?}"
+            );
         }
     });
     until("a holds what b says", || async {
@@ -120,24 +124,24 @@ async fn messages_of_a_newer_table_wait_for_it() {
 
 #[actix_rt::test]
 async fn store_outage_moves_no_slots() {
-    let world = World::new();
-    let members = world.of(&["a", "b"]).await;
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b"]).await;
     let [a, b] = members.as_slice() else { panic!("two") };
     for user in users() {
-        assert_eq!(a.ask(&user, create()).await, Some(Reply::Done));
+        assert_eq!(a.request(&user, create()).await, Some(CommandReply::Done));
     }
     let before = a.handle.table();
-    world.store.is_away.store(true, Ordering::SeqCst);
+    cluster.store.is_unavailable.store(true, Ordering::SeqCst);
     until("no lease holds", || async {
         let statuses = [a.status().await, b.status().await];
         // The store stays away for the same time once more.
-        statuses.iter().all(|status| status.lease_ms == 0) && world.store.failed.load(Ordering::SeqCst) > 48
+        statuses.iter().all(|status| status.lease_ms == 0) && cluster.store.failed.load(Ordering::SeqCst) > 48
     })
     .await;
     let user = users().into_iter().find(|user| b.owns(user)).expect("there is one");
-    let administration = a.runtime.administration();
-    let waiting = actix_rt::spawn(async move { administration.ask(user, Command::Describe).await });
-    world.store.is_away.store(false, Ordering::SeqCst);
+    let administration = a.runtime.handle();
+    let waiting = actix_rt::spawn(async move { administration.request(user, EntityCommand::Describe).await });
+    cluster.store.is_unavailable.store(false, Ordering::SeqCst);
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY), "it waited for the lease");
     settled(&[a, b]).await;
     assert_eq!(a.handle.table(), before);
@@ -145,15 +149,15 @@ async fn store_outage_moves_no_slots() {
 
 #[actix_rt::test]
 async fn each_member_answers_a_question_to_all() {
-    let world = World::new();
-    let members = world.of(&["a", "b", "c"]).await;
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a", "b", "c"]).await;
     let [a, b, c] = members.as_slice() else { panic!("three") };
     for user in users() {
-        assert_eq!(a.ask(&user, create()).await, Some(Reply::Done));
+        assert_eq!(a.request(&user, create()).await, Some(CommandReply::Done));
     }
-    let administration = a.runtime.administration();
-    let answers = administration.ask_members(Bytes::from_static(b"who is there?")).await;
-    let mut found = administration.loaded(None, usize::MAX).await;
+    let administration = a.runtime.handle();
+    let answers = administration.request_all_members(Bytes::from_static(b"who is there?")).await;
+    let mut found = administration.loaded_users(None, usize::MAX).await;
     assert!(!found.is_empty());
     for (name, answer) in answers {
         let answer = answer.unwrap_or_else(|| panic!("{name} does not answer"));
@@ -166,18 +170,18 @@ async fn each_member_answers_a_question_to_all() {
     assert_eq!(found, all);
     // A member that does not answer, or that has died, does not delay the others.
     let nothing = |name: &str| (name.into(), None);
-    assert_eq!(administration.ask_members(Bytes::new()).await, [nothing("b"), nothing("c")]);
+    assert_eq!(administration.request_all_members(Bytes::new()).await, [nothing("b"), nothing("c")]);
     b.handle.leave();
     settled(&[a, c]).await;
-    assert_eq!(administration.ask_members(Bytes::new()).await, [nothing("c")]);
+    assert_eq!(administration.request_all_members(Bytes::new()).await, [nothing("c")]);
 }
 
 #[actix_rt::test]
 async fn second_member_with_a_name_is_refused() {
-    let world = World::new();
-    let members = world.of(&["a"]).await;
-    let second = world.start("a").await.err();
-    let expected = EndingError(Ending::NameInUse { name: "a".into() });
-    assert!(matches!(&second, Some(JoinError::Ended(error)) if *error == expected), "{second:?}");
+    let cluster = InProcessCluster::new();
+    let members = cluster.start_members(&["a"]).await;
+    let second = cluster.start("a").await.err();
+    let expected = MembershipEndedError(MembershipEnd::NameInUse { name: "a".into() });
+    assert!(matches!(&second, Some(ClusterJoinError::Ended(error)) if *error == expected), "{second:?}");
     settled(&members.iter().collect::<Vec<_>>()).await;
 }

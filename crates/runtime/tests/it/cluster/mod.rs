@@ -1,8 +1,8 @@
 //! A cluster in one process, over real sockets.
 
-mod authority;
-mod cuts;
+mod ca;
+mod harness;
 mod members;
 mod proxy;
-mod strangers;
-mod world;
+mod reconnects;
+mod unauthenticated_peers;

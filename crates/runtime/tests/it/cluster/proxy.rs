@@ -6,7 +6,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Default)]
-struct State {
+struct LinkProxyState {
     /// Number of cuts so far.
     cuts: u64,
     is_closed: bool,
@@ -14,17 +14,17 @@ struct State {
     to: Option<SocketAddr>,
 }
 
-pub(crate) struct Proxy {
+pub(crate) struct LinkProxy {
     pub(crate) address: SocketAddr,
-    state: Arc<watch::Sender<State>>,
+    state: Arc<watch::Sender<LinkProxyState>>,
 }
 
-impl Proxy {
+impl LinkProxy {
     /// Starts a proxy on the thread of the actix system.
     pub(crate) async fn new() -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
         let address = listener.local_addr().expect("bound");
-        let state = Arc::new(watch::Sender::new(State::default()));
+        let state = Arc::new(watch::Sender::new(LinkProxyState::default()));
         let watched = Arc::clone(&state);
         actix_rt::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -34,7 +34,7 @@ impl Proxy {
         Self { address, state }
     }
 
-    pub(crate) fn leads_to(&self, to: SocketAddr) {
+    pub(crate) fn set_upstream(&self, to: SocketAddr) {
         self.state.send_modify(|state| state.to = Some(to));
     }
 
@@ -53,7 +53,7 @@ impl Proxy {
     }
 }
 
-async fn forward(mut stream: TcpStream, mut watched: watch::Receiver<State>) {
+async fn forward(mut stream: TcpStream, mut watched: watch::Receiver<LinkProxyState>) {
     let state = *watched.borrow();
     let Some(to) = state.to.filter(|_| !state.is_closed) else { return };
     let Ok(mut other) = TcpStream::connect(to).await else { return };

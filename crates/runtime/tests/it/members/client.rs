@@ -1,184 +1,192 @@
 //! A session without a socket. It runs on an arbiter of a member.
 
-use super::pair::Member;
+use super::pair::PairedMember;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message};
-use stentor_engine::{Asking, Attachment, Event, FromSession, Key, SessionKey, StreamId, ToSession};
-use stentor_runtime::{EndReason, SessionMessage};
-use stentor_xmpp::{BareJid, Counter, Stanza};
+use stentor_engine::{
+    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, StreamId, ToSession,
+};
+use stentor_runtime::{SessionEndReason, SessionMessage};
+use stentor_xmpp::{BareJid, Stanza, StanzaCounter};
 use tokio::sync::mpsc;
 
 /// A client under the control of a test.
-pub(crate) struct Client {
-    session: Addr<Session>,
-    told: mpsc::UnboundedReceiver<String>,
+pub(crate) struct SocketlessClient {
+    session: Addr<SessionStubActor>,
+    received: mpsc::UnboundedReceiver<String>,
 }
 
-impl Client {
+impl SocketlessClient {
     /// Logs in at a member with this resource, and sends presence.
-    pub(crate) async fn online(member: &Member, user: &str, resource: &'static str) -> Self {
-        let mut client = Self::start(member, user, Asking::Bind(resource.into())).await;
-        client.hears("bound").await;
-        client.says("<presence/>").await;
-        client.hears(&format!("/{resource}'")).await;
+    pub(crate) async fn online(member: &PairedMember, user: &str, resource: &'static str) -> Self {
+        let mut client = Self::start(member, user, AttachRequest::Bind(resource.into())).await;
+        client.receive_until("bound").await;
+        client.send("<presence/>").await;
+        client.receive_until(&format!("/{resource}'")).await;
         client
     }
 
     /// Asks a member to resume a stream, and acknowledges nothing.
-    pub(crate) async fn resuming(member: &Member, user: &str, stream: StreamId) -> Self {
-        Self::start(member, user, Asking::Resume(stream, Counter::default())).await
+    pub(crate) async fn resuming(member: &PairedMember, user: &str, stream: StreamId) -> Self {
+        Self::start(member, user, AttachRequest::Resume(stream, StanzaCounter::default())).await
     }
 
-    async fn start(member: &Member, user: &str, asking: Asking) -> Self {
-        let (sender, told) = mpsc::unbounded_channel();
+    async fn start(member: &PairedMember, user: &str, attach_request: AttachRequest) -> Self {
+        let (sender, received) = mpsc::unbounded_channel();
         let (started, address) = tokio::sync::oneshot::channel();
-        let user = Key::User(BareJid::parse(user).expect("a JID"));
-        member.runtime.place(move |_load| {
-            let session = Session { user, asking, key: None, attachment: None, told: sender };
+        let user = EntityKey::User(BareJid::parse(user).expect("a JID"));
+        member.runtime.spawn_least_loaded(move |_load| {
+            let session = SessionStubActor {
+                user,
+                asking: attach_request,
+                key: None,
+                attachment: None,
+                output: sender,
+            };
             let _ = started.send(session.start());
         });
-        Self { session: address.await.expect("it starts"), told }
+        Self { session: address.await.expect("it starts"), received }
     }
 
     /// Sends a stanza.
-    pub(crate) async fn says(&self, xml: &str) {
-        self.session.send(Say(Stanza::parse(xml).expect("a stanza"))).await.expect("it lives");
+    pub(crate) async fn send(&self, xml: &str) {
+        self.session.send(SendStanza(Stanza::parse(xml).expect("a stanza"))).await.expect("it lives");
     }
 
     /// Enables stream management, so that the stream can be resumed.
-    pub(crate) async fn manages(&mut self, stream: StreamId) {
-        self.session.send(Enable(stream)).await.expect("it lives");
-        self.hears("managed").await;
+    pub(crate) async fn enable_sm(&mut self, stream: StreamId) {
+        self.session.send(EnableSm(stream)).await.expect("it lives");
+        self.receive_until("managed").await;
     }
 
     /// Ends the connection without closing the stream.
-    pub(crate) async fn loses_connection(self) {
-        self.session.send(Lose).await.expect("it lives");
+    pub(crate) async fn drop_connection(self) {
+        self.session.send(DropConnection).await.expect("it lives");
     }
 
     /// Waits for a message that contains `part`. Returns all messages up to it.
-    pub(crate) async fn hears(&mut self, part: &str) -> Vec<String> {
-        let mut heard = Vec::new();
-        while !heard.last().is_some_and(|last: &String| last.contains(part)) {
-            heard.push(self.told.recv().await.expect("it lives"));
+    pub(crate) async fn receive_until(&mut self, part: &str) -> Vec<String> {
+        let mut received = Vec::new();
+        while !received.last().is_some_and(|last: &String| last.contains(part)) {
+            received.push(self.received.recv().await.expect("it lives"));
         }
-        heard
+        received
     }
 }
 
-struct Session {
-    user: Key,
-    asking: Asking,
+struct SessionStubActor {
+    user: EntityKey,
+    asking: AttachRequest,
     key: Option<SessionKey>,
     attachment: Option<Attachment>,
-    told: mpsc::UnboundedSender<String>,
+    output: mpsc::UnboundedSender<String>,
 }
 
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Say(Stanza);
+struct SendStanza(Stanza);
 
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Enable(StreamId);
+struct EnableSm(StreamId);
 
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Lose;
+struct DropConnection;
 
-impl Session {
-    fn tell_user(&self, event: FromSession) {
+impl SessionStubActor {
+    fn send_to_user(&self, event: FromSession) {
         let session = self.key.expect("it has started");
-        stentor_runtime::send(self.user.clone(), Event::Session(session, event));
+        stentor_runtime::send(self.user.clone(), EntityEvent::Session(session, event));
     }
 
-    fn told(&mut self, message: ToSession) {
-        let heard = match (message, &mut self.attachment) {
+    fn output(&mut self, message: ToSession) {
+        let received = match (message, &mut self.attachment) {
             (ToSession::Bound { attachment, jid }, _) => {
                 self.attachment = Some(Attachment::bound(attachment, jid));
                 "bound".to_owned()
             }
             (ToSession::Outbound { attachment, stanza, entry, waiting }, Some(own)) => {
                 assert_eq!(attachment, own.number());
-                own.sent(&stanza, entry, waiting);
+                own.on_sent(&stanza, entry, waiting);
                 String::from_utf8_lossy(&stanza).into_owned()
             }
             (ToSession::ManagementEnabled { resumable, .. }, Some(own)) => {
-                own.enabled(resumable);
+                own.on_enabled(resumable);
                 "managed".to_owned()
             }
             (ToSession::Resumed(resumed), own) => {
                 *own = Some(Attachment::resumed(&resumed));
-                let again = resumed.again.iter().map(|copy| String::from_utf8_lossy(&copy.stanza));
-                again.fold("resumed".to_owned(), |heard, stanza| heard + &stanza)
+                let resend = resumed.resend.iter().map(|copy| String::from_utf8_lossy(&copy.stanza));
+                resend.fold("resumed".to_owned(), |received, stanza| received + &stanza)
             }
             (ToSession::Confirmed { inbound, .. }, Some(own)) => return own.confirmed(inbound),
-            (ToSession::Snapshot { snapshot, .. }, Some(own)) => return own.note(snapshot),
+            (ToSession::Snapshot { snapshot, .. }, Some(own)) => return own.set_snapshot(snapshot),
             (ToSession::Attached { attachment, inbound }, Some(own)) => {
-                own.attached(attachment, inbound);
+                own.on_attached(attachment, inbound);
                 "attached".to_owned()
             }
             (ToSession::Reattach, own) => {
-                let again = own.as_ref().map(|own| own.attach(None).expect("no message is under way"));
-                self.tell_user(again.unwrap_or_else(|| self.asking.event(None)));
-                self.key.into_iter().for_each(stentor_runtime::reattached);
+                let resend = own.as_ref().map(|own| own.attach(None).expect("no message is under way"));
+                self.send_to_user(resend.unwrap_or_else(|| self.asking.to_event(None)));
+                self.key.into_iter().for_each(stentor_runtime::on_reattached);
                 "reattach".to_owned()
             }
             (message, _) => format!("{message:?}"),
         };
         // The receiver is closed when the test has ended.
-        let _ = self.told.send(heard);
+        let _ = self.output.send(received);
     }
 }
 
-impl Actor for Session {
+impl Actor for SessionStubActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
         self.key = stentor_runtime::new_session(context.address().recipient(), Some(&self.user));
-        self.tell_user(self.asking.event(None));
+        self.send_to_user(self.asking.to_event(None));
     }
 }
 
-impl Handler<SessionMessage> for Session {
+impl Handler<SessionMessage> for SessionStubActor {
     type Result = ();
 
     fn handle(&mut self, message: SessionMessage, _: &mut Self::Context) {
         match message {
-            SessionMessage::User(message) => self.told(message),
+            SessionMessage::User(message) => self.output(message),
             message => {
-                let _ = self.told.send(format!("{message:?}"));
+                let _ = self.output.send(format!("{message:?}"));
             }
         }
     }
 }
 
-impl Handler<Say> for Session {
+impl Handler<SendStanza> for SessionStubActor {
     type Result = ();
 
-    fn handle(&mut self, Say(stanza): Say, _: &mut Self::Context) {
+    fn handle(&mut self, SendStanza(stanza): SendStanza, _: &mut Self::Context) {
         let event = self.attachment.as_mut().expect("it has a resource").receive(vec![stanza]);
-        self.tell_user(event);
+        self.send_to_user(event);
     }
 }
 
-impl Handler<Enable> for Session {
+impl Handler<EnableSm> for SessionStubActor {
     type Result = ();
 
-    fn handle(&mut self, Enable(stream): Enable, _: &mut Self::Context) {
+    fn handle(&mut self, EnableSm(stream): EnableSm, _: &mut Self::Context) {
         let attachment = self.attachment.as_mut().expect("it has a resource");
         let event = attachment.enable(stream, true, None).expect("for the first time");
-        self.tell_user(event);
+        self.send_to_user(event);
     }
 }
 
-impl Handler<Lose> for Session {
+impl Handler<DropConnection> for SessionStubActor {
     type Result = ();
 
-    fn handle(&mut self, _: Lose, context: &mut Self::Context) {
+    fn handle(&mut self, _: DropConnection, context: &mut Self::Context) {
         let attachment = self.attachment.as_ref().expect("it has a resource");
         let session = self.key.expect("it has started");
-        stentor_runtime::session_ends(session, &self.user, attachment, None, EndReason::Lost);
-        self.key.into_iter().for_each(stentor_runtime::forget_session);
+        stentor_runtime::on_session_end(session, &self.user, attachment, None, SessionEndReason::Lost);
+        self.key.into_iter().for_each(stentor_runtime::remove_session);
         context.stop();
     }
 }

@@ -4,4 +4,4 @@ mod client;
 mod moving;
 mod pair;
 mod starting;
-mod taking_over;
+mod takeover;

@@ -1,82 +1,86 @@
 //! Slots that move, and the messages that are under way to them.
 
-use super::client::Client;
-use super::pair::{A, ARBITERS, B, Member, Pair, change, pair};
+use super::client::SocketlessClient;
+use super::pair::{A, ARBITERS, B, MemberPair, PairedMember, change, pair};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
-use stentor_cluster::wire::Source;
-use stentor_engine::{Command, Epoch, Event, FromSession, Key, Reply, SessionKey, Slot, StreamId};
-use stentor_runtime::{Report, ToMember};
+use stentor_cluster::wire::EventSource;
+use stentor_engine::{
+    CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, SessionKey, Slot, StreamId,
+};
+use stentor_runtime::{ArbiterReport, ToMember};
 use stentor_xmpp::BareJid;
 
-fn user() -> Key {
-    Key::User(BareJid::parse("romeo@a.example").expect("a JID"))
+fn user() -> EntityKey {
+    EntityKey::User(BareJid::parse("romeo@a.example").expect("a JID"))
 }
 
-async fn ask(member: &Member, command: Command) -> Option<Reply> {
-    member.runtime.administration().ask(user(), command).await
+async fn ask(member: &PairedMember, command: EntityCommand) -> Option<CommandReply> {
+    member.runtime.handle().request(user(), command).await
 }
 
-fn create() -> Command {
-    Command::CreateAccount(Bytes::from_static(b"{\"v\":1}"))
+fn create() -> EntityCommand {
+    EntityCommand::CreateAccount(Bytes::from_static(b"{\"v\":1}"))
 }
 
-const EMPTY: Reply = Reply::Account { contacts: 0, waiting: 0 };
+const EMPTY: CommandReply = CommandReply::Account { contacts: 0, waiting: 0 };
 
 #[actix_rt::test]
 async fn owner_answers_a_forwarded_question() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.b, create()).await, Some(Reply::Done));
-    assert_eq!(ask(&pair.a, Command::Describe).await, Some(EMPTY));
+    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Done));
+    assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     assert_eq!(*pair.log.lock().expect("unharmed"), ["event", "reply"]);
 }
 
 #[actix_rt::test]
 async fn waiting_question_follows_a_moved_slot() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     let slot = user().slot();
     pair.a.runtime.shared().quiesce(&Arc::from([slot]));
-    while pair.a.reports.recv().await != Some(Report::Quiet(slot)) {}
-    assert_eq!(pair.a.runtime.administration().count().await.0, 0, "its entity has ended");
+    while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
+    assert_eq!(pair.a.runtime.handle().count().await.0, 0, "its entity has ended");
 
     // At this moment no member answers for the slot. The question waits for the next table.
-    let administration = pair.a.runtime.administration();
-    let waiting = actix_rt::spawn(async move { administration.ask(user(), Command::Describe).await });
+    let administration = pair.a.runtime.handle();
+    let waiting =
+        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
     let table = change(&pair.table, vec![(slot, B)]);
-    pair.b.runtime.shared().install(&table);
-    pair.a.runtime.shared().install(&table);
+    pair.b.runtime.shared().install_table(&table);
+    pair.a.runtime.shared().install_table(&table);
     for member in [&mut pair.a, &mut pair.b] {
         for _ in 0..ARBITERS {
             let report = member.reports.recv().await;
-            assert!(matches!(report, Some(Report::HandedOver { version: 4, .. })), "{report:?}");
+            assert!(matches!(report, Some(ArbiterReport::HandedOver { version: 4, .. })), "{report:?}");
         }
     }
-    pair.b.runtime.shared().gathered(&Arc::from([slot]));
+    pair.b.runtime.shared().on_gathered(&Arc::from([slot]));
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
-    assert_eq!(pair.b.runtime.administration().count().await.0, 1, "its entity is there now");
-    assert_eq!(pair.a.runtime.administration().count().await.0, 0);
+    assert_eq!(pair.b.runtime.handle().count().await.0, 1, "its entity is there now");
+    assert_eq!(pair.a.runtime.handle().count().await.0, 0);
 }
 
 /// If the question were passed on, its answer would come through a member that may have left by then.
 #[actix_rt::test]
 async fn waiting_question_returns_to_the_asking_member() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     let slot = user().slot();
     pair.a.runtime.shared().quiesce(&Arc::from([slot]));
-    while pair.a.reports.recv().await != Some(Report::Quiet(slot)) {}
-    let administration = pair.b.runtime.administration();
-    let waiting = actix_rt::spawn(async move { administration.ask(user(), Command::Describe).await });
+    while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(slot)) {}
+    let administration = pair.b.runtime.handle();
+    let waiting =
+        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
     while pair.log.lock().expect("unharmed").is_empty() {
         tokio::task::yield_now().await;
     }
     let table = change(&pair.table, vec![(slot, B)]);
     for member in [&pair.b, &pair.a] {
-        member.runtime.shared().install(&table);
+        member.runtime.shared().install_table(&table);
     }
-    pair.b.runtime.shared().gathered(&Arc::from([slot]));
+    pair.b.runtime.shared().on_gathered(&Arc::from([slot]));
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
     let mut log = pair.log.lock().expect("unharmed").clone();
     log.retain(|what| *what != "handed over");
@@ -86,32 +90,36 @@ async fn waiting_question_returns_to_the_asking_member() {
 #[actix_rt::test]
 async fn slot_that_stays_answers_and_keeps_its_sessions() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
-    let mut session = Client::online(&pair.b, "romeo@a.example", "orchard").await;
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
+    let mut session = SocketlessClient::online(&pair.b, "romeo@a.example", "orchard").await;
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
     pair.a.runtime.shared().quiesce(&slots);
-    while pair.a.reports.recv().await != Some(Report::Quiet(user().slot())) {}
-    let administration = pair.a.runtime.administration();
-    let waiting = actix_rt::spawn(async move { administration.ask(user(), Command::Sessions).await });
+    while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(user().slot())) {}
+    let administration = pair.a.runtime.handle();
+    let waiting =
+        actix_rt::spawn(async move { administration.request(user(), EntityCommand::ListSessions).await });
     let table = change(&pair.table, vec![(user().slot(), A)]);
-    pair.a.runtime.shared().install(&table);
-    pair.b.runtime.shared().install(&table);
+    pair.a.runtime.shared().install_table(&table);
+    pair.b.runtime.shared().install_table(&table);
     for member in [&mut pair.a, &mut pair.b] {
         for _ in 0..ARBITERS {
-            while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
+            while !matches!(member.reports.recv().await, Some(ArbiterReport::HandedOver { version: 4, .. })) {
+            }
         }
     }
-    pair.a.runtime.shared().gathered(&slots);
-    session.hears("attached").await;
-    let Some(Reply::Sessions(sessions)) = waiting.await.expect("it ran") else { panic!("no sessions") };
+    pair.a.runtime.shared().on_gathered(&slots);
+    session.receive_until("attached").await;
+    let Some(CommandReply::Sessions(sessions)) = waiting.await.expect("it ran") else {
+        panic!("no sessions")
+    };
     assert_eq!(sessions.len(), 1);
 }
 
 /// Waits until the user has a stream that can be resumed.
-async fn somebody_is_away(member: &Member) {
+async fn somebody_is_away(member: &PairedMember) {
     loop {
-        let answer = ask(member, Command::Sessions).await;
-        let Some(Reply::Sessions(sessions)) = answer else { panic!("no sessions: {answer:?}") };
+        let answer = ask(member, EntityCommand::ListSessions).await;
+        let Some(CommandReply::Sessions(sessions)) = answer else { panic!("no sessions: {answer:?}") };
         if sessions.iter().any(|session| !session.is_connected) {
             return;
         }
@@ -121,39 +129,40 @@ async fn somebody_is_away(member: &Member) {
 #[actix_rt::test]
 async fn resumable_streams_move_with_their_slot() {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     let stream = StreamId(7);
-    let mut romeo = Client::online(&pair.a, "romeo@a.example", "orchard").await;
-    romeo.manages(stream).await;
-    let mut home = Client::online(&pair.a, "romeo@a.example", "home").await;
+    let mut romeo = SocketlessClient::online(&pair.a, "romeo@a.example", "orchard").await;
+    romeo.enable_sm(stream).await;
+    let mut home = SocketlessClient::online(&pair.a, "romeo@a.example", "home").await;
     // Without stream management, the session could not hand over its message, and would end.
-    home.manages(StreamId(8)).await;
-    romeo.hears("/home'").await;
-    romeo.loses_connection().await;
+    home.enable_sm(StreamId(8)).await;
+    romeo.receive_until("/home'").await;
+    romeo.drop_connection().await;
     somebody_is_away(&pair.a).await;
-    home.says("<message to='romeo@a.example/orchard'><body>Farewell</body></message>").await;
+    home.send("<message to='romeo@a.example/orchard'><body>Farewell</body></message>").await;
 
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
     pair.a.runtime.shared().quiesce(&slots);
-    while pair.a.reports.recv().await != Some(Report::Quiet(user().slot())) {}
+    while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(user().slot())) {}
     let table = change(&pair.table, vec![(user().slot(), B)]);
-    pair.b.runtime.shared().install(&table);
+    pair.b.runtime.shared().install_table(&table);
     // A client that returns before the handover is complete has to wait for it.
-    let mut romeo = Client::resuming(&pair.b, "romeo@a.example", stream).await;
-    pair.a.runtime.shared().install(&table);
+    let mut romeo = SocketlessClient::resuming(&pair.b, "romeo@a.example", stream).await;
+    pair.a.runtime.shared().install_table(&table);
     for member in [&mut pair.a, &mut pair.b] {
         for _ in 0..ARBITERS {
-            while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
+            while !matches!(member.reports.recv().await, Some(ArbiterReport::HandedOver { version: 4, .. })) {
+            }
         }
     }
-    pair.b.runtime.shared().gathered(&slots);
-    let heard = romeo.hears("Farewell").await;
-    assert!(heard.iter().any(|told| told.starts_with("resumed")), "{heard:?}");
+    pair.b.runtime.shared().on_gathered(&slots);
+    let received = romeo.receive_until("Farewell").await;
+    assert!(received.iter().any(|told| told.starts_with("resumed")), "{received:?}");
 }
 
 /// The moment at which a client loses its connection.
 #[derive(Clone, Copy, PartialEq)]
-enum Cut {
+enum DisconnectTiming {
     /// When the slot of its user is quiet.
     Before,
     /// When only the previous owner knows that the slot has moved.
@@ -161,68 +170,70 @@ enum Cut {
 }
 
 /// The user belongs to member A and moves to member B. `of` is the member of the client's session.
-async fn is_cut_off_while_its_slot_moves(of: fn(&Pair) -> &Member, when: Cut) {
+async fn is_cut_off_while_its_slot_moves(of: fn(&MemberPair) -> &PairedMember, when: DisconnectTiming) {
     let mut pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     let stream = StreamId(7);
-    let mut romeo = Client::online(of(&pair), "romeo@a.example", "orchard").await;
-    romeo.manages(stream).await;
-    let mut home = Client::online(&pair.a, "romeo@a.example", "home").await;
-    home.manages(StreamId(8)).await;
-    home.says("<message to='romeo@a.example/orchard'><body>Farewell</body></message>").await;
-    romeo.hears("Farewell").await;
+    let mut romeo = SocketlessClient::online(of(&pair), "romeo@a.example", "orchard").await;
+    romeo.enable_sm(stream).await;
+    let mut home = SocketlessClient::online(&pair.a, "romeo@a.example", "home").await;
+    home.enable_sm(StreamId(8)).await;
+    home.send("<message to='romeo@a.example/orchard'><body>Farewell</body></message>").await;
+    romeo.receive_until("Farewell").await;
 
     let slots: Arc<[Slot]> = Arc::from([user().slot()]);
     pair.a.runtime.shared().quiesce(&slots);
-    while pair.a.reports.recv().await != Some(Report::Quiet(user().slot())) {}
+    while pair.a.reports.recv().await != Some(ArbiterReport::Quiesced(user().slot())) {}
     let table = change(&pair.table, vec![(user().slot(), B)]);
-    if when == Cut::Between {
-        pair.a.runtime.shared().install(&table);
+    if when == DisconnectTiming::Between {
+        pair.a.runtime.shared().install_table(&table);
     }
-    romeo.loses_connection().await;
+    romeo.drop_connection().await;
     for member in [&pair.b, &pair.a] {
         // The answer comes after everything that the session has sent.
-        member.runtime.administration().count().await;
+        member.runtime.handle().count().await;
     }
-    pair.b.runtime.shared().install(&table);
-    let mut romeo = Client::resuming(&pair.b, "romeo@a.example", stream).await;
-    if when == Cut::Before {
-        pair.a.runtime.shared().install(&table);
+    pair.b.runtime.shared().install_table(&table);
+    let mut romeo = SocketlessClient::resuming(&pair.b, "romeo@a.example", stream).await;
+    if when == DisconnectTiming::Before {
+        pair.a.runtime.shared().install_table(&table);
     }
     for member in [&mut pair.a, &mut pair.b] {
         for _ in 0..ARBITERS {
-            while !matches!(member.reports.recv().await, Some(Report::HandedOver { version: 4, .. })) {}
+            while !matches!(member.reports.recv().await, Some(ArbiterReport::HandedOver { version: 4, .. })) {
+            }
         }
     }
-    pair.b.runtime.shared().gathered(&slots);
-    let heard = romeo.hears("esume").await;
+    pair.b.runtime.shared().on_gathered(&slots);
+    let received = romeo.receive_until("esume").await;
     let is_whole = |told: &String| told.starts_with("resumed") && told.contains("Farewell");
-    assert!(heard.last().is_some_and(is_whole), "{heard:?}");
+    assert!(received.last().is_some_and(is_whole), "{received:?}");
 }
 
 #[actix_rt::test]
 async fn stream_cut_during_a_move_can_be_resumed() {
-    is_cut_off_while_its_slot_moves(|pair| &pair.a, Cut::Before).await;
-    is_cut_off_while_its_slot_moves(|pair| &pair.b, Cut::Before).await;
-    is_cut_off_while_its_slot_moves(|pair| &pair.b, Cut::Between).await;
+    is_cut_off_while_its_slot_moves(|pair| &pair.a, DisconnectTiming::Before).await;
+    is_cut_off_while_its_slot_moves(|pair| &pair.b, DisconnectTiming::Before).await;
+    is_cut_off_while_its_slot_moves(|pair| &pair.b, DisconnectTiming::Between).await;
 }
 
 #[actix_rt::test]
 async fn message_of_an_older_table_is_sent_again() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     // Member A now owns the slot in a newer epoch. Member B does not know that yet.
     let slot = user().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
-    pair.a.runtime.shared().install(&table);
-    pair.a.runtime.shared().gathered(&Arc::from([slot]));
-    assert_eq!(ask(&pair.a, Command::Describe).await, Some(EMPTY));
-    let administration = pair.b.runtime.administration();
-    let waiting = actix_rt::spawn(async move { administration.ask(user(), Command::Describe).await });
+    pair.a.runtime.shared().install_table(&table);
+    pair.a.runtime.shared().on_gathered(&Arc::from([slot]));
+    assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
+    let administration = pair.b.runtime.handle();
+    let waiting =
+        actix_rt::spawn(async move { administration.request(user(), EntityCommand::Describe).await });
     while !pair.log.lock().expect("unharmed").contains(&"returned") {
         tokio::task::yield_now().await;
     }
-    pair.b.runtime.shared().install(&table);
+    pair.b.runtime.shared().install_table(&table);
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
     let log = pair.log.lock().expect("unharmed").clone();
     let carried: Vec<&str> = log.into_iter().filter(|kind| *kind != "handed over").collect();
@@ -233,34 +244,34 @@ async fn message_of_an_older_table_is_sent_again() {
 async fn question_over_a_full_link_fails_at_once() {
     let pair = pair().await;
     pair.is_full.store(true, Ordering::Release);
-    assert_eq!(ask(&pair.b, create()).await, Some(Reply::Failed));
+    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Failed));
     pair.is_full.store(false, Ordering::Release);
-    assert_eq!(ask(&pair.b, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.b, create()).await, Some(CommandReply::Done));
 }
 
 #[actix_rt::test]
 async fn remote_session_ends_when_its_link_is_full() {
     let pair = pair().await;
-    assert_eq!(ask(&pair.a, create()).await, Some(Reply::Done));
+    assert_eq!(ask(&pair.a, create()).await, Some(CommandReply::Done));
     pair.is_full.store(true, Ordering::Release);
     let session = SessionKey { member: B, arbiter: 0, serial: 1 };
-    let event = Event::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
-    let bind = ToMember::Event { source: Source::Member, key: user(), epoch: Epoch(1), event };
-    pair.a.runtime.shared().from_member(B, vec![bind]);
+    let event = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
+    let bind = ToMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event };
+    pair.a.runtime.shared().dispatch_from_member(B, vec![bind]);
     // Before the second answer, the returned messages have been handled.
     for _ in 0..2 {
-        assert_eq!(ask(&pair.a, Command::Describe).await, Some(EMPTY));
+        assert_eq!(ask(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     }
     assert_eq!(*pair.log.lock().expect("nobody panics with it"), ["end"]);
-    assert_eq!(ask(&pair.a, Command::Sessions).await, Some(Reply::Sessions(Vec::new())));
+    assert_eq!(ask(&pair.a, EntityCommand::ListSessions).await, Some(CommandReply::Sessions(Vec::new())));
 }
 
-fn juliet() -> Key {
-    Key::User(BareJid::parse("juliet@a.example").expect("a JID"))
+fn juliet() -> EntityKey {
+    EntityKey::User(BareJid::parse("juliet@a.example").expect("a JID"))
 }
 
 /// Waits until the log has this number of entries of this kind.
-async fn logged(pair: &Pair, kind: &str, count: usize) {
+async fn logged(pair: &MemberPair, kind: &str, count: usize) {
     let is_kind = |other: &&&str| **other == kind;
     while pair.log.lock().expect("unharmed").iter().filter(is_kind).count() < count {
         tokio::task::yield_now().await;
@@ -272,23 +283,23 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     let pair = pair().await;
     // A session that was placed freely runs on the first arbiter. Juliet's user has to run on another one.
     let (answer, is_here) = tokio::sync::oneshot::channel();
-    pair.b.runtime.place(move |_load| {
-        let _ = answer.send(stentor_runtime::is_here(&juliet()));
+    pair.b.runtime.spawn_least_loaded(move |_load| {
+        let _ = answer.send(stentor_runtime::is_local(&juliet()));
     });
     assert!(!is_here.await.expect("it ran"), "another user is wanted here");
-    let done = pair.a.runtime.administration().ask(juliet(), create()).await;
-    assert_eq!(done, Some(Reply::Done));
-    let mut session = Client::online(&pair.b, "juliet@a.example", "balcony").await;
+    let done = pair.a.runtime.handle().request(juliet(), create()).await;
+    assert_eq!(done, Some(CommandReply::Done));
+    let mut session = SocketlessClient::online(&pair.b, "juliet@a.example", "balcony").await;
 
     // The first arbiter waits until the other one knows the new table. Then the other one waits.
     let (go, wait) = mpsc::channel::<()>();
     let (release, held) = mpsc::channel::<()>();
     let (waits, is_waiting) = tokio::sync::oneshot::channel();
-    pair.b.runtime.place(move |_load| {
+    pair.b.runtime.spawn_least_loaded(move |_load| {
         let _ = waits.send(());
         let _ = wait.recv();
         let (stands, standing) = mpsc::channel();
-        stentor_runtime::place_at(&juliet(), move |_load| {
+        stentor_runtime::spawn_at(&juliet(), move |_load| {
             let _ = stands.send(());
             let _ = held.recv();
         });
@@ -297,15 +308,16 @@ async fn handover_waits_for_attachments_through_other_arbiters() {
     is_waiting.await.expect("it runs");
     let slot = juliet().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
-    pair.a.runtime.shared().install(&table);
+    pair.a.runtime.shared().install_table(&table);
     logged(&pair, "handed over", ARBITERS).await;
     pair.log.lock().expect("unharmed").clear();
-    pair.b.runtime.shared().install(&table);
-    let administration = pair.b.runtime.administration();
-    let _asking = actix_rt::spawn(async move { administration.ask(juliet(), Command::Describe).await });
+    pair.b.runtime.shared().install_table(&table);
+    let administration = pair.b.runtime.handle();
+    let _asking =
+        actix_rt::spawn(async move { administration.request(juliet(), EntityCommand::Describe).await });
     logged(&pair, "event", 1).await;
     let _ = go.send(());
-    session.hears("reattach").await;
+    session.receive_until("reattach").await;
     let _ = release.send(());
 
     logged(&pair, "handed over", ARBITERS).await;

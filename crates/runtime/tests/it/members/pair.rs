@@ -4,31 +4,31 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use stentor_engine::{MemberId, MemberInfo, Slot, Table, TableChange, ToSession};
-use stentor_entities::{Federation, Host, Hosts, Profile, UserLimits};
-use stentor_runtime::{Membership, Peers, Report, Runtime, Shared, ToMember};
+use stentor_engine::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, Slot, ToSession};
+use stentor_entities::{FederationConfig, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_runtime::{ArbiterReport, ClusterMembership, MemberTransport, Runtime, RuntimeShared, ToMember};
 use stentor_store::{MemoryBackend, Store};
 use tokio::sync::mpsc;
 
 pub(crate) const A: MemberId = MemberId(1);
 pub(crate) const B: MemberId = MemberId(2);
 
-type Others = Arc<OnceLock<HashMap<MemberId, Arc<Shared>>>>;
+type MemberRuntimes = Arc<OnceLock<HashMap<MemberId, Arc<RuntimeShared>>>>;
 
 /// Passes every message directly to the other member.
-struct Direct {
+struct DirectTransport {
     /// The id of the member that is dead. It neither sends nor receives.
     dead: Arc<AtomicU64>,
     me: MemberId,
-    others: Others,
-    reports: mpsc::UnboundedSender<Report>,
+    others: MemberRuntimes,
+    reports: mpsc::UnboundedSender<ArbiterReport>,
     /// The kinds of the messages to other members, and the reports that a handover is complete.
     log: Arc<Mutex<Vec<&'static str>>>,
     /// True if messages that may be refused are refused, as by a full link.
     is_full: Arc<AtomicBool>,
 }
 
-impl Peers for Direct {
+impl MemberTransport for DirectTransport {
     fn send(&self, member: MemberId, _version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
         let dead = self.dead.load(Ordering::Relaxed);
         if dead == self.me.0 || dead == member.0 {
@@ -43,20 +43,20 @@ impl Peers for Direct {
             ToMember::Event { .. } => "event",
             ToMember::Session { .. } => "session",
             ToMember::Reply(..) => "reply",
-            ToMember::Question(..) => "question",
-            ToMember::Answer(..) => "answer",
+            ToMember::Request(..) => "question",
+            ToMember::Response(..) => "answer",
             ToMember::Returned { .. } => "returned",
         };
         self.log.lock().expect("nobody panics with it").extend(items.iter().map(kind));
         match self.others.get().and_then(|others| others.get(&member)) {
-            Some(other) => other.from_member(self.me, items),
+            Some(other) => other.dispatch_from_member(self.me, items),
             None => return items,
         }
         Vec::new()
     }
 
-    fn report(&self, report: Report) {
-        if let Report::HandedOver { .. } = report {
+    fn report(&self, report: ArbiterReport) {
+        if let ArbiterReport::HandedOver { .. } = report {
             self.log.lock().expect("nobody panics with it").push("handed over");
         }
         let _ = self.reports.send(report);
@@ -70,37 +70,37 @@ impl Peers for Direct {
 /// The threads of each member. Each reports the end of its handover.
 pub(crate) const ARBITERS: usize = 3;
 
-pub(crate) struct Member {
+pub(crate) struct PairedMember {
     pub runtime: Runtime,
-    pub reports: mpsc::UnboundedReceiver<Report>,
+    pub reports: mpsc::UnboundedReceiver<ArbiterReport>,
 }
 
-pub(crate) struct Pair {
-    pub a: Member,
-    pub b: Member,
-    pub table: Arc<Table>,
+pub(crate) struct MemberPair {
+    pub a: PairedMember,
+    pub b: PairedMember,
+    pub table: Arc<RoutingTable>,
     pub dead: Arc<AtomicU64>,
     pub log: Arc<Mutex<Vec<&'static str>>>,
     pub is_full: Arc<AtomicBool>,
 }
 
-pub(crate) fn change(table: &Table, moves: Vec<(Slot, MemberId)>) -> Arc<Table> {
+pub(crate) fn change(table: &RoutingTable, moves: Vec<(Slot, MemberId)>) -> Arc<RoutingTable> {
     let mut next = table.clone();
-    let change = TableChange { base: table.version(), moves, ..TableChange::default() };
+    let change = RoutingTableChange { base_version: table.version(), moves, ..RoutingTableChange::default() };
     next.apply(&change).expect("made from this version");
     Arc::new(next)
 }
 
 /// Two members. Member A owns all slots.
-pub(crate) async fn pair() -> Pair {
-    let host = Host::new("a.example", Profile::default());
+pub(crate) async fn pair() -> MemberPair {
+    let host = VirtualHost::new("a.example", HostProfile::default());
     let mut hosts = Hosts::new(vec![host], UserLimits::default(), "0", 0);
     hosts.is_clustered = true;
-    hosts.federation = Some(Federation { wait_milliseconds_max: 60_000, takes_strangers: true });
+    hosts.federation = Some(FederationConfig { wait_milliseconds_max: 60_000, accepts_non_contacts: true });
     let hosts = Arc::new(hosts);
     let dead = Arc::<AtomicU64>::default();
     let backend = MemoryBackend::new();
-    let mut empty = Table::empty();
+    let mut empty = RoutingTable::empty();
     for id in [A, B] {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
         let name = id.0.to_string().into();
@@ -111,31 +111,31 @@ pub(crate) async fn pair() -> Pair {
                 link: address,
                 gossip: address,
                 weight: 1,
-                wire: stentor_cluster::wire::Version::RANGE,
-                settings: 0,
+                wire_versions: stentor_cluster::wire::WireVersion::RANGE,
+                settings_digest: 0,
                 levels: Default::default(),
             },
         );
     }
     let table = change(&empty, Slot::all().map(|slot| (slot, A)).collect());
-    let others: Others = Arc::default();
+    let runtimes: MemberRuntimes = Arc::default();
     let log = Arc::<Mutex<Vec<&'static str>>>::default();
     let is_full = Arc::<AtomicBool>::default();
     let mut members = Vec::new();
     for me in [A, B] {
         let (sender, reports) = mpsc::unbounded_channel();
-        let (others, log, dead) = (Arc::clone(&others), Arc::clone(&log), Arc::clone(&dead));
+        let (runtimes, log, dead) = (Arc::clone(&runtimes), Arc::clone(&log), Arc::clone(&dead));
         let is_full = Arc::clone(&is_full);
-        let peers = Arc::new(Direct { dead, me, others, reports: sender, log, is_full });
-        let membership = Membership::member(me, Arc::clone(&table), peers);
-        let store = Store::over(Box::new(backend.clone())).expect("the threads start");
+        let peers = Arc::new(DirectTransport { dead, me, others: runtimes, reports: sender, log, is_full });
+        let membership = ClusterMembership::member(me, Arc::clone(&table), peers);
+        let store = Store::from_backend(Box::new(backend.clone())).expect("the threads start");
         let runtime =
             Runtime::start(ARBITERS as u16, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
-        members.push(Member { runtime: runtime.expect("it starts"), reports });
+        members.push(PairedMember { runtime: runtime.expect("it starts"), reports });
     }
     let b = members.pop().expect("two");
     let a = members.pop().expect("two");
     let known = HashMap::from([(A, a.runtime.shared()), (B, b.runtime.shared())]);
-    assert!(others.set(known).is_ok());
-    Pair { a, b, table, dead, log, is_full }
+    assert!(runtimes.set(known).is_ok());
+    MemberPair { a, b, table, dead, log, is_full }
 }

@@ -5,11 +5,11 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stentor_admin::cli::{Failure, Terminal};
-use stentor_admin::operations::transfer::{Describe, DomainFacts};
-use stentor_entities::transfer::Rehearsal;
-use stentor_entities::{Archive, Hosts, Profile, UserLimits};
-use stentor_transfer::{Credentials, Owner};
+use stentor_admin::cli::{CliError, CliSession};
+use stentor_admin::operations::transfer::{Describe, DomainImportSettings};
+use stentor_entities::transfer::DryRun;
+use stentor_entities::{ArchiveRetention, HostProfile, Hosts, UserLimits};
+use stentor_transfer::{TransferCredentials, TransferOwner};
 
 use super::server::call;
 
@@ -17,21 +17,21 @@ use super::server::call;
 const HASHES: [&str; 3] = ["SHA-512", "SHA-256", "SHA-1"];
 
 /// A domain of accounts, rooms or nodes in a source.
-pub(super) struct Domain {
-    pub facts: DomainFacts,
+pub(super) struct SourceDomain {
+    pub facts: DomainImportSettings,
     /// True if the server has the domain, in the same role.
     pub is_served: bool,
     /// The settings for rehearsals.
     pub hosts: Arc<Hosts>,
     /// The hash functions for which some account has no keys.
-    lacking: Mutex<BTreeSet<&'static str>>,
+    missing_hashes: Mutex<BTreeSet<&'static str>>,
 }
 
-impl Domain {
+impl SourceDomain {
     /// Takes note of an account's password. A clear one gets keys for all hash functions.
-    pub(super) fn note(&self, credentials: &Credentials) {
+    pub(super) fn record_credentials(&self, credentials: &TransferCredentials) {
         if credentials.password.is_none() && !credentials.keys.is_empty() {
-            self.lacking
+            self.missing_hashes
                 .lock()
                 .extend(HASHES.into_iter().filter(|hash| !credentials.keys.contains_key(*hash)));
         }
@@ -39,54 +39,56 @@ impl Domain {
 
     /// The setting without which some clients cannot log in, if the domain lacks it.
     fn mechanisms(&self) -> Option<String> {
-        let lacking = self.lacking.lock();
-        let is_needed = self.facts.hashes.iter().any(|offered| lacking.contains(offered.as_str()));
-        let common = HASHES.into_iter().filter(|hash| !lacking.contains(hash));
+        let missing_hashes = self.missing_hashes.lock();
+        let is_needed = self.facts.hashes.iter().any(|offered| missing_hashes.contains(offered.as_str()));
+        let common = HASHES.into_iter().filter(|hash| !missing_hashes.contains(hash));
         let common: Vec<String> = common.map(|hash| format!("\"SCRAM-{hash}\"")).collect();
         let list = if common.is_empty() { "\"PLAIN\"".to_owned() } else { common.join(", ") };
         is_needed.then(|| format!("mechanisms = [{list}]"))
     }
 }
 
-fn role_of(owner: &Owner) -> &'static str {
+fn domain_role(owner: &TransferOwner) -> &'static str {
     match owner {
-        Owner::Account(_) | Owner::Host(_) | Owner::Group(_) => "accounts",
-        Owner::Room(_) => "rooms",
-        Owner::Node { .. } => "nodes",
+        TransferOwner::Account(_) | TransferOwner::Host(_) | TransferOwner::Group(_) => "accounts",
+        TransferOwner::Room(_) => "rooms",
+        TransferOwner::Node { .. } => "nodes",
     }
 }
 
 /// The domains, by their role and name.
 #[derive(Default)]
-pub(super) struct Domains(BTreeMap<(&'static str, String), Domain>);
+pub(super) struct SourceDomains(BTreeMap<(&'static str, String), SourceDomain>);
 
-impl Domains {
+impl SourceDomains {
     /// The domain of an owner, if it was added.
-    pub(super) fn of(&self, owner: &Owner) -> Option<&Domain> {
-        self.0.get(&(role_of(owner), owner.domain().to_owned()))
+    pub(super) fn for_owner(&self, owner: &TransferOwner) -> Option<&SourceDomain> {
+        self.0.get(&(domain_role(owner), owner.domain().to_owned()))
     }
 
     /// Adds the domain of an owner, whose address is valid.
-    pub(super) fn add(&mut self, owner: &Owner, terminal: &Terminal) -> Result<(), Failure> {
-        let role = role_of(owner);
+    pub(super) fn add(&mut self, owner: &TransferOwner, cli_session: &CliSession) -> Result<(), CliError> {
+        let role = domain_role(owner);
         let Entry::Vacant(vacant) = self.0.entry((role, owner.domain().to_owned())) else { return Ok(()) };
-        let facts =
-            call(terminal, &Describe { domain: stentor_admin::inputs::Domain(owner.domain().to_owned()) })?;
-        let archive = facts
-            .archive_days
-            .map_or(Archive::Off, |days| if days == 0 { Archive::Forever } else { Archive::Days(days) });
+        let facts = call(
+            cli_session,
+            &Describe { domain: stentor_admin::inputs::DomainInput(owner.domain().to_owned()) },
+        )?;
+        let archive = facts.archive_days.map_or(ArchiveRetention::Off, |days| {
+            if days == 0 { ArchiveRetention::Forever } else { ArchiveRetention::Days(days) }
+        });
         let limits = UserLimits {
             roster_items_max: facts.contacts_max,
             offline_messages_max: facts.waiting_max,
             offline_bytes_max: facts.waiting_bytes_max,
             ..UserLimits::default()
         };
-        let hosts = Rehearsal::hosts(owner, Profile { archive, ..Profile::default() }, limits);
-        vacant.insert(Domain {
+        let hosts = DryRun::hosts(owner, HostProfile { archive, ..HostProfile::default() }, limits);
+        vacant.insert(SourceDomain {
             is_served: facts.role.as_deref() == Some(role),
             facts,
             hosts,
-            lacking: Mutex::default(),
+            missing_hashes: Mutex::default(),
         });
         Ok(())
     }
@@ -120,7 +122,7 @@ impl Domains {
     }
 
     /// All settings that are missing.
-    pub(super) fn settings(&self) -> Vec<String> {
+    pub(super) fn missing_settings(&self) -> Vec<String> {
         let logins = self.0.iter().filter_map(|((_, name), domain)| {
             Some(format!(
                 "{} in the [[host]] of {name}, since its accounts have no other keys in common",
@@ -133,7 +135,9 @@ impl Domains {
     /// Facts about the settings that may differ from what users were promised.
     pub(super) fn notes(&self, has_files: bool) -> Vec<String> {
         let mut notes = Vec::new();
-        for ((_, name), Domain { facts, .. }) in self.0.iter().filter(|((role, _), _)| *role == "accounts") {
+        for ((_, name), SourceDomain { facts, .. }) in
+            self.0.iter().filter(|((role, _), _)| *role == "accounts")
+        {
             if facts.archive_days == Some(0) {
                 notes.push(format!(
                     "{name} keeps archives forever. If the old server deleted them, set archive_days."

@@ -6,21 +6,21 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{Failure, Terminal};
-use stentor_admin::inputs::Domain as DomainName;
+use stentor_admin::cli::{CliError, CliSession};
+use stentor_admin::inputs::DomainInput as DomainName;
 use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
 use stentor_admin::operations::upgrade;
 use stentor_engine::FormatLevel;
-use stentor_entities::transfer::key_of;
-use stentor_import::{Earlier, Error, Options, Source, Spool};
-use stentor_transfer::Owner;
+use stentor_entities::transfer::owner_key;
+use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, MigrationError};
+use stentor_transfer::TransferOwner;
 
-use super::domains::Domains;
-use super::owner::Run;
-use super::postgres::Postgres;
-use super::renewal::Server;
-use super::server::{Stop, Ticker, call};
-use super::summary::Summary;
+use super::domains::SourceDomains;
+use super::owner::ImportRun;
+use super::postgres::PostgresSource;
+use super::renewal::ServerImportHistory;
+use super::server::{ProgressTicker, TransferAbortError, call};
+use super::summary::TransferSummary;
 
 /// Owners that are under way at once. Each has a thread and a connection. Some connections stay for other commands.
 const OWNERS_MAX: usize = CONTROL_CONNECTIONS_MAX - 4;
@@ -46,60 +46,68 @@ pub struct ImportArguments {
     dry_run: bool,
 }
 
-pub(in crate::cli) fn run(arguments: &ImportArguments, terminal: &mut Terminal) -> Result<(), Failure> {
+pub(in crate::cli) fn run(arguments: &ImportArguments, cli_session: &mut CliSession) -> Result<(), CliError> {
     // Reading can take long, and would be in vain without a server.
-    terminal.connect()?;
-    let summary = import(arguments, terminal).map_err(|Stop(failure)| failure)?;
+    cli_session.connect()?;
+    let summary = import(arguments, cli_session).map_err(|TransferAbortError(cli_error)| cli_error)?;
     let title = if arguments.dry_run { "Would import:" } else { "Imported:" };
-    terminal.output.print(&summary, |summary| summary.lines(title))?;
-    summary.report.check_damage().map_err(|error| Stop::from(error).0)
+    cli_session.output.print(&summary, |summary| summary.lines(title))?;
+    summary.report.check_damage().map_err(|error| TransferAbortError::from(error).0)
 }
 
-fn source(path: &Path) -> Result<Source, Error> {
+fn source(path: &Path) -> Result<ImportSource, MigrationError> {
     let url = path.to_string_lossy();
     match url.split_once("://") {
-        Some(("postgresql" | "postgres", _)) => Ok(Source::Database(Box::new(Postgres::open(&url)?))),
+        Some(("postgresql" | "postgres", _)) => {
+            Ok(ImportSource::Database(Box::new(PostgresSource::open(&url)?)))
+        }
         #[cfg(feature = "mysql")]
-        Some(("mysql" | "mariadb", rest)) => Ok(Source::Database(Box::new(super::mysql::MySql::open(rest)?))),
+        Some(("mysql" | "mariadb", rest)) => {
+            Ok(ImportSource::Database(Box::new(super::mysql::MySqlSource::open(rest)?)))
+        }
         #[cfg(not(feature = "mysql"))]
-        Some(("mysql" | "mariadb", _)) => Err(Error::unreadable(
+        Some(("mysql" | "mariadb", _)) => Err(MigrationError::unreadable(
             "MySQL",
             "this program was compiled without its driver. Use the package or the image, or compile with --features mysql",
         )),
         // The rest of a URL can have a password.
-        Some((scheme, _)) if !path.exists() => Err(Error::unreadable(
+        Some((scheme, _)) if !path.exists() => Err(MigrationError::unreadable(
             format!("the URL with {scheme}://"),
             "only postgresql:// and mysql:// can be read. From another database, let the old server write XEP-0227",
         )),
-        _ => Ok(Source::Path(path.to_owned())),
+        _ => Ok(ImportSource::Path(path.to_owned())),
     }
 }
 
-fn import(arguments: &ImportArguments, terminal: &Terminal) -> Result<Summary, Stop> {
+fn import(
+    arguments: &ImportArguments,
+    cli_session: &CliSession,
+) -> Result<TransferSummary, TransferAbortError> {
     let sources = arguments.sources.iter().map(|path| source(path)).collect::<Result<_, _>>()?;
-    let is_renewable = call(terminal, &upgrade::Status {})?.level >= FormatLevel::V3.number();
-    let options = Options {
+    let is_renewable = call(cli_session, &upgrade::Status {})?.level >= FormatLevel::V3.number();
+    let options = ImportOptions {
         uploads: arguments.uploads.clone(),
         domain: arguments.domain.as_ref().map(ToString::to_string),
         skips_logouts: !is_renewable,
     };
-    let (ticker, server) = (Ticker::new(terminal.output), Server(terminal));
-    let earlier = is_renewable.then_some::<&dyn Earlier>(&server);
+    let (ticker, server) = (ProgressTicker::new(cli_session.output), ServerImportHistory(cli_session));
+    let import_history = is_renewable.then_some::<&dyn ImportHistory>(&server);
     let progress = |count| ticker.tick(|| format!("read {count} things"));
-    let (spool, report) = stentor_import::read(sources, &options, earlier, &progress)?;
+    let (spool, report) = stentor_import::read(sources, &options, import_history, &progress)?;
     if !arguments.dry_run {
         report.check_damage()?;
     }
 
-    let mut summary = Summary { report, ..Summary::default() };
-    let domains = domains(&spool, arguments, terminal, &mut summary)?;
+    let mut summary = TransferSummary { report, ..TransferSummary::default() };
+    let domains = domains(&spool, arguments, cli_session, &mut summary)?;
     let spool = Mutex::new(spool);
-    let run = Run::new(terminal, &spool, summary, arguments.dry_run, is_renewable);
-    let done =
-        each_owner(&spool, |owner| domains.of(owner).map_or(Ok(()), |domain| run.owner(owner, domain)));
-    done.map_err(|Stop(failure)| Failure {
-        message: format!("{}\nthe same command continues the import", failure.message),
-        ..failure
+    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run, is_renewable);
+    let done = for_each_owner(&spool, |owner| {
+        domains.for_owner(owner).map_or(Ok(()), |domain| run.import_owner(owner, domain))
+    });
+    done.map_err(|TransferAbortError(cli_error)| CliError {
+        message: format!("{}\nthe same command continues the import", cli_error.message),
+        ..cli_error
     })?;
     let summary = run.into_summary();
     let mut notes = domains.notes(summary.report.counts.contains_key("files"));
@@ -109,26 +117,26 @@ fn import(arguments: &ImportArguments, terminal: &Terminal) -> Result<Summary, S
                 .to_owned(),
         );
     }
-    Ok(Summary { settings: domains.settings(), notes, ..summary })
+    Ok(TransferSummary { settings: domains.missing_settings(), notes, ..summary })
 }
 
 /// The domains of all owners that are imported. The other owners are noted.
 fn domains(
-    spool: &Spool,
+    spool: &ImportSpool,
     arguments: &ImportArguments,
-    terminal: &Terminal,
-    summary: &mut Summary,
-) -> Result<Domains, Stop> {
-    let (mut domains, mut last) = (Domains::default(), None);
+    cli_session: &CliSession,
+    summary: &mut TransferSummary,
+) -> Result<SourceDomains, TransferAbortError> {
+    let (mut domains, mut last) = (SourceDomains::default(), None);
     while let Some(owner) = spool.owner_after(last.as_ref())? {
         if arguments.skip.iter().any(|domain| domain == owner.domain()) {
-            summary.report.leave_out(&owner, "everything of it: --skip names its domain");
-        } else if key_of(&owner).is_none()
-            || domains.of(&owner).is_none() && owner.domain().parse::<DomainName>().is_err()
+            summary.report.record_omitted(&owner, "everything of it: --skip names its domain");
+        } else if owner_key(&owner).is_none()
+            || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainName>().is_err()
         {
-            summary.report.leave_out(&owner, "everything of it: its address is invalid");
+            summary.report.record_omitted(&owner, "everything of it: its address is invalid");
         } else {
-            domains.add(&owner, terminal)?;
+            domains.add(&owner, cli_session)?;
         }
         last = Some(owner);
     }
@@ -138,13 +146,16 @@ fn domains(
     let settings = domains.unserved().join("\n  ");
     let message =
         format!("nothing was imported. Leave out a domain with --skip, or configure:\n  {settings}");
-    Err(Failure::new(ControlErrorKind::Refused, message).into())
+    Err(CliError::new(ControlErrorKind::Refused, message).into())
 }
 
 /// Calls `take` with each owner, on several threads. The owners of one kind are finished before the next kind begins.
 /// After a failure no further owner begins.
-fn each_owner(spool: &Mutex<Spool>, take: impl Fn(&Owner) -> Result<(), Stop> + Sync) -> Result<(), Stop> {
-    let next = Mutex::new(spool.lock().owner_after(None).map_err(Stop::from));
+fn for_each_owner(
+    spool: &Mutex<ImportSpool>,
+    take: impl Fn(&TransferOwner) -> Result<(), TransferAbortError> + Sync,
+) -> Result<(), TransferAbortError> {
+    let next = Mutex::new(spool.lock().owner_after(None).map_err(TransferAbortError::from));
     loop {
         let Ok(Some(kind)) = next.lock().as_ref().map(|next| next.as_ref().map(discriminant)).map_err(drop)
         else {
@@ -153,12 +164,12 @@ fn each_owner(spool: &Mutex<Spool>, take: impl Fn(&Owner) -> Result<(), Stop> + 
         let advance = || {
             let mut next = next.lock();
             let owner = next.as_mut().ok()?.take_if(|owner| discriminant(owner) == kind)?;
-            *next = spool.lock().owner_after(Some(&owner)).map_err(Stop::from);
+            *next = spool.lock().owner_after(Some(&owner)).map_err(TransferAbortError::from);
             Some(owner)
         };
         let work = || {
-            if let Err(stop) = std::iter::from_fn(advance).try_for_each(|owner| take(&owner)) {
-                *next.lock() = Err(stop);
+            if let Err(error) = std::iter::from_fn(advance).try_for_each(|owner| take(&owner)) {
+                *next.lock() = Err(error);
             }
         };
         std::thread::scope(|scope| {

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder, SslOpts, Value};
-use stentor_import::{Database, Error, Row};
+use stentor_import::{MigrationError, SourceDatabase, SqlRow};
 use tokio::runtime::{Builder, Runtime};
 
 /// The time limit for connecting and logging in.
-const CONNECTING: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The silence after which the system checks whether the server still exists.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The readers quote names with `"`. The server must also wait while this process is busy with other sources or rows.
-const SESSION: [&str; 4] = [
+const SESSION_SETUP: [&str; 4] = [
     "SET NAMES utf8mb4",
     "SET sql_mode = 'ANSI_QUOTES', net_write_timeout = 3600, wait_timeout = 86400, sql_select_limit = 18446744073709551615",
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
@@ -24,10 +24,10 @@ const SESSION: [&str; 4] = [
 ];
 
 /// A connection within one read-only transaction.
-pub(super) struct MySql {
+pub(super) struct MySqlSource {
     connection: Conn,
     runtime: Runtime,
-    place: String,
+    display_name: String,
 }
 
 /// Reads a URL without its scheme. The parameters and the rule for TLS are those of PostgreSQL. No error quotes the URL.
@@ -57,28 +57,33 @@ fn options(url: &str) -> Result<Opts, &'static str> {
     let password = given.pass().map(str::to_owned).or_else(|| std::env::var("MYSQL_PWD").ok());
     let options = OptsBuilder::from_opts(given).ip_or_hostname(host).pass(password).ssl_opts(tls);
     // The driver would otherwise move to any socket that the server names.
-    Ok(options.socket(socket).prefer_socket(false).tcp_keepalive(Some(KEEPALIVE)).init(SESSION.into()).into())
+    Ok(options
+        .socket(socket)
+        .prefer_socket(false)
+        .tcp_keepalive(Some(KEEPALIVE))
+        .init(SESSION_SETUP.into())
+        .into())
 }
 
-impl MySql {
+impl MySqlSource {
     /// Connects. The password can be in `MYSQL_PWD`, where other users of the machine do not see it.
-    pub(super) fn open(url: &str) -> Result<Self, Error> {
-        let options = options(url).map_err(|reason| Error::unreadable("MySQL", reason))?;
+    pub(super) fn open(url: &str) -> Result<Self, MigrationError> {
+        let options = options(url).map_err(|reason| MigrationError::unreadable("MySQL", reason))?;
         let address = format!("{}:{}", options.ip_or_hostname(), options.tcp_port());
-        let place = format!("the MySQL database at {}", options.socket().unwrap_or(&address));
-        let failed = |reason: &dyn Display| Error::unreadable(&place, reason);
+        let display_name = format!("the MySQL database at {}", options.socket().unwrap_or(&address));
+        let failed = |reason: &dyn Display| MigrationError::unreadable(&display_name, reason);
         let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
         let connection =
-            runtime.block_on(async { tokio::time::timeout(CONNECTING, Conn::new(options)).await });
+            runtime.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, Conn::new(options)).await });
         let connection =
             connection.map_err(|_| failed(&"it does not answer"))?.map_err(|error| failed(&error))?;
-        Ok(Self { connection, runtime, place })
+        Ok(Self { connection, runtime, display_name })
     }
 }
 
-impl Database for MySql {
-    fn place(&self) -> String {
-        self.place.clone()
+impl SourceDatabase for MySqlSource {
+    fn display_name(&self) -> String {
+        self.display_name.clone()
     }
 
     fn tables_statement(&self) -> &'static str {
@@ -86,16 +91,16 @@ impl Database for MySql {
     }
 
     /// The usual collations take `jurgen` and `jürgen` for the same.
-    fn exactly(&self, column: &str) -> String {
+    fn binary_expression(&self, column: &str) -> String {
         format!("CAST(CONVERT(\"{column}\" USING utf8mb4) AS BINARY)")
     }
 
-    fn rows(
+    fn for_each_row(
         &mut self,
         statement: &str,
-        take: &mut dyn FnMut(Row<'_>) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        let failed = |error| Error::unreadable(&self.place, error);
+        take: &mut dyn FnMut(SqlRow<'_>) -> Result<(), MigrationError>,
+    ) -> Result<(), MigrationError> {
+        let failed = |error| MigrationError::unreadable(&self.display_name, error);
         let mut rows = self.runtime.block_on(self.connection.query_iter(statement)).map_err(failed)?;
         let columns: Vec<String> = rows.columns_ref().iter().map(|it| it.name_str().into_owned()).collect();
         while let Some(row) = self.runtime.block_on(rows.next()).map_err(failed)? {
@@ -104,7 +109,7 @@ impl Database for MySql {
                 Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
                 _ => None,
             };
-            take(Row { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
+            take(SqlRow { columns: &columns, values: &(0..columns.len()).map(text).collect::<Vec<_>>() })?;
         }
         Ok(())
     }

@@ -1,45 +1,45 @@
 //! The PostgreSQL database of the old server as a source.
 
-use stentor_import::{Database, Error, Row};
-use stentor_store::postgres::{ForeignDatabase, PostgresConfig, PostgresError};
+use stentor_import::{MigrationError, SourceDatabase, SqlRow};
+use stentor_store::postgres::{ExternalDatabase, PostgresConfig, PostgresOpenError};
 
 /// See the module.
-pub(super) struct Postgres(ForeignDatabase);
+pub(super) struct PostgresSource(ExternalDatabase);
 
-fn failed(error: PostgresError) -> Error {
-    Error::unreadable("PostgreSQL", error)
+fn failed(error: PostgresOpenError) -> MigrationError {
+    MigrationError::unreadable("PostgreSQL", error)
 }
 
-impl Postgres {
+impl PostgresSource {
     /// Connects. The password can be in `PGPASSWORD`, where other users of the machine do not see it.
-    pub(super) fn open(url: &str) -> Result<Self, Error> {
+    pub(super) fn open(url: &str) -> Result<Self, MigrationError> {
         let mut config = PostgresConfig::new(url);
         config.password = std::env::var("PGPASSWORD").ok();
-        ForeignDatabase::open(&config).map(Self).map_err(failed)
+        ExternalDatabase::open(&config).map(Self).map_err(failed)
     }
 }
 
-impl Database for Postgres {
-    fn place(&self) -> String {
-        format!("the database at {}", self.0.place)
+impl SourceDatabase for PostgresSource {
+    fn display_name(&self) -> String {
+        format!("the database at {}", self.0.location)
     }
 
     fn tables_statement(&self) -> &'static str {
         "SELECT tablename AS name FROM pg_tables WHERE schemaname = ANY (current_schemas(false))"
     }
 
-    fn rows(
+    fn for_each_row(
         &mut self,
         statement: &str,
-        take: &mut dyn FnMut(Row<'_>) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+        take: &mut dyn FnMut(SqlRow<'_>) -> Result<(), MigrationError>,
+    ) -> Result<(), MigrationError> {
         self.0.select(statement).map_err(failed)?;
         loop {
             let (columns, rows) = self.0.fetch().map_err(failed)?;
             if rows.is_empty() {
                 return Ok(());
             }
-            rows.iter().try_for_each(|values| take(Row { columns: &columns, values }))?;
+            rows.iter().try_for_each(|values| take(SqlRow { columns: &columns, values }))?;
         }
     }
 }

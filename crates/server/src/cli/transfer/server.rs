@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use stentor_admin::cli::{Failure, FailureKind, Output, Terminal};
-use stentor_admin::limits::PROGRESS_PAUSE;
+use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
+use stentor_admin::limits::PROGRESS_INTERVAL;
 use stentor_admin::operations::transfer;
 use stentor_admin::socket::ControlClient;
 use stentor_admin::{ControlErrorKind, Operation};
-use stentor_transfer::{FileAnswer, FileRequest};
+use stentor_transfer::{FileRequest, FileResponse};
 
 /// Attempts for a request that has failed in the server. Together they outlast the loss of a member.
 const ATTEMPTS_MAX: u32 = 20;
-const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// The connection of this thread's last request. If the server has closed it since, the next one is repeated.
@@ -23,42 +23,43 @@ thread_local! {
 }
 
 /// Why a command ends. `Failure` and the readers' error are of other crates, so this joins them.
-pub(super) struct Stop(pub Failure);
+pub(super) struct TransferAbortError(pub CliError);
 
-impl From<Failure> for Stop {
-    fn from(failure: Failure) -> Self {
-        Self(failure)
+impl From<CliError> for TransferAbortError {
+    fn from(cli_error: CliError) -> Self {
+        Self(cli_error)
     }
 }
 
-impl From<stentor_import::Error> for Stop {
-    fn from(error: stentor_import::Error) -> Self {
+impl From<stentor_import::MigrationError> for TransferAbortError {
+    fn from(error: stentor_import::MigrationError) -> Self {
         let kind = match &error {
-            stentor_import::Error::Unreadable { .. } => ControlErrorKind::Refused,
-            stentor_import::Error::File { error, .. } => ControlErrorKind::of(error),
-            stentor_import::Error::Spool(_) => ControlErrorKind::Fault,
+            stentor_import::MigrationError::Unreadable { .. } => ControlErrorKind::Refused,
+            stentor_import::MigrationError::File { error, .. } => ControlErrorKind::from_io_error(error),
+            stentor_import::MigrationError::Spool(_) => ControlErrorKind::Fault,
         };
-        Self(Failure::new(kind, error.to_string()))
+        Self(CliError::new(kind, error.to_string()))
     }
 }
 
 /// Calls an operation, and repeats it while its outcome is unknown. All steps of a transfer are safe to repeat.
 #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do, and is no arbiter")]
-pub(super) fn call<O: Operation>(terminal: &Terminal, operation: &O) -> Result<O::Output, Failure> {
-    // `Terminal::call` would need the terminal for itself, and several threads share it.
-    let attempt = || -> Result<O::Output, Failure> {
-        let mut client = CONNECTION.take().map_or_else(|| terminal.connect(), Ok)?;
-        let output = client.ask(&O::ABOUT, json!(operation), &|text| terminal.output.progress(text))?;
+pub(super) fn call<O: Operation>(cli_session: &CliSession, operation: &O) -> Result<O::Output, CliError> {
+    // `CliSession::call` would need the terminal for itself, and several threads share it.
+    let attempt = || -> Result<O::Output, CliError> {
+        let mut client = CONNECTION.take().map_or_else(|| cli_session.connect(), Ok)?;
+        let output =
+            client.call(&O::METADATA, json!(operation), &|text| cli_session.output.print_progress(text))?;
         CONNECTION.set(Some(client));
         serde_json::from_value(output).map_err(|_| unexpected())
     };
     for _ in 1..ATTEMPTS_MAX {
         match attempt() {
-            Err(Failure {
-                kind: FailureKind::Refused(ControlErrorKind::Fault | ControlErrorKind::TimedOut),
+            Err(CliError {
+                kind: CliErrorKind::Refused(ControlErrorKind::Fault | ControlErrorKind::TimedOut),
                 ..
             }) => {
-                std::thread::sleep(ATTEMPT_PAUSE);
+                std::thread::sleep(RETRY_DELAY);
             }
             answer => return answer,
         }
@@ -67,36 +68,39 @@ pub(super) fn call<O: Operation>(terminal: &Terminal, operation: &O) -> Result<O
 }
 
 /// The same for an operation whose answer is the JSON of a type.
-pub(super) fn ask<T: DeserializeOwned>(
-    terminal: &Terminal,
+pub(super) fn call_json<T: DeserializeOwned>(
+    cli_session: &CliSession,
     operation: &impl Operation<Output = serde_json::Value>,
-) -> Result<T, Failure> {
-    serde_json::from_value(call(terminal, operation)?).map_err(|_| unexpected())
+) -> Result<T, CliError> {
+    serde_json::from_value(call(cli_session, operation)?).map_err(|_| unexpected())
 }
 
 /// Asks the place of uploaded files.
-pub(super) fn ask_files(terminal: &Terminal, request: &FileRequest) -> Result<FileAnswer, Failure> {
-    ask(terminal, &transfer::File { json: json!(request).to_string(), is_continued: true })
+pub(super) fn request_file(
+    cli_session: &CliSession,
+    request: &FileRequest,
+) -> Result<FileResponse, CliError> {
+    call_json(cli_session, &transfer::File { json: json!(request).to_string(), is_continued: true })
 }
 
 /// The failure for an answer that does not fit the request.
-pub(super) fn unexpected() -> Failure {
-    Failure::new(ControlErrorKind::Fault, "the server's version does not fit this command")
+pub(super) fn unexpected() -> CliError {
+    CliError::new(ControlErrorKind::Fault, "the server's version does not fit this command")
 }
 
 /// Prints the progress now and then.
-pub(super) struct Ticker(Output, Mutex<Instant>);
+pub(super) struct ProgressTicker(CliOutput, Mutex<Instant>);
 
-impl Ticker {
-    pub(super) fn new(output: Output) -> Self {
+impl ProgressTicker {
+    pub(super) fn new(output: CliOutput) -> Self {
         Self(output, Mutex::new(Instant::now()))
     }
 
     pub(super) fn tick(&self, line: impl FnOnce() -> String) {
         let mut last = self.1.lock();
-        if last.elapsed() >= PROGRESS_PAUSE {
+        if last.elapsed() >= PROGRESS_INTERVAL {
             *last = Instant::now();
-            self.0.progress(&line());
+            self.0.print_progress(&line());
         }
     }
 }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use stentor_import::{Finding, Report};
+use stentor_import::{MigrationFinding, MigrationReport};
 
 /// Names that people see for one reason. The JSON has up to a thousand.
-const NAMES_SHOWN: usize = 10;
+const NAMES_DISPLAYED_MAX: usize = 10;
 
 /// See the module.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Summary {
+pub(super) struct TransferSummary {
     #[serde(flatten)]
-    pub report: Report,
+    pub report: MigrationReport,
     /// The number of accounts, rooms, nodes and groups that were imported before, and have not changed. The counts
     /// include them.
     pub imported_before: u64,
@@ -23,10 +23,10 @@ pub(super) struct Summary {
     pub notes: Vec<String>,
 }
 
-impl Summary {
+impl TransferSummary {
     /// `title` stands above the counts.
     pub(super) fn lines(&self, title: &str) -> Vec<String> {
-        let Report { sources, counts, left_out, changed, .. } = &self.report;
+        let MigrationReport { sources, counts, left_out, changed, .. } = &self.report;
         let mut counts: Vec<_> = counts.iter().map(|(kind, count)| format!("{count:>9}  {kind}")).collect();
         if self.imported_before > 0 {
             counts.push(format!(
@@ -54,13 +54,18 @@ impl Summary {
     }
 }
 
-fn findings(findings: &BTreeMap<String, Finding>) -> Vec<String> {
+fn findings(findings: &BTreeMap<String, MigrationFinding>) -> Vec<String> {
     let mut lines = Vec::new();
-    for (reason, Finding { count, names }) in findings {
+    for (reason, MigrationFinding { count, names }) in findings {
         lines.push(format!("{count:>9}  {reason}"));
-        let more = (names.len() > NAMES_SHOWN).then(|| "and more, which --json lists".to_owned());
+        let more = (names.len() > NAMES_DISPLAYED_MAX).then(|| "and more, which --json lists".to_owned());
         lines.extend(
-            names.iter().take(NAMES_SHOWN).cloned().chain(more).map(|name| format!("{:13}{name}", "")),
+            names
+                .iter()
+                .take(NAMES_DISPLAYED_MAX)
+                .cloned()
+                .chain(more)
+                .map(|name| format!("{:13}{name}", "")),
         );
     }
     lines

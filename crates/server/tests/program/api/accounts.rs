@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{Api, JULIET, ROMEO, ROOM, column};
+use super::{ApiFixture, JULIET, ROMEO, ROOM, column};
 use stentor_testkit::checked::wait_for;
-use stentor_testkit::client::ask;
+use stentor_testkit::client::send_iq;
 
-fn start() -> Api {
-    let api = Api::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.account(jid));
+fn start() -> ApiFixture {
+    let api = ApiFixture::start(&[]);
+    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
     api
 }
 
@@ -18,26 +18,26 @@ fn contacts_and_blocks_reach_the_client() {
     let (own, both) = (json!({ "jid": JULIET }), json!({ "jid": JULIET, "contact": ROMEO }));
     let mut juliet = api.online(JULIET);
     juliet.send("<iq type='get' id='r'><query xmlns='jabber:iq:roster'/></iq>");
-    juliet.settle();
+    juliet.sync();
     api.call("user.befriend", both.clone());
     api.call(
         "contact.add",
         json!({ "jid": JULIET, "contact": ROMEO, "name": "R <&>", "groups": ["Verona"] }),
     );
-    juliet.until("<group>Verona");
+    juliet.read_until("<group>Verona");
     let expected = json!([{ "jid": ROMEO, "name": "R <&>", "groups": ["Verona"], "subscription": "both", "is_pending": false }]);
     assert_eq!(api.call("contact.list", own.clone())["entries"], expected);
     api.call("contact.remove", both.clone());
-    juliet.until("subscription='remove'");
+    juliet.read_until("subscription='remove'");
     wait_for("the end at the contact", || {
         column(&api.call("contact.list", json!({ "jid": ROMEO })), "subscription") == ["none"]
     });
-    assert_eq!(api.call_by(&api.token, "contact.remove", &both).0, 404);
+    assert_eq!(api.call_with_token(&api.token, "contact.remove", &both).0, 404);
 
     let block = json!({ "jid": JULIET, "address": ROMEO });
     api.call("block.add", block.clone());
     let message = json!({ "from": JULIET, "to": ROMEO, "text": "a" });
-    assert_eq!(api.call_by(&api.token, "message.send", &message).0, 422);
+    assert_eq!(api.call_with_token(&api.token, "message.send", &message).0, 422);
     drop(juliet);
     // The data of a disabled account can still be read and changed.
     api.call("user.disable", own.clone());
@@ -45,7 +45,7 @@ fn contacts_and_blocks_reach_the_client() {
     api.call("block.remove", block);
     assert_eq!(api.call("block.list", own.clone())["entries"], json!([]));
     api.call("user.remove", own.clone());
-    assert_eq!(api.call_by(&api.token, "contact.list", &own).0, 404);
+    assert_eq!(api.call_with_token(&api.token, "contact.list", &own).0, 404);
     api.stop();
 }
 
@@ -56,7 +56,7 @@ fn long_contact_list_comes_in_pages() {
     for number in 0..501 {
         juliet.send(&format!("<iq type='set' id='r'><query xmlns='jabber:iq:roster'><item jid='c{number}@far.example'/></query></iq>"));
     }
-    juliet.settle();
+    juliet.sync();
     let first = api.call("contact.list", json!({ "jid": JULIET }));
     let second = api.call("contact.list", json!({ "jid": JULIET, "after": first["next"] }));
     assert_eq!((column(&first, "jid").len(), column(&second, "jid").len()), (500, 1));
@@ -76,15 +76,16 @@ fn name_and_picture_show_in_old_and_new_clients() {
     api.call("profile.change", json!({ "jid": JULIET, "name": "Jule" }));
     assert_eq!(show(), json!({ "name": "Jule", "picture": PNG, "picture_type": "image/png" }));
     let mut romeo = api.online(ROMEO);
-    assert!(ask(&mut romeo, JULIET, "get", "<vCard xmlns='vcard-temp'/>").contains("<FN>Jule"));
+    assert!(send_iq(&mut romeo, JULIET, "get", "<vCard xmlns='vcard-temp'/>").contains("<FN>Jule"));
     for (node, expected) in [("http://jabber.org/protocol/nick", "Jule"), ("urn:xmpp:avatar:data", PNG)] {
         let items =
             format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'><items node='{node}'/></pubsub>");
-        assert!(ask(&mut romeo, JULIET, "get", &items).contains(expected), "{node}");
+        assert!(send_iq(&mut romeo, JULIET, "get", &items).contains(expected), "{node}");
     }
     for (picture, status) in [("not base64!", 400), ("PHN2Zz4=", 422)] {
         assert_eq!(
-            api.call_by(&api.token, "profile.change", &json!({ "jid": JULIET, "picture": picture })).0,
+            api.call_with_token(&api.token, "profile.change", &json!({ "jid": JULIET, "picture": picture }))
+                .0,
             status
         );
     }
@@ -104,7 +105,7 @@ fn account_lists_its_rooms_and_groups() {
     wait_for("the group", || column(&api.call("user.groups", own.clone()), "jid") == ["sales@example.org"]);
     wait_for("the rooms", || column(&api.call("user.rooms", own.clone()), "jid").len() == 2);
     let tenant = api.token("--domain example.org");
-    assert_eq!(column(&api.call_by(&tenant, "user.rooms", &own).1, "jid"), [ROOM]);
+    assert_eq!(column(&api.call_with_token(&tenant, "user.rooms", &own).1, "jid"), [ROOM]);
     api.stop();
 }
 
@@ -112,20 +113,21 @@ fn account_lists_its_rooms_and_groups() {
 fn whole_stanza_is_sent_in_the_accounts_name() {
     let api = start();
     let mut romeo = api.online(ROMEO);
-    let send = |xml: &str| api.call_by(&api.token, "stanza.send", &json!({ "from": JULIET, "xml": xml }));
+    let send =
+        |xml: &str| api.call_with_token(&api.token, "stanza.send", &json!({ "from": JULIET, "xml": xml }));
     let sent = send(&format!(
         "<message to='{ROMEO}' from='x@example.org' id='m'><subject>s</subject><body>b</body></message>"
     ));
     assert_eq!(sent.1["message"]["id"], "m", "{sent:?}");
-    assert!(romeo.until("<subject>s").contains(&format!("from='{JULIET}'")));
+    assert!(romeo.read_until("<subject>s").contains(&format!("from='{JULIET}'")));
     let ping = |to: &str| format!("<iq type='get' id='p' to='{to}'><ping xmlns='urn:xmpp:ping'/></iq>");
     for (to, expected) in [
         ("example.org", "type='result'"),
         ("pubsub.example.org", "type='result'"),
         ("far.example", "<remote-server-not"),
     ] {
-        let answer = send(&ping(to)).1["answer"].to_string();
-        assert!(answer.contains(expected) && answer.contains("id='p'"), "{to}: {answer}");
+        let response = send(&ping(to)).1["answer"].to_string();
+        assert!(response.contains(expected) && response.contains("id='p'"), "{to}: {response}");
     }
     assert_eq!(send("<presence/>").0, 422);
     assert_eq!(send("<message").0, 400);

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::{Api, JULIET, ROMEO};
+use super::{ApiFixture, JULIET, ROMEO};
 
 #[test]
 fn export_has_the_data_but_no_keys() {
-    let api = Api::start(&[]);
-    [JULIET, ROMEO].into_iter().for_each(|jid| api.server.account(jid));
+    let api = ApiFixture::start(&[]);
+    [JULIET, ROMEO].into_iter().for_each(|jid| api.server.ensure_account(jid));
     api.call("user.befriend", json!({ "jid": JULIET, "contact": ROMEO }));
     api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "<wherefore>" }));
     api.call("user.disable", json!({ "jid": JULIET }));
@@ -21,10 +21,10 @@ fn export_has_the_data_but_no_keys() {
     assert!(!xml.contains("scram") && xml.ends_with("</server-data>\n"), "{xml}");
     assert_eq!(api.call("audit", json!({}))["entries"][0]["operation"], "user.export");
     assert_eq!(
-        api.call_by(&api.token("--role administer --domain example.net"), "user.export", &juliet).0,
+        api.call_with_token(&api.token("--role administer --domain example.net"), "user.export", &juliet).0,
         403
     );
     api.call("user.remove", juliet.clone());
-    assert_eq!(api.call_by(&api.token, "user.export", &juliet).0, 404);
+    assert_eq!(api.call_with_token(&api.token, "user.export", &juliet).0, 404);
     api.stop();
 }

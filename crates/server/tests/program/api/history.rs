@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{Api, JULIET, ROMEO, ROOM, column};
-use stentor_testkit::client::{Client, ask};
+use super::{ApiFixture, JULIET, ROMEO, ROOM, column};
+use stentor_testkit::client::{TestClient, send_iq};
 
 #[test]
 fn search_pages_from_the_newest_message() {
-    let api = Api::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.account(jid));
+    let api = ApiFixture::start(&[]);
+    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
     for text in ["Große Äpfel", "pears", "ÄPFEL sind grosse Früchte"] {
         api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": text }));
     }
@@ -32,22 +32,22 @@ fn search_pages_from_the_newest_message() {
 
 #[test]
 fn retracted_message_leaves_history_search_and_clients() {
-    let api = Api::start(&[]);
-    api.server.account(JULIET);
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
     let mut juliet = api.online(JULIET);
     juliet.send(&format!("<presence to='{ROOM}/j'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    juliet.until("<subject");
+    juliet.read_until("<subject");
     for text in ["buy pills", "hello"] {
         juliet.send(&format!("<message to='{ROOM}' type='groupchat'><body>{text}</body></message>"));
-        juliet.until(text);
+        juliet.read_until(text);
     }
-    let finds = |client: &mut Client, text: &str| {
+    let finds = |client: &mut TestClient, text: &str| {
         let field = format!("<field var='{{urn:xmpp:fulltext:0}}fulltext'><value>{text}</value></field>");
         let query = format!(
             "<query xmlns='urn:xmpp:mam:2'><x xmlns='jabber:x:data' type='submit'>{field}</x></query>"
         );
-        ask(client, ROOM, "set", &query)
+        send_iq(client, ROOM, "set", &query)
     };
     let found = api.call("room.history", json!({ "room": ROOM, "text": "PILLS" }));
     assert_eq!([column(&found, "text"), column(&found, "author")], [["buy pills"], [JULIET]]);
@@ -55,14 +55,19 @@ fn retracted_message_leaves_history_search_and_clients() {
     let id = column(&found, "id")[0];
     assert!(finds(&mut juliet, "pills").contains(&format!("<first>{id}")));
 
-    let retract =
-        |id| api.call_by(&api.token, "room.retract", &json!({ "room": ROOM, "id": id, "reason": "spam" })).0;
+    let retract = |id| {
+        api.call_with_token(&api.token, "room.retract", &json!({ "room": ROOM, "id": id, "reason": "spam" }))
+            .0
+    };
     assert_eq!([retract(id), retract(id), retract("x")], [200, 200, 404]);
-    juliet.until("<reason>spam");
+    juliet.read_until("<reason>spam");
     assert!(!finds(&mut juliet, "pills").contains("<first>"));
     let history = api.run(&format!("room history {ROOM}"));
     assert!(history.contains("hello") && !history.contains("pills"), "{history}");
-    assert_eq!(api.call_by(&api.token, "room.history", &json!({ "room": "no@rooms.example.org" })).0, 404);
+    assert_eq!(
+        api.call_with_token(&api.token, "room.history", &json!({ "room": "no@rooms.example.org" })).0,
+        404
+    );
     drop(juliet);
     api.stop();
 }

@@ -2,31 +2,31 @@
 
 use serde_json::json;
 use stentor_testkit::checked::address;
-use stentor_testkit::client::Client;
+use stentor_testkit::client::TestClient;
 
-use super::{Api, JULIET, request};
+use super::{ApiFixture, JULIET, request};
 
 /// The answer comes although the body is never sent.
 #[test]
 fn oversized_request_is_refused_before_its_body() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     let announced =
         |token: &str| request(token, "user.show", "", "").replace("Length: 0", "Length: 1000000000");
-    assert_eq!(api.raw(&announced(&api.token)).1["kind"], "too-large");
-    assert_eq!(api.raw(&announced("")).0, 401);
+    assert_eq!(api.send_raw(&announced(&api.token)).1["kind"], "too-large");
+    assert_eq!(api.send_raw(&announced("")).0, 401);
     let endless =
         request(&api.token, "user.show", "", "").replace("Content-Length: 0", "Transfer-Encoding: chunked");
-    assert_eq!(api.raw(&format!("{endless}10001\r\n{}\r\n", " ".repeat(0x10001))).0, 413);
+    assert_eq!(api.send_raw(&format!("{endless}10001\r\n{}\r\n", " ".repeat(0x10001))).0, 413);
     api.call("status", json!({}));
     api.stop();
 }
 
 #[test]
 fn too_many_requests_stop_only_their_sender() {
-    let api = Api::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "1")]);
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "1")]);
     api.call("status", json!({}));
     for (token, usual) in [(api.token(""), 200), ("wrong".to_owned(), 401)] {
-        let answers = (0..100_000).map(|_| api.call_by(&token, "status", &json!({})));
+        let answers = (0..100_000).map(|_| api.call_with_token(&token, "status", &json!({})));
         let (status, refusal) = answers.into_iter().find(|(status, _)| *status != usual).expect("a refusal");
         assert_eq!((status, &refusal["kind"]), (429, &json!("too-many-requests")));
         api.call("status", json!({}));
@@ -36,26 +36,28 @@ fn too_many_requests_stop_only_their_sender() {
 
 #[test]
 fn least_length_holds_for_every_way() {
-    let api = Api::start(&[("STENTOR__AUTH__PASSWORD_LENGTH_MIN", "6")]);
-    api.server.account(JULIET);
+    let api = ApiFixture::start(&[("STENTOR__AUTH__PASSWORD_LENGTH_MIN", "6")]);
+    api.server.ensure_account(JULIET);
     for (name, password, is_taken) in [("a", "ééééé", false), ("b", "éééééé", true)] {
-        let added = api.call_by(
+        let added = api.call_with_token(
             &api.token,
             "user.add",
             &json!({ "jid": format!("{name}@example.org"), "password": password }),
         );
         let table =
             api.call("user.bulk", json!({ "file": format!("jid,password\nc,{password}"), "dry_run": true }));
-        let choose = |client: &mut Client, name: &str| {
+        let choose = |client: &mut TestClient, name: &str| {
             let fields = format!("<username>{name}</username><password>{password}</password>");
             client.send(&format!(
                 "<iq type='set' id='chosen'><query xmlns='jabber:iq:register'>{fields}</query></iq>"
             ));
-            let is_chosen = (client.until("id='chosen'") + &client.until(">")).contains("type='result'");
-            assert!(is_chosen || client.until("</iq>").contains("at least 6 characters"));
+            let is_chosen =
+                (client.read_until("id='chosen'") + &client.read_until(">")).contains("type='result'");
+            assert!(is_chosen || client.read_until("</iq>").contains("at least 6 characters"));
             is_chosen
         };
-        let registered = choose(&mut Client::starttls(&api.server, address("api"), "example.net").0, name);
+        let registered =
+            choose(&mut TestClient::starttls(&api.server, address("api"), "example.net").0, name);
         let changed = choose(&mut api.online(JULIET), "juliet");
         assert_eq!([added.0 == 200, table["created"] == 1, registered, changed], [is_taken; 4], "{added:?}");
     }
@@ -64,8 +66,8 @@ fn least_length_holds_for_every_way() {
 
 #[test]
 fn reload_changes_the_rate() {
-    let api = Api::start(&[]);
-    let is_refused = || (0..30).any(|_| api.call_by(&api.token, "whoami", &json!({})).0 == 429);
+    let api = ApiFixture::start(&[]);
+    let is_refused = || (0..30).any(|_| api.call_with_token(&api.token, "whoami", &json!({})).0 == 429);
     assert!(!is_refused());
     crate::domains::change_file(&api.server, |text| text + "[admin]\nrequests_per_second_max = 1\n");
     api.run("reload");

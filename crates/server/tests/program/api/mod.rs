@@ -2,8 +2,8 @@
 
 mod accounts;
 mod chats;
+mod dashboard;
 mod export;
-mod glance;
 mod history;
 mod limits;
 mod nodes;
@@ -20,23 +20,24 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use stentor_testkit::certificates::write_certificate;
-use stentor_testkit::checked::{PASSWORD, Server, address};
-use stentor_testkit::client::{Client, DEADLINE, TlsSetup};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
+use stentor_testkit::client::{TIMEOUT, TestClient, TestTlsConfig};
 
 const JULIET: &str = "juliet@example.org";
 const ROMEO: &str = "romeo@example.org";
 const ROOM: &str = "lounge@rooms.example.org";
 
 /// A server with the API, and a token that may do everything.
-struct Api {
-    server: Server,
+struct ApiFixture {
+    server: CheckedServer,
     address: SocketAddr,
     token: String,
 }
 
-impl Api {
+impl ApiFixture {
     fn start(settings: &[(&'static str, &str)]) -> Self {
-        let server = Server::start(&[&[("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']")], settings].concat());
+        let server =
+            CheckedServer::start(&[&[("STENTOR__ADMIN__LISTEN", "['127.0.0.1:0']")], settings].concat());
         let mut api = Self { address: port(&server).expect("it listens"), server, token: String::new() };
         api.token = api.token("--role administer");
         api
@@ -55,24 +56,24 @@ impl Api {
     }
 
     /// The status and the body of the answer to this request.
-    fn raw(&self, request: &str) -> (u16, Value) {
+    fn send_raw(&self, request: &str) -> (u16, Value) {
         exchange(connect(self.address), request)
     }
 
-    fn call_by(&self, token: &str, operation: &str, input: &Value) -> (u16, Value) {
-        self.raw(&request(token, operation, "", &input.to_string()))
+    fn call_with_token(&self, token: &str, operation: &str, input: &Value) -> (u16, Value) {
+        self.send_raw(&request(token, operation, "", &input.to_string()))
     }
 
     /// Calls an operation that must succeed.
     #[track_caller]
     fn call(&self, operation: &str, input: Value) -> Value {
-        let (status, output) = self.call_by(&self.token, operation, &input);
+        let (status, output) = self.call_with_token(&self.token, operation, &input);
         assert_eq!(status, 200, "{operation}: {output}");
         output
     }
 
-    fn online(&self, jid: &str) -> Client {
-        Client::online(&self.server, address("api"), &format!("{jid}/a"))
+    fn online(&self, jid: &str) -> TestClient {
+        TestClient::online(&self.server, address("api"), &format!("{jid}/a"))
     }
 
     fn kill_and_restart(self) -> Self {
@@ -83,13 +84,13 @@ impl Api {
     /// The usual check of a server's resources knows nothing of the port's thread.
     fn stop(mut self) {
         self.server.signal(Signal::TERM);
-        assert_eq!(self.server.ended(), Some(0));
+        assert_eq!(self.server.wait_for_exit(), Some(0));
         assert!(!self.server.log().concat().contains(&self.token));
     }
 }
 
 /// The port for administration, on loopback.
-fn port(server: &Server) -> Option<SocketAddr> {
+fn port(server: &CheckedServer) -> Option<SocketAddr> {
     let events = server.log().into_iter().filter_map(|line| serde_json::from_str::<Value>(&line).ok());
     let event = events.into_iter().find(|event| event["setting"] == "admin.listen")?;
     let address: SocketAddr = event["address"].as_str()?.parse().ok()?;
@@ -98,7 +99,7 @@ fn port(server: &Server) -> Option<SocketAddr> {
 
 fn connect(address: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
 }
 
@@ -130,22 +131,22 @@ fn column<'a>(page: &'a Value, field: &str) -> Vec<&'a str> {
 /// S185
 #[test]
 fn port_is_off_until_named_and_needs_tls() {
-    assert_eq!(port(&Server::start(&[])), None);
-    let api = Api::start(&[("STENTOR__ADMIN__LISTEN", "['0.0.0.0:0']")]);
+    assert_eq!(port(&CheckedServer::start(&[])), None);
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__LISTEN", "['0.0.0.0:0']")]);
     let status = request(&api.token, "status", "", "");
-    assert_eq!(api.raw(&status).0, 0, "plain HTTP gets no answer");
-    let tls = rustls::StreamOwned::new(TlsSetup::new("example.org").connection(), connect(api.address));
+    assert_eq!(api.send_raw(&status).0, 0, "plain HTTP gets no answer");
+    let tls = rustls::StreamOwned::new(TestTlsConfig::new("example.org").connection(), connect(api.address));
     assert_eq!(exchange(tls, &status).1["hosts"], json!(["example.org", "example.net"]));
     api.stop();
-    let api = Api::start(&[("STENTOR__ADMIN__API", "false")]);
-    assert_eq!(api.call_by(&api.token, "status", &json!({})).0, 404);
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__API", "false")]);
+    assert_eq!(api.call_with_token(&api.token, "status", &json!({})).0, 404);
     api.stop();
 }
 
 #[test]
 fn errors_have_a_status_and_a_sentence() {
-    let api = Api::start(&[]);
-    api.server.account(JULIET);
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
     for (operation, body, status, kind, sentence) in [
         ("user.fly", "{}", 404, "not-found", "there is no operation user.fly"),
         ("user.show", "{", 400, "bad-request", "the body is not JSON"),
@@ -169,7 +170,7 @@ fn errors_have_a_status_and_a_sentence() {
         ("cluster.status", "", 409, "unavailable", "not a member of a cluster"),
         ("backup", r#"{"path":"/x"}"#, 403, "forbidden", "only on the server's own machine"),
     ] {
-        let (found, error) = api.raw(&request(&api.token, operation, "", body));
+        let (found, error) = api.send_raw(&request(&api.token, operation, "", body));
         assert_eq!((found, error["kind"].as_str()), (status, Some(kind)), "{operation} {body}: {error}");
         assert!(error["error"].as_str().unwrap().contains(sentence), "{error}");
     }
@@ -178,7 +179,7 @@ fn errors_have_a_status_and_a_sentence() {
 
 #[test]
 fn lists_have_pages_and_a_prefix() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     for name in ["ann", "jul", "jul.a", "juliet", "zoe"] {
         api.call("user.add", json!({ "jid": format!("{name}@example.org"), "password": PASSWORD }));
         api.call("room.create", json!({ "room": format!("{name}@rooms.example.org"), "owner": JULIET }));
@@ -204,13 +205,17 @@ fn lists_have_pages_and_a_prefix() {
 /// S186
 #[test]
 fn audit_log_has_each_change_but_no_secret() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     let own = api.token("--role administer --domain example.net");
     api.call("user.add", json!({ "jid": JULIET, "password": PASSWORD }));
     api.call("user.list", json!({}));
     api.call("message.send", json!({ "from": JULIET, "to": JULIET, "text": PASSWORD }));
-    api.call_by(&own, "user.disable", &json!({ "jid": "a@example.net" }));
-    api.call_by(&api.token, "token.revoke", &json!({ "id": format!("{own}x").replacen('_', "_0", 1) }));
+    api.call_with_token(&own, "user.disable", &json!({ "jid": "a@example.net" }));
+    api.call_with_token(
+        &api.token,
+        "token.revoke",
+        &json!({ "id": format!("{own}x").replacen('_', "_0", 1) }),
+    );
     let api = api.kill_and_restart();
     api.run("backup kept");
     let stored = std::fs::read_to_string(api.server.folder().join("kept")).unwrap();
@@ -237,7 +242,7 @@ fn audit_log_has_each_change_but_no_secret() {
         (vec![&own[8..20], &api.token[8..20]], &json!(false))
     );
     assert_eq!(
-        column(&api.call_by(&own, "audit", &json!({})).1, "operation"),
+        column(&api.call_with_token(&own, "audit", &json!({})).1, "operation"),
         ["user.disable", "token.create"]
     );
     assert_eq!(api.run("audit --limit 2").lines().count(), 3);
@@ -246,8 +251,8 @@ fn audit_log_has_each_change_but_no_secret() {
 
 #[test]
 fn token_ends_by_revocation_or_with_its_domain() {
-    let api = Api::start(&[]);
-    let status = |token: &str| api.call_by(token, "user.list", &json!({})).0;
+    let api = ApiFixture::start(&[]);
+    let status = |token: &str| api.call_with_token(token, "user.list", &json!({})).0;
     let reader = api.token("--days 1");
     assert!(api.run("token list").contains(&reader[8..20]) && status(&reader) == 200);
     api.run(&format!("token revoke {}", &reader[8..20]));
@@ -261,14 +266,14 @@ fn token_ends_by_revocation_or_with_its_domain() {
     api.run("domain add tenant.example");
     let first = api.token("--role administer --domain tenant.example");
     assert_eq!(status(&first), 200);
-    api.server.account(JULIET);
+    api.server.ensure_account(JULIET);
     api.run(&format!("admin grant {JULIET} --role read --domain tenant.example"));
     api.run("domain remove tenant.example --wait");
     api.run("domain add tenant.example");
     assert!(!(api.run("token list") + &api.run("admin list")).contains("tenant.example"));
     let second = api.token("--role administer --domain tenant.example");
     assert_eq!((status(&first), status(&second)), (401, 200));
-    assert_eq!(column(&api.call_by(&second, "token.list", &json!({})).1, "id"), [&second[8..20]]);
-    assert_eq!(column(&api.call_by(&second, "audit", &json!({})).1, "created"), [&second[8..20]]);
+    assert_eq!(column(&api.call_with_token(&second, "token.list", &json!({})).1, "id"), [&second[8..20]]);
+    assert_eq!(column(&api.call_with_token(&second, "audit", &json!({})).1, "created"), [&second[8..20]]);
     api.stop();
 }

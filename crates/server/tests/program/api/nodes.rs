@@ -2,25 +2,25 @@
 
 use serde_json::json;
 
-use super::{Api, JULIET, ROMEO};
+use super::{ApiFixture, JULIET, ROMEO};
 use stentor_testkit::checked::{address, wait_for};
-use stentor_testkit::client::Client;
+use stentor_testkit::client::TestClient;
 
 #[test]
 fn node_lives_without_a_client() {
-    let api = Api::start(&[]);
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.account(jid));
+    let api = ApiFixture::start(&[]);
+    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
     let status =
-        |operation, jid| api.call_by(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
+        |operation, jid| api.call_with_token(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
     let create = |option| json!({ "jid": JULIET, "node": "news", "options": [option] });
-    assert_eq!(api.call_by(&api.token, "node.create", &create("colour=red")).0, 422);
+    assert_eq!(api.call_with_token(&api.token, "node.create", &create("colour=red")).0, 422);
     api.call("node.create", create("notification_type=normal"));
     assert_eq!([status("node.create", JULIET), status("node.subscribe", ROMEO)], [409, 200]);
     api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>" }));
     // The option has made the notification wait.
-    let mut romeo = Client::bound(&api.server, address("api"), &format!("{ROMEO}/a"));
+    let mut romeo = TestClient::bound(&api.server, address("api"), &format!("{ROMEO}/a"));
     romeo.send("<presence/>");
-    romeo.until("urn:example");
+    romeo.read_until("urn:example");
     drop(romeo);
     let list = |jid| api.call("node.list", json!({ "jid": jid }))["entries"].clone();
     wait_for("the lists", || {

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
-use stentor_admin::{Effect, Entry, Field, FieldKind, OPERATIONS, Role};
+use stentor_admin::{AdminRole, FieldKind, InputField, OPERATIONS, OperationEffect, OperationEntry};
 
-use super::{Api, JULIET, ROMEO, ROOM, column};
+use super::{ApiFixture, JULIET, ROMEO, ROOM, column};
 use crate::providers;
 use stentor_testkit::checked::{PASSWORD, wait_for};
 use stentor_testkit::mock_service::MockService;
 
 /// An input whose addresses are all of `example.org`. With `is_full`, it has the optional addresses too.
-fn input(entry: &Entry, is_full: bool) -> Value {
+fn input(entry: &OperationEntry, is_full: bool) -> Value {
     let schema = entry.input_schema();
-    let value = |field: &Field| {
+    let value = |field: &InputField| {
         let own = &schema["properties"][&field.name];
         let example = own.get("items").unwrap_or(own)["examples"].get(0).cloned();
         if !(field.is_required || is_full && example.is_some() && field.name != "after") {
@@ -31,16 +31,16 @@ fn input(entry: &Entry, is_full: bool) -> Value {
 }
 
 /// The addresses of `example.org` in an input or an answer.
-fn foreign(value: &Value) -> BTreeSet<String> {
+fn other_tenant_addresses(value: &Value) -> BTreeSet<String> {
     let text = value.to_string().replace("\\n", " ");
     let words = text.split(|it: char| !it.is_alphanumeric() && !"@.".contains(it));
     words.filter(|word| word.contains("example.org")).map(str::to_owned).collect()
 }
 
-fn start() -> Api {
-    let api = Api::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
-    api.server.account(JULIET);
-    api.server.account(ROMEO);
+fn start() -> ApiFixture {
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
+    api.server.ensure_account(JULIET);
+    api.server.ensure_account(ROMEO);
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
     api
 }
@@ -51,12 +51,13 @@ fn every_route_needs_a_right_token() {
     let api = start();
     let wrong = format!("{}{}", &api.token[..21], "0".repeat(64));
     for entry in OPERATIONS {
-        let call = |token: &str| api.call_by(token, entry.about.name, &input(entry, false)).0;
-        assert_eq!(call(""), 401, "{}", entry.about.name);
+        let call = |token: &str| api.call_with_token(token, entry.metadata.name, &input(entry, false)).0;
+        assert_eq!(call(""), 401, "{}", entry.metadata.name);
         // After many wrong tokens, the address has to wait.
-        assert!(matches!(call(&wrong), 401 | 429), "{}", entry.about.name);
+        assert!(matches!(call(&wrong), 401 | 429), "{}", entry.metadata.name);
     }
-    let get = |path: &str| api.raw(&format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));
+    let get =
+        |path: &str| api.send_raw(&format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));
     assert_eq!(get("/api/v1/status").0, 405);
     for path in ["/api", "/api/v1/", "/api/v2/status", "/api/v1/openapi.json/../status", "/api/v1//status"] {
         assert_eq!(get(path).0, 404, "{path}");
@@ -65,8 +66,8 @@ fn every_route_needs_a_right_token() {
     assert_eq!(status, 200);
     let described: BTreeSet<_> =
         description["paths"].as_object().unwrap().keys().map(|it| it.replace(".page", "")).collect();
-    let offered = OPERATIONS.iter().filter(|entry| !entry.about.is_local);
-    assert_eq!(described, offered.map(|entry| format!("/api/v1/{}", entry.about.name)).collect());
+    let offered = OPERATIONS.iter().filter(|entry| !entry.metadata.is_local);
+    assert_eq!(described, offered.map(|entry| format!("/api/v1/{}", entry.metadata.name)).collect());
     api.stop();
 }
 
@@ -74,19 +75,23 @@ fn every_route_needs_a_right_token() {
 #[test]
 fn each_role_calls_only_its_operations() {
     let api = start();
-    for role in [Role::Read, Role::Moderate, Role::Administer] {
+    for role in [AdminRole::Read, AdminRole::Moderate, AdminRole::Administer] {
         let token = api.token(&format!("--role {role}"));
         for entry in OPERATIONS {
-            let about = &entry.about;
+            let metadata = &entry.metadata;
             assert!(
-                about.role > Role::Read || about.effect == Effect::Reads,
+                metadata.role > AdminRole::Read || metadata.effect == OperationEffect::Reads,
                 "a reader can call {}",
-                about.name
+                metadata.name
             );
-            let (status, answer) = api.call_by(&token, about.name, &input(entry, false));
-            let is_allowed = role >= about.role && !about.is_local;
-            assert_eq!(status == 403, !is_allowed, "{} as {role}: {status} {answer}", about.name);
-            assert!(!matches!(status, 0 | 401 | 429 | 500), "{} as {role}: {status} {answer}", about.name);
+            let (status, response) = api.call_with_token(&token, metadata.name, &input(entry, false));
+            let is_allowed = role >= metadata.role && !metadata.is_local;
+            assert_eq!(status == 403, !is_allowed, "{} as {role}: {status} {response}", metadata.name);
+            assert!(
+                !matches!(status, 0 | 401 | 429 | 500),
+                "{} as {role}: {status} {response}",
+                metadata.name
+            );
         }
     }
     api.stop();
@@ -102,26 +107,29 @@ fn token_of_another_domain_reaches_nothing() {
     let token = api.token("--role administer --domain example.net");
     let (mut forbidden, mut named) = (BTreeSet::new(), BTreeSet::new());
     for (entry, is_full) in OPERATIONS.iter().flat_map(|entry| [(entry, false), (entry, true)]) {
-        let (name, input) = (entry.about.name, input(entry, is_full));
-        let (status, answer) = api.call_by(&token, name, &input);
+        let (name, input) = (entry.metadata.name, input(entry, is_full));
+        let (status, response) = api.call_with_token(&token, name, &input);
         match status {
             403 => drop(forbidden.insert(name)),
             // It needs an input that its schema does not describe, and has not begun.
             400 => {}
             // Its own refused calls are in the log of its domain, with the addresses that it has named.
             _ if name == "audit" => {
-                let entries = answer["entries"].as_array().into_iter().flatten();
+                let entries = response["entries"].as_array().into_iter().flatten();
                 let mut others = entries.filter(|entry| !entry["by"].to_string().contains(&token[8..20]));
-                assert!(others.all(|entry| foreign(entry).is_empty()), "{answer}");
+                assert!(others.all(|entry| other_tenant_addresses(entry).is_empty()), "{response}");
             }
             // It has limited itself to the token's own domain. With a field for that, its other addresses may be of
             // any domain, such as that of a spammer. Answers can repeat those, but name nothing else.
             _ => {
                 let is_within_host = !is_full && entry.fields().iter().any(|field| field.name == "host");
-                let addresses = foreign(&input);
-                assert!(addresses.is_empty() || is_within_host, "{name} {input}: {status} {answer}");
+                let addresses = other_tenant_addresses(&input);
+                assert!(addresses.is_empty() || is_within_host, "{name} {input}: {status} {response}");
                 named.extend(addresses);
-                assert!(foreign(&answer).is_subset(&named), "{name} {input}: {status} {answer}");
+                assert!(
+                    other_tenant_addresses(&response).is_subset(&named),
+                    "{name} {input}: {status} {response}"
+                );
             }
         }
     }
@@ -142,7 +150,7 @@ fn nobody_gains_rights_by_another_account_or_token() {
     api.run(&format!("admin grant {ROMEO} --role administer"));
     let (own, moderator) =
         (api.token("--role administer --domain example.org"), api.token("--role moderate"));
-    let status = |token: &str, operation: &str, input: Value| api.call_by(token, operation, &input).0;
+    let status = |token: &str, operation: &str, input: Value| api.call_with_token(token, operation, &input).0;
     for (jid, expected) in [(ROMEO, 403), (JULIET, 200)] {
         assert_eq!(status(&own, "user.passwd", json!({ "jid": jid, "password": PASSWORD })), expected);
         assert_eq!(status(&own, "admin.revoke", json!({ "jid": jid })), expected);
@@ -150,14 +158,15 @@ fn nobody_gains_rights_by_another_account_or_token() {
     }
     assert_eq!(status(&own, "room.config", json!({ "room": ROOM, "settings": ["roomsecret=x"] })), 200);
     assert_eq!(
-        api.call_by(&api.token(""), "room.show", &json!({ "room": ROOM })).1["settings"].get("roomsecret"),
+        api.call_with_token(&api.token(""), "room.show", &json!({ "room": ROOM })).1["settings"]
+            .get("roomsecret"),
         None
     );
     assert_eq!(status(&own, "user.befriend", json!({ "jid": JULIET, "contact": "a@example.net" })), 403);
     assert_eq!(status(&own, "token.revoke", json!({ "id": &api.token[8..20] })), 404);
 
-    let made = api.call_by(&own, "token.create", &json!({ "name": "more", "role": "administer" })).1;
-    let rights = api.call_by(made["token"].as_str().unwrap(), "whoami", &json!({})).1;
+    let made = api.call_with_token(&own, "token.create", &json!({ "name": "more", "role": "administer" })).1;
+    let rights = api.call_with_token(made["token"].as_str().unwrap(), "whoami", &json!({})).1;
     assert_eq!((&rights["role"], &rights["domain"]), (&json!("administer"), &json!("example.org")));
     assert_eq!(status(made["token"].as_str().unwrap(), "status", json!({})), 403);
     assert_eq!(status(&own, "admin.grant", json!({ "jid": JULIET, "role": "administer" })), 200);
@@ -174,8 +183,8 @@ fn commands_in_a_client_follow_the_role() {
     let ask = |jid: &str, kind: &str, payload: &str| {
         let mut client = api.online(jid);
         client.send(&format!("<iq type='{kind}' id='asked' to='example.org'>{payload}</iq>"));
-        client.until("asked");
-        client.until("</iq>")
+        client.read_until("asked");
+        client.read_until("</iq>")
     };
     let items =
         "<query xmlns='http://jabber.org/protocol/disco#items' node='http://jabber.org/protocol/commands'/>";
@@ -190,19 +199,19 @@ fn commands_in_a_client_follow_the_role() {
     let list = "http://jabber.org/protocol/admin#get-registered-users-list";
     assert!(!ask(ROMEO, "get", items).contains("admin#") && run(ROMEO, list, "").contains("<forbidden"));
 
-    for role in [Role::Read, Role::Moderate, Role::Administer] {
+    for role in [AdminRole::Read, AdminRole::Moderate, AdminRole::Administer] {
         api.run(&format!("admin grant {ROMEO} --role {role} --domain example.org"));
         let menu = ask(ROMEO, "get", items);
         assert!(menu.contains("urn:stentor:devices#list"), "{menu}");
-        for about in OPERATIONS.iter().map(|entry| &entry.about) {
-            let fits = !about.is_local
-                && about.part_of.is_none()
-                && !matches!(about.effect, Effect::Discloses | Effect::Stops);
+        for metadata in OPERATIONS.iter().map(|entry| &entry.metadata) {
+            let fits = !metadata.is_local
+                && metadata.part_of.is_none()
+                && !matches!(metadata.effect, OperationEffect::Discloses | OperationEffect::Stops);
             assert_eq!(
-                menu.contains(&format!("operation#{}'", about.name)),
-                fits && role >= about.role,
+                menu.contains(&format!("operation#{}'", metadata.name)),
+                fits && role >= metadata.role,
                 "{}",
-                about.name
+                metadata.name
             );
         }
     }
@@ -215,7 +224,7 @@ fn commands_in_a_client_follow_the_role() {
 
     // The next person with this name does not inherit the role.
     api.run(&format!("user remove {ROMEO}"));
-    api.server.account(ROMEO);
+    api.server.ensure_account(ROMEO);
     assert!(run(ROMEO, list, "").contains("<forbidden"));
     assert_eq!(api.call("admin.list", json!({}))["entries"], json!([]));
     api.stop();
@@ -227,13 +236,13 @@ fn every_changed_account_is_compared() {
     let api = start();
     api.run(&format!("admin grant {ROMEO} --role administer"));
     for name in ["nurse", "leaver"] {
-        api.server.account(&format!("{name}@example.org"));
+        api.server.ensure_account(&format!("{name}@example.org"));
     }
     api.run("user remove leaver@example.org");
     api.run(&format!("group create all@example.org {ROMEO}"));
     let (own, moderator) =
         (api.token("--role administer --domain example.org"), api.token("--role moderate"));
-    let status = |token: &str, operation: &str, input: Value| api.call_by(token, operation, &input).0;
+    let status = |token: &str, operation: &str, input: Value| api.call_with_token(token, operation, &input).0;
     for (jid, expected) in [(ROMEO, 403), ("nurse@example.org", 200)] {
         assert_eq!(status(&own, "user.befriend", json!({ "jid": JULIET, "contact": jid })), expected);
         assert_eq!(status(&own, "invite", json!({ "contact": jid })), expected);
@@ -250,13 +259,13 @@ fn every_changed_account_is_compared() {
 #[test]
 fn removed_name_needs_an_administrator() {
     let api = start();
-    api.server.account("leaver@example.net");
+    api.server.ensure_account("leaver@example.net");
     api.run("user remove leaver@example.net");
     let table = json!({ "file": "jid,password\nleaver@example.net,a\nnew@example.net,b", "dry_run": true });
     wait_for("the name is reserved", || api.call("user.bulk", table.clone())["bad"][0]["line"] == 2);
     let moderator = api.token("--role moderate");
     let status =
-        |token, name| api.call_by(token, "invite", &json!({ "host": "example.net", "name": name })).0;
+        |token, name| api.call_with_token(token, "invite", &json!({ "host": "example.net", "name": name })).0;
     assert_eq!(
         [status(&moderator, "leaver"), status(&moderator, "new"), status(&api.token, "leaver")],
         [403, 200, 200]
@@ -274,12 +283,12 @@ fn moderator_cannot_hand_an_account_over() {
         2
     );
     for (id, expected) in [(1, "<success"), (2, "account-disabled")] {
-        service.always(200, &json!({ "allow": true, "id": id }).to_string());
+        service.respond_always(200, &json!({ "allow": true, "id": id }).to_string());
         assert!(providers::plain(&api.server, "ann@example.net", PASSWORD).1.contains(expected));
     }
     let (moderator, ann) = (api.token("--role moderate"), json!({ "jid": "ann@example.net" }));
     for operation in ["user.enable", "user.unban"] {
-        assert_eq!(api.call_by(&moderator, operation, &ann).0, 403);
+        assert_eq!(api.call_with_token(&moderator, operation, &ann).0, 403);
     }
     api.call("user.enable", ann);
     api.stop();
@@ -288,11 +297,11 @@ fn moderator_cannot_hand_an_account_over() {
 /// S183
 #[test]
 fn token_ends_with_its_creator() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     let first = api.call("token.create", json!({ "name": "a", "role": "administer", "days": 2 }));
     let end = |days: Value| {
         let input = json!({ "name": "b", "days": days });
-        api.call_by(first["token"].as_str().unwrap(), "token.create", &input).1["expires"].clone()
+        api.call_with_token(first["token"].as_str().unwrap(), "token.create", &input).1["expires"].clone()
     };
     assert!(
         first["expires"].is_string()
@@ -306,7 +315,7 @@ fn token_ends_with_its_creator() {
 #[test]
 fn standard_command_serves_its_domain_and_each_address() {
     let api = start();
-    api.server.account("ann@example.net");
+    api.server.ensure_account("ann@example.net");
     api.run(&format!("admin grant {ROMEO} --role administer"));
     let [mut romeo, mut juliet, ann] = [ROMEO, JULIET, "ann@example.net"].map(|jid| api.online(jid));
     let mut run = |node: &str, field: &str, values: &[&str]| {
@@ -316,15 +325,15 @@ fn standard_command_serves_its_domain_and_each_address() {
              node='http://jabber.org/protocol/admin#{node}'><x xmlns='jabber:x:data' type='submit'>\
              <field var='{field}'>{values}</field></x></command></iq>"
         ));
-        romeo.until("asked");
-        romeo.until("</iq>")
+        romeo.read_until("asked");
+        romeo.read_until("</iq>")
     };
     assert!(run("announce", "announcement", &["Prices rise"]).contains("got it: 2"));
     let online = run("get-online-users-list", "max_items", &["25"]);
     assert!(online.contains(JULIET) && !online.contains("ann@"), "{online}");
-    let answer = run("end-user-session", "accountjids", &["away@example.org", JULIET]);
-    assert!(answer.contains("<item-not-found") && answer.contains("away@example.org: "), "{answer}");
-    juliet.until("</stream:error>");
+    let response = run("end-user-session", "accountjids", &["away@example.org", JULIET]);
+    assert!(response.contains("<item-not-found") && response.contains("away@example.org: "), "{response}");
+    juliet.read_until("</stream:error>");
     drop((romeo, juliet, ann));
     api.stop();
 }

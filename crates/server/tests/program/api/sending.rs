@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Api, JULIET, ROMEO, ROOM, request};
+use super::{ApiFixture, JULIET, ROMEO, ROOM, request};
 
 const ATOM: &str = "<entry xmlns='http://www.w3.org/2005/Atom'><title>once</title></entry>";
 
@@ -16,14 +16,14 @@ fn enter(nickname: &str) -> String {
 }
 
 /// A server with two accounts, a room, and Juliet's node `news`.
-fn start() -> Api {
-    let api = Api::start(&[]);
-    api.server.account(JULIET);
-    api.server.account(ROMEO);
+fn start() -> ApiFixture {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.server.ensure_account(ROMEO);
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
     let mut juliet = api.online(JULIET);
     juliet.send(&pubsub("set", "<create node='news'/>"));
-    juliet.until("id='node'");
+    juliet.read_until("id='node'");
     api
 }
 
@@ -35,8 +35,8 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
         ("room.post", json!({ "room": ROOM, "nickname": "Bot", "text": "once <&>" })),
         ("node.publish", json!({ "from": JULIET, "node": "news", "xml": ATOM })),
     ];
-    let send = |api: &Api, operation: &str, input: &Value| {
-        api.raw(&request(&api.token, operation, "Idempotency-Key: k\r\n", &input.to_string()))
+    let send = |api: &ApiFixture, operation: &str, input: &Value| {
+        api.send_raw(&request(&api.token, operation, "Idempotency-Key: k\r\n", &input.to_string()))
     };
     // Several at the same time are one, too.
     let first = requests.each_ref().map(|(operation, input)| {
@@ -50,7 +50,7 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
         let answers =
             std::thread::scope(|scope| [(); 4].map(|()| scope.spawn(one)).map(|it| it.join().unwrap()));
         assert!(answers.iter().all(|(status, _)| matches!(status, 200 | 409)), "{answers:?}");
-        let new: Vec<_> = answers.iter().filter(|(_, answer)| answer["is_repeat"] == false).collect();
+        let new: Vec<_> = answers.iter().filter(|(_, response)| response["is_repeat"] == false).collect();
         assert_eq!(new.len(), 1, "{answers:?}");
         new[0].1["id"].as_str().unwrap().to_owned()
     });
@@ -67,7 +67,7 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
 
     let mut romeo = api.online(ROMEO);
     romeo.send(&enter("Romeo"));
-    let history = romeo.until("<subject");
+    let history = romeo.read_until("<subject");
     let posts: Vec<_> =
         history.split("<message ").filter(|message| message.contains(&format!("{ROOM}/Bot"))).collect();
     assert!(
@@ -75,7 +75,7 @@ fn answer_survives_a_kill_and_repeat_is_harmless() {
         "{history}"
     );
     romeo.send(&pubsub("get", "<items node='news'/>"));
-    let items = romeo.until("</items>");
+    let items = romeo.read_until("</items>");
     assert_eq!((items.matches("<title>once").count(), items.contains(&first[2])), (1, true), "{items}");
     for account in [JULIET, ROMEO] {
         let archive = api.call("archive.export", json!({ "jid": account }));
@@ -93,19 +93,19 @@ fn clients_get_it_at_once_or_backend_learns_why_not() {
     let api = start();
     let mut romeo = api.online(ROMEO);
     romeo.send(&enter("Romeo"));
-    romeo.until("<subject");
+    romeo.read_until("<subject");
     romeo.send(&pubsub("set", &format!("<subscribe node='news' jid='{ROMEO}'/>")));
-    romeo.until("subscribed");
+    romeo.read_until("subscribed");
     let link = "<x xmlns='jabber:x:oob'><url>https://example.org/a</url></x>";
     api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "direct", "xml": link }));
-    romeo.until(&format!("<body>direct</body>{link}"));
+    romeo.read_until(&format!("<body>direct</body>{link}"));
     api.call("room.post", json!({ "room": ROOM, "nickname": "Bot", "text": "to all" }));
-    romeo.until("<body>to all</body>");
+    romeo.read_until("<body>to all</body>");
     assert_eq!(
         api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": ATOM, "id": "7" }))["id"],
         "7"
     );
-    romeo.until("<title>once");
+    romeo.read_until("<title>once");
 
     let message = |to: &str, text: &str, xml: Option<&str>| json!({ "from": JULIET, "to": to, "text": text, "xml": xml });
     for (operation, input, expected) in [
@@ -121,8 +121,8 @@ fn clients_get_it_at_once_or_backend_learns_why_not() {
         ("node.publish", json!({ "from": ROMEO, "node": "news", "xml": ATOM }), 422),
         ("node.publish", json!({ "from": JULIET, "node": "none", "xml": ATOM }), 404),
     ] {
-        let (status, answer) = api.call_by(&api.token, operation, &input);
-        assert_eq!(status, expected, "{operation} {input}: {answer}");
+        let (status, response) = api.call_with_token(&api.token, operation, &input);
+        assert_eq!(status, expected, "{operation} {input}: {response}");
     }
     drop(romeo);
     api.stop();

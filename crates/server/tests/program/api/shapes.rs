@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::{Api, JULIET, ROMEO, ROOM};
+use super::{ApiFixture, JULIET, ROMEO, ROOM};
 
 #[test]
 fn settings_of_rooms_have_types_and_keep_their_texts() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
     let show = || api.call("room.show", json!({ "room": ROOM }));
     // The owners and admins are in `people`.
@@ -48,7 +48,8 @@ fn settings_of_rooms_have_types_and_keep_their_texts() {
         ("colour", json!(1), 400, "unknown field `colour`"),
         ("maxhistoryfetch", json!(999), 422, "a number from 0 to 200"),
     ] {
-        let (found, error) = api.call_by(&api.token, "room.config", &json!({ "room": ROOM, name: value }));
+        let (found, error) =
+            api.call_with_token(&api.token, "room.config", &json!({ "room": ROOM, name: value }));
         assert!(found == status && error["error"].as_str().unwrap().contains(sentence), "{found} {error}");
     }
     api.stop();
@@ -56,9 +57,9 @@ fn settings_of_rooms_have_types_and_keep_their_texts() {
 
 #[test]
 fn every_list_is_read_by_one_loop() {
-    let api = Api::start(&[]);
+    let api = ApiFixture::start(&[]);
     for (jid, group) in [(JULIET, "a@example.org"), (ROMEO, "b@example.org")] {
-        api.server.account(jid);
+        api.server.ensure_account(jid);
         api.call("group.create", json!({ "group": group }));
     }
     let (one, juliet) = (json!({ "limit": 1 }), json!({ "jid": JULIET }));
@@ -88,6 +89,6 @@ fn every_list_is_read_by_one_loop() {
         [&api.call("client.list", juliet), &api.call("webhook.list", json!({}))["webhooks"]],
         [&json!([]); 2]
     );
-    assert_eq!(api.call_by(&api.token, "status.page", &json!({})).0, 404);
+    assert_eq!(api.call_with_token(&api.token, "status.page", &json!({})).0, 404);
     api.stop();
 }

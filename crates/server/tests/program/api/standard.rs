@@ -1,33 +1,33 @@
 //! The welcome message, and the commands of XEP-0133 that count, show and edit lists.
 
 use serde_json::json;
-use stentor_testkit::client::{Client, ask};
+use stentor_testkit::client::{TestClient, send_iq};
 
-use super::{Api, JULIET, ROMEO, column};
+use super::{ApiFixture, JULIET, ROMEO, column};
 
 /// Sends a command, with one field if that has a name.
-fn run(client: &mut Client, to: &str, node: &str, field: &str, values: &[&str]) -> String {
+fn run(client: &mut TestClient, to: &str, node: &str, field: &str, values: &[&str]) -> String {
     let values: String = values.iter().map(|value| format!("<value>{value}</value>")).collect();
     let form = format!("<x xmlns='jabber:x:data' type='submit'><field var='{field}'>{values}</field></x>");
     let command = format!(
         "<command xmlns='http://jabber.org/protocol/commands' node='http://jabber.org/protocol/admin#{node}'>{}</command>",
         if field.is_empty() { "" } else { &form }
     );
-    ask(client, to, "set", &command)
+    send_iq(client, to, "set", &command)
 }
 
 #[test]
 fn new_account_gets_the_welcome_of_its_domain() {
-    let api = Api::start(&[]);
-    api.server.account(ROMEO);
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(ROMEO);
     api.run(&format!("admin grant {ROMEO} --role administer"));
     let mut romeo = api.online(ROMEO);
     run(&mut romeo, "example.org", "set-welcome", "welcome", &["Welcome to", "&lt;Verona&gt;"]);
     assert!(run(&mut romeo, "example.org", "set-welcome", "", &[]).contains("<value>Welcome to</value>"));
-    assert_eq!(api.call_by(&api.token, "welcome.change", &json!({ "text": "\u{7}" })).0, 422);
-    [JULIET, "ann@example.net"].into_iter().for_each(|jid| api.server.account(jid));
+    assert_eq!(api.call_with_token(&api.token, "welcome.change", &json!({ "text": "\u{7}" })).0, 422);
+    [JULIET, "ann@example.net"].into_iter().for_each(|jid| api.server.ensure_account(jid));
     assert!(run(&mut romeo, "example.org", "delete-welcome", "", &[]).contains("status='completed'"));
-    api.server.account("nurse@example.org");
+    api.server.ensure_account("nurse@example.org");
     drop(romeo);
     let api = api.kill_and_restart();
     let waiting = |jid| api.call("user.show", json!({ "jid": jid }))["offline_messages"].clone();
@@ -39,22 +39,22 @@ fn new_account_gets_the_welcome_of_its_domain() {
 
 #[test]
 fn commands_answer_at_the_domain_and_at_the_own_address() {
-    let api = Api::start(&[
+    let api = ApiFixture::start(&[
         ("STENTOR__FEDERATION__ENABLED", "true"),
         ("STENTOR__FEDERATION__LISTEN", "[]"),
         ("STENTOR__FEDERATION__LISTEN_TLS", "['127.0.0.1:0']"),
     ]);
     [JULIET, ROMEO, "nurse@example.org", "ann@example.net"]
         .into_iter()
-        .for_each(|jid| api.server.account(jid));
+        .for_each(|jid| api.server.ensure_account(jid));
     api.run(&format!("admin grant {ROMEO} --role administer"));
     api.run("user disable nurse@example.org");
     api.run(&format!("contact add {JULIET} ann@example.net --name Ann"));
     let [mut romeo, mut juliet] = [ROMEO, JULIET].map(|jid| api.online(jid));
     let menu =
         "<query xmlns='http://jabber.org/protocol/disco#items' node='http://jabber.org/protocol/commands'/>";
-    assert!(ask(&mut romeo, ROMEO, "get", menu).contains("admin#add-user"));
-    assert!(ask(&mut juliet, JULIET, "get", menu).contains("<item-not-found"));
+    assert!(send_iq(&mut romeo, ROMEO, "get", menu).contains("admin#add-user"));
+    assert!(send_iq(&mut juliet, JULIET, "get", menu).contains("<item-not-found"));
     for to in [JULIET, ROMEO] {
         assert!(run(&mut juliet, to, "get-online-users-num", "", &[]).contains("<error "), "{to}");
     }
@@ -73,8 +73,8 @@ fn commands_answer_at_the_domain_and_at_the_own_address() {
             ("get-user-lastlogin", "accountjids", JULIET, "Z</value>"),
             ("edit-admin", "", "", "<value>romeo@example.org</value>"),
         ] {
-            let answer = run(&mut romeo, to, node, field, &[value]);
-            assert!(answer.contains(expected), "{to} {node}: {answer}");
+            let response = run(&mut romeo, to, node, field, &[value]);
+            assert!(response.contains(expected), "{to} {node}: {response}");
         }
     }
     let mut edit = |node, field, values: &[&str]| run(&mut romeo, "example.org", node, field, values);

@@ -3,11 +3,11 @@
 use std::io::Write as _;
 
 use serde_json::{Value, json};
-use stentor_admin::limits::RUNNING_MAX;
+use stentor_admin::limits::CONCURRENT_CALLS_MAX;
 use stentor_testkit::checked::wait_for;
 use stentor_testkit::mock_service::MockService;
 
-use super::{Api, JULIET, ROMEO, connect, request};
+use super::{ApiFixture, JULIET, ROMEO, connect, request};
 use crate::providers;
 
 const ANN: &str = "ann@example.net";
@@ -16,12 +16,12 @@ const TENANT: &str = "--role administer --domain example.net";
 /// S184
 #[test]
 fn slow_bodies_stop_only_their_tenant() {
-    let api = Api::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
+    let api = ApiFixture::start(&[("STENTOR__ADMIN__REQUESTS_PER_SECOND_MAX", "100000")]);
     let (token, other) = (api.token("--domain example.net"), api.token("--domain example.org"));
-    let status = |token: &str| api.call_by(token, "whoami", &json!({})).0;
+    let status = |token: &str| api.call_with_token(token, "whoami", &json!({})).0;
     let (sibling, mut slow) = (api.token(TENANT), Vec::new());
     while status(&sibling) != 429 {
-        assert!(slow.len() < RUNNING_MAX * 3 / 4, "the tenant has more than its share");
+        assert!(slow.len() < CONCURRENT_CALLS_MAX * 3 / 4, "the tenant has more than its share");
         let mut stream = connect(api.address);
         stream.write_all(request(&token, "whoami", "", "{}").trim_end_matches('}').as_bytes()).unwrap();
         slow.push(stream);
@@ -34,8 +34,8 @@ fn slow_bodies_stop_only_their_tenant() {
 
 #[test]
 fn tenant_learns_nothing_of_others() {
-    let (api, service) = (Api::start(&[]), MockService::start());
-    [JULIET, ROMEO].iter().for_each(|jid| api.server.account(jid));
+    let (api, service) = (ApiFixture::start(&[]), MockService::start());
+    [JULIET, ROMEO].iter().for_each(|jid| api.server.ensure_account(jid));
     api.run(&format!("admin grant {ROMEO} --role read"));
     providers::configure(
         &api.server,
@@ -44,9 +44,9 @@ fn tenant_learns_nothing_of_others() {
     );
     api.call("user.add", json!({ "jid": ANN }));
     let token = api.token(TENANT);
-    let call = |operation, input: Value| api.call_by(&token, operation, &input);
+    let call = |operation, input: Value| api.call_with_token(&token, operation, &input);
     for (status, body, is_outage) in [(200, r#"{"allow":false}"#, false), (500, "", true)] {
-        service.always(status, body);
+        service.respond_always(status, body);
         let report = call("check.login", json!({ "jid": ANN })).1;
         assert!(report["is_outage"] == is_outage && !report.to_string().contains("OURS"), "{report}");
         assert!(api.call("check.login", json!({ "jid": ANN })).to_string().contains("OURS"));
@@ -56,8 +56,8 @@ fn tenant_learns_nothing_of_others() {
     }
     assert_eq!(call("message.send", json!({ "from": ANN, "to": "nobody@example.net", "text": "a" })).0, 404);
     for operation in ["user.ban", "user.unban"] {
-        let answer = |jid| format!("{:?}", call(operation, json!({ "jid": jid }))).replace(jid, "");
-        let answers = [JULIET, ROMEO, "nobody@example.org"].map(answer);
+        let response = |jid| format!("{:?}", call(operation, json!({ "jid": jid }))).replace(jid, "");
+        let answers = [JULIET, ROMEO, "nobody@example.org"].map(response);
         assert!(answers.iter().all(|it| *it == answers[0] && it.starts_with("(200")), "{answers:?}");
         assert!(!api.call("user.show", json!({ "jid": JULIET }))["disabled"].is_string());
     }

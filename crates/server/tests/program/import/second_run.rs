@@ -31,14 +31,14 @@ fn names<'a>(report: &'a Value, part: &str, words: &str) -> &'a Value {
     findings.find(|(reason, _)| reason.contains(words)).map_or(&Value::Null, |(_, finding)| &finding["names"])
 }
 
-fn is_disabled(server: &Server, name: &str) -> bool {
-    server.told(&["user", "show", &format!("{name}@example.org")])["disabled"].is_object()
+fn is_disabled(server: &CheckedServer, name: &str) -> bool {
+    server.run_json(&["user", "show", &format!("{name}@example.org")])["disabled"].is_object()
 }
 
 #[test]
 fn messages_come_once_and_in_order() {
-    let server = Server::start(&[]);
-    let import = |server: &Server, last, offline: &[String], options: &[&str]| {
+    let server = CheckedServer::start(&[]);
+    let import = |server: &CheckedServer, last, offline: &[String], options: &[&str]| {
         let files = [
             ("example%2eorg/accounts/juliet.dat", password(PASSWORD)),
             ("example%2eorg/archive/juliet.list", archive(1..=last)),
@@ -64,9 +64,9 @@ fn messages_come_once_and_in_order() {
         archived(&server),
         (1..=600).map(|number| format!("text of old-{number}.")).collect::<Vec<_>>()
     );
-    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
     juliet.send("<presence/>");
-    let got = juliet.until("text of old-600.") + &juliet.settle();
+    let got = juliet.read_until("text of old-600.") + &juliet.sync();
     let mut texts: Vec<_> = got.split("text of ").skip(1).map(|it| it.split('.').next().unwrap()).collect();
     texts.sort_unstable();
     assert_eq!(texts, ["old-204", "old-206", "old-4", "old-600", "old-7", "twin", "twin"]);
@@ -75,7 +75,7 @@ fn messages_come_once_and_in_order() {
 }
 
 /// The export of the domain, once it has so many rooms and nodes.
-fn exported(server: &Server, rooms: u64, nodes: u64) -> String {
+fn exported(server: &CheckedServer, rooms: u64, nodes: u64) -> String {
     let folder = server.folder().join("export");
     wait_for("the directories", || {
         let _ = fs::remove_dir_all(&folder);
@@ -162,13 +162,13 @@ fn two_runs_give_the_same_as_one() {
         ("pubsub%2eexample%2eorg/pubsub_news/news.list", entry("1"), entry("2")),
         ("pubsub%2eexample%2eorg/pubsub_nodes/olds.dat", text("return { name = 'olds' }"), text("")),
     ];
-    let import = |server: &Server, is_after: bool| {
+    let import = |server: &CheckedServer, is_after: bool| {
         let _ = fs::remove_dir_all(server.folder().join("prosody"));
         let files = files.iter().map(|(name, before, after)| (*name, if is_after { after } else { before }));
         let files: Vec<_> = files.filter(|(_, content)| !content.is_empty()).collect();
         run(server, "import", &[], &folder_with(server, &files))
     };
-    let (twice, once) = (Server::start(&[]), Server::start(&[]));
+    let (twice, once) = (CheckedServer::start(&[]), CheckedServer::start(&[]));
     import(&twice, false);
     wait_until_listed(&twice, 9);
     let report = import(&twice, true);
@@ -182,18 +182,18 @@ fn two_runs_give_the_same_as_one() {
 
 #[test]
 fn used_owners_stay_as_they_are() {
-    let server = Server::start(&WEB);
+    let server = CheckedServer::start(&WEB);
     let source = prosody(&server, 3);
     run(&server, "import", &[], &source);
     wait_until_listed(&server, 5);
-    let mut juliet = Client::bound(&server, address("moving"), "juliet@example.org/a");
+    let mut juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
     juliet
         .send(&format!("<presence to='{HALL}/Jule'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
-    juliet.until("<subject");
+    juliet.read_until("<subject");
     let subscribe = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><subscribe node='news' jid='juliet@example.org'/></pubsub>";
-    assert!(ask(&mut juliet, "pubsub.example.org", "set", subscribe).contains("type='result'"));
+    assert!(send_iq(&mut juliet, "pubsub.example.org", "set", subscribe).contains("type='result'"));
     // An operator's change is no use. It stays, since the old server has not changed that kind of data.
-    server.told(&["user", "disable", "romeo@example.org"]);
+    server.run_json(&["user", "disable", "romeo@example.org"]);
     let server = server.kill_and_restart();
 
     prosody(&server, 5);
@@ -214,7 +214,7 @@ fn used_owners_stay_as_they_are() {
         assert_eq!((names(&report, "left_out", "used here"), &report["counts"]["files"]), (&used, &json!(1)));
     }
     assert_eq!(archived(&server).len(), 3);
-    assert_eq!(server.told(&["user", "show", "romeo@example.org"])["contacts"], 1);
+    assert_eq!(server.run_json(&["user", "show", "romeo@example.org"])["contacts"], 1);
     assert!(is_disabled(&server, "romeo"));
     assert!(exchange(&server, &request("GET", "/file_share/secondrandom/a.txt", "", "")).ends_with("new"));
 
@@ -234,7 +234,7 @@ fn clearing(revision: &Value) -> Value {
 
 #[test]
 fn broken_second_run_is_mended() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let source = prosody(&server, 3);
     run(&server, "import", &[], &source);
     let juliet = known(&server).remove(0);
@@ -242,7 +242,7 @@ fn broken_second_run_is_mended() {
     assert_eq!(send(&server, &json!([owner, clearing(&json!("outdated"))])), "exists");
     assert_eq!(send(&server, &json!([owner, clearing(&juliet["revision"])])), json!({ "stored": 1 }));
     let server = server.kill_and_restart();
-    let contacts = || server.told(&["user", "show", "juliet@example.org"])["contacts"].take();
+    let contacts = || server.run_json(&["user", "show", "juliet@example.org"])["contacts"].take();
     assert_eq!(contacts(), 0);
     assert_eq!(run(&server, "import", &[], &source)["renewed"], 1);
     assert_eq!((contacts(), archived(&server).len()), (json!(1), 3));
@@ -250,7 +250,7 @@ fn broken_second_run_is_mended() {
 
 #[test]
 fn removed_accounts_are_disabled_by_their_source_only() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let import = |accounts: &[(&str, &str)]| {
         let _ = fs::remove_dir_all(server.folder().join("prosody"));
         let paths: Vec<_> =
@@ -260,7 +260,7 @@ fn removed_accounts_are_disabled_by_their_source_only() {
         files.push(("example%2eorg/archive/juliet.list", archive(1..2)));
         run(&server, "import", &[], &folder_with(&server, &files))
     };
-    server.account("native@example.org");
+    server.ensure_account("native@example.org");
     import(&[("juliet", "a"), ("romeo", "b"), ("nurse", "c")]);
 
     // Another source of the same domain removes and changes nobody.
@@ -289,14 +289,14 @@ fn removed_accounts_are_disabled_by_their_source_only() {
     let accounts = [("juliet", "other"), ("romeo", "b"), ("nurse", "c")];
     assert_eq!(names(&import(&accounts), "left_out", "another person"), &json!(["juliet@example.org"]));
     assert_eq!(disabled(), [true, false, false, false, false]);
-    server.told(&["user", "remove", "juliet@example.org"]);
+    server.run_json(&["user", "remove", "juliet@example.org"]);
     import(&accounts);
     assert_eq!(disabled(), [false; 5]);
 }
 
 #[test]
 fn name_registered_again_inherits_no_archive() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let import = |text: &str, numbers| {
         let files = [
             ("example%2eorg/accounts/juliet.dat", password(text)),
@@ -316,7 +316,7 @@ fn name_registered_again_inherits_no_archive() {
 
 #[test]
 fn other_domains_are_left_alone() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let import = |names: [&str; 2], options: &[&str]| {
         let _ = fs::remove_dir_all(server.folder().join("prosody"));
         run(&server, "import", options, &folder_with(&server, &names.map(|name| (name, KEYS))))
@@ -326,7 +326,7 @@ fn other_domains_are_left_alone() {
     assert_eq!(import([juliet, romeo], &[])["changed"], json!({}));
     let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "example.net"]);
     assert_eq!(names(&report, "changed", "disabled here"), &json!(["romeo@example.org"]));
-    assert!(server.told(&["user", "show", "paris@example.net"])["disabled"].is_null());
+    assert!(server.run_json(&["user", "show", "paris@example.net"])["disabled"].is_null());
 }
 
 #[test]
@@ -341,7 +341,7 @@ fn level_2_stores_nothing_for_a_second_run() {
         )
     };
     assert!(import("first")["notes"].to_string().contains("upgrade finish"));
-    server.told(&["cluster", "upgrade", "finish"]);
+    server.run_json(&["cluster", "upgrade", "finish"]);
     assert_eq!(import("first")["imported_before"], 1);
     assert_eq!(names(&import("second"), "left_out", "exists here"), &json!(["moved@example.org"]));
     assert!(known(&server.kill_and_restart()).is_empty());
@@ -349,7 +349,7 @@ fn level_2_stores_nothing_for_a_second_run() {
 
 #[test]
 fn archive_comes_once_the_domain_has_one() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let file = server.folder().join("stentor.toml");
     let (source, settings) = (prosody(&server, 300), fs::read_to_string(&file).unwrap());
     fs::write(&file, settings.replacen("\n[[host]]\n", "\n[[host]]\narchive = false\n", 1)).unwrap();
@@ -363,7 +363,7 @@ fn archive_comes_once_the_domain_has_one() {
 
 #[test]
 fn emptied_account_of_a_directory_is_named() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let roster = "example%2eorg/roster/romeo.dat";
     let source = folder_with(
         &server,

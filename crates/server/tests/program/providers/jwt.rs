@@ -20,7 +20,7 @@ pub(crate) fn token(mut claims: Value) -> String {
     format!("{message}.{}", URL_SAFE_NO_PAD.encode(mac(SECRET.as_bytes(), message.as_bytes())))
 }
 
-fn of(name: &str) -> String {
+fn token_for(name: &str) -> String {
     token(json!({ "sub": name }))
 }
 
@@ -30,70 +30,79 @@ fn bearer(authzid: &str, token: &str) -> String {
 
 #[test]
 fn first_token_creates_the_account() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     configure(&server, BY_SECRET, "");
-    let features = Client::starttls(&server, address("providers"), "example.net").1;
-    has(&features, "<mechanism>PLAIN</mechanism><mechanism>OAUTHBEARER</mechanism></mechanisms>");
+    let features = TestClient::starttls(&server, address("providers"), "example.net").1;
+    assert_contains(&features, "<mechanism>PLAIN</mechanism><mechanism>OAUTHBEARER</mechanism></mechanisms>");
     assert!(!features.contains("SCRAM") && !features.contains("<register"), "{features}");
 
     let check = |token: &str| run(&server, &format!("check login {JULIET} --password {token}"));
-    has(&check(&of("juliet")).unwrap(), "the first login creates it");
-    has(&check(&of("romeo")).unwrap_err(), "failed  this is the login of romeo@example.net");
+    assert_contains(&check(&token_for("juliet")).unwrap(), "the first login creates it");
+    assert_contains(
+        &check(&token_for("romeo")).unwrap_err(),
+        "failed  this is the login of romeo@example.net",
+    );
     assert_eq!(server.accounts(), 0);
-    has(&plain(&server, JULIET, &of("romeo")).1, "<not-authorized/></failure>");
+    assert_contains(&plain(&server, JULIET, &token_for("romeo")).1, "<not-authorized/></failure>");
 
     // RFC 7628 3.2.3
     let mut client = connect(&server, "example.net");
     auth(&mut client, "OAUTHBEARER", &bearer("a=juliet@example.net", "wrong"));
-    has(&answer(&mut client), &BASE64.encode(r#"{"status":"invalid_token"}"#));
+    assert_contains(&response(&mut client), &BASE64.encode(r#"{"status":"invalid_token"}"#));
     client.send("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>AQ==</response>");
-    has(&answer(&mut client), "<not-authorized/></failure>");
+    assert_contains(&response(&mut client), "<not-authorized/></failure>");
     auth(
         &mut client,
         "OAUTHBEARER",
         &bearer("", &token(json!({ "sub": "Juliet", "groups": "g".repeat(11_000) }))),
     );
-    has(&answer(&mut client), "<success");
+    assert_contains(&response(&mut client), "<success");
     wait_for("the reason", || server.log().concat().contains("this is no JWT"));
 
     let server = server.kill_and_restart();
-    has(&run(&server, "user list").unwrap(), JULIET);
-    let device = device_token(&server, DOMAIN, "OAUTHBEARER", &bearer("a=juliet", &of("juliet")));
-    has(&by_device_token(&server, DOMAIN, &device), "<success");
+    assert_contains(&run(&server, "user list").unwrap(), JULIET);
+    let device = device_token(&server, DOMAIN, "OAUTHBEARER", &bearer("a=juliet", &token_for("juliet")));
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     stop(server);
 }
 
 #[test]
 fn existing_account_keeps_its_data_not_its_password() {
-    let server = Server::start(&[]);
-    [JULIET, "romeo@example.org"].into_iter().for_each(|jid| server.account(jid));
+    let server = CheckedServer::start(&[]);
+    [JULIET, "romeo@example.org"].into_iter().for_each(|jid| server.ensure_account(jid));
     let old_device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let mut early = connect(&server, "example.net");
     configure(&server, BY_SECRET, "");
     auth(&mut early, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
-    has(&answer(&mut early), TRY_LATER);
-    has(&plain(&server, JULIET, PASSWORD).1, "not-authorized");
-    has(&by_device_token(&server, DOMAIN, &old_device), "credentials-expired");
+    assert_contains(&response(&mut early), TRY_LATER);
+    assert_contains(&plain(&server, JULIET, PASSWORD).1, "not-authorized");
+    assert_contains(&by_device_token(&server, DOMAIN, &old_device), "credentials-expired");
 
-    has(&run(&server, "user add new@example.org --no-password").unwrap_err(), "the password is missing");
+    assert_contains(
+        &run(&server, "user add new@example.org --no-password").unwrap_err(),
+        "the password is missing",
+    );
     run(&server, "user add new@example.net --no-password").unwrap();
-    let mut romeo = Client::online(&server, address("providers"), "romeo@example.org/a");
+    let mut romeo = TestClient::online(&server, address("providers"), "romeo@example.org/a");
     for jid in [JULIET, "new@example.net"] {
         romeo.send(&format!("<message to='{jid}' type='chat'><body>waited</body></message>"));
-        romeo.settle();
-        online(&server, jid, &of(jid)).until("<body>waited</body>");
+        romeo.sync();
+        online(&server, jid, &token_for(jid)).read_until("<body>waited</body>");
     }
-    has(
+    assert_contains(
         &run(&server, &format!("check login romeo@example.org --password {PASSWORD}")).unwrap(),
         "password is right",
     );
-    has(&run(&server, "check login romeo@example.org --password x").unwrap_err(), "password is wrong");
+    assert_contains(
+        &run(&server, "check login romeo@example.org --password x").unwrap_err(),
+        "password is wrong",
+    );
 
-    let mut juliet = online(&server, JULIET, &of("juliet"));
+    let mut juliet = online(&server, JULIET, &token_for("juliet"));
     for change in ["<username>juliet</username><password>x</password>", "<remove/>"] {
         juliet
             .send(&format!("<iq type='set' id='1'><query xmlns='jabber:iq:register'>{change}</query></iq>"));
-        has(&juliet.until("</error>"), "Another service has the accounts");
+        assert_contains(&juliet.read_until("</error>"), "Another service has the accounts");
     }
     for command in [
         "user passwd J --password x",
@@ -101,7 +110,7 @@ fn existing_account_keeps_its_data_not_its_password() {
         "user add x@example.net --password x",
         "invite --host example.net",
     ] {
-        has(&run(&server, &command.replace('J', JULIET)).unwrap_err(), "a provider");
+        assert_contains(&run(&server, &command.replace('J', JULIET)).unwrap_err(), "a provider");
     }
     drop((romeo, juliet, early));
     stop(server);
@@ -109,35 +118,35 @@ fn existing_account_keeps_its_data_not_its_password() {
 
 #[test]
 fn token_opens_no_account_of_another_person() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     configure(&server, &format!("{BY_SECRET}jwt.id_claim = 'id'"), "");
     let [first, second] = [1, 2].map(|id| token(json!({ "sub": "juliet", "id": id })));
     let mut juliet = online(&server, JULIET, &first);
-    juliet.settle();
-    has(&plain(&server, JULIET, &second).1, "account-disabled");
-    has(&juliet.until("</stream:error>"), "another person");
+    juliet.sync();
+    assert_contains(&plain(&server, JULIET, &second).1, "account-disabled");
+    assert_contains(&juliet.read_until("</stream:error>"), "another person");
     run(&server, &format!("user enable {JULIET}")).unwrap();
-    has(&plain(&server, JULIET, &second).1, "<success");
+    assert_contains(&plain(&server, JULIET, &second).1, "<success");
 
     run(&server, &format!("user disable {JULIET}")).unwrap();
     for token in [&first, &second] {
-        has(&plain(&server, JULIET, token).1, "account-disabled");
+        assert_contains(&plain(&server, JULIET, token).1, "account-disabled");
     }
     run(&server, &format!("user remove {JULIET}")).unwrap();
     wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
-    has(&plain(&server, JULIET, &second).1, "account-disabled");
+    assert_contains(&plain(&server, JULIET, &second).1, "account-disabled");
     run(&server, &format!("user add {JULIET} --no-password")).unwrap();
-    has(&plain(&server, JULIET, &first).1, "<success");
+    assert_contains(&plain(&server, JULIET, &first).1, "<success");
     drop(juliet);
     stop(server);
 }
 
 #[test]
 fn ids_of_two_sources_are_not_compared() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let log_in = |claim: &str, id: u8, expected: &str| {
         configure(&server, &format!("{BY_SECRET}jwt.id_claim = '{claim}'"), "");
-        has(&plain(&server, JULIET, &token(json!({ "sub": "juliet", claim: id }))).1, expected);
+        assert_contains(&plain(&server, JULIET, &token(json!({ "sub": "juliet", claim: id }))).1, expected);
     };
     log_in("old", 1, "<success");
     log_in("new", 2, "<success");
@@ -149,41 +158,41 @@ fn ids_of_two_sources_are_not_compared() {
 
 #[test]
 fn sessions_lapse_unless_the_issuer_is_down() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     configure(&server, BY_SECRET, "");
-    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", of("juliet")));
-    let mut juliet = online(&server, JULIET, &of("juliet"));
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", token_for("juliet")));
+    let mut juliet = online(&server, JULIET, &token_for("juliet"));
     let issuer = MockService::start();
-    issuer.always(503, "");
+    issuer.respond_always(503, "");
     let keys =
         format!("jwt = {{ jwks_url = '{}', issuer = 'a', audience = 'b', session_seconds = 1 }}", issuer.url);
     configure(&server, &format!("provider = 'jwt'\nrecheck_seconds = 1\n{keys}"), "");
-    rechecked(&server, "failed");
-    has(&plain(&server, JULIET, &of("juliet")).1, TRY_LATER);
-    juliet.settle();
+    wait_for_recheck(&server, "failed");
+    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, TRY_LATER);
+    juliet.sync();
 
-    issuer.always(
+    issuer.respond_always(
         200,
         &json!({ "kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode([1; 32]) }).to_string(),
     );
-    has(&juliet.until("</stream:error>"), "<reset");
-    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    assert_contains(&juliet.read_until("</stream:error>"), "<reset");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop(juliet);
     stop(server);
 }
 
 #[test]
 fn domains_of_a_profile_share_no_tokens() {
-    let server = Server::start(&[]);
+    let server = CheckedServer::start(&[]);
     let files = "certificate = '{domain}.crt'\nkey = '{domain}.key'";
     configure(&server, "", &format!("[[profile]]\n{files}\n[profile.login]\n{BY_SECRET}"));
     for domain in ["a.example", "b.example"] {
         write_certificate(server.folder(), domain);
         run(&server, &format!("domain add {domain}")).unwrap();
     }
-    online(&server, "juliet@a.example", &of("juliet@a.example")).settle();
-    for token in [of("juliet@a.example"), of("juliet")] {
-        has(&plain(&server, "juliet@b.example", &token).1, "not-authorized");
+    online(&server, "juliet@a.example", &token_for("juliet@a.example")).sync();
+    for token in [token_for("juliet@a.example"), token_for("juliet")] {
+        assert_contains(&plain(&server, "juliet@b.example", &token).1, "not-authorized");
     }
     stop(server);
 }
@@ -191,19 +200,19 @@ fn domains_of_a_profile_share_no_tokens() {
 #[test]
 fn provider_waits_for_the_format_level() {
     let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
-    let server = Server::start(&[]).kill_and_unpack(&old);
+    let server = CheckedServer::start(&[]).kill_and_unpack(&old);
     configure(&server, BY_SECRET, "");
-    has(&plain(&server, "new@example.net", &of("new")).1, TRY_LATER);
-    has(&run(&server, "check login new@example.net").unwrap_err(), "cluster upgrade finish");
+    assert_contains(&plain(&server, "new@example.net", &token_for("new")).1, TRY_LATER);
+    assert_contains(&run(&server, "check login new@example.net").unwrap_err(), "cluster upgrade finish");
     run(&server, "cluster upgrade finish").unwrap();
-    has(&plain(&server, "new@example.net", &of("new")).1, "<success");
+    assert_contains(&plain(&server, "new@example.net", &token_for("new")).1, "<success");
     stop(server);
 }
 
 /// RFC 7628 3.2.2
 #[test]
 fn refusal_names_the_issuer() {
-    let (server, service) = (Server::start(&[]), MockService::start());
+    let (server, service) = (CheckedServer::start(&[]), MockService::start());
     let keys = format!(
         "jwt = {{ jwks_url = '{}', issuer = 'https://id.example/{{domain}}/', audience = 'a' }}",
         service.url
@@ -211,7 +220,7 @@ fn refusal_names_the_issuer() {
     configure(&server, &format!("provider = 'jwt'\n{keys}"), "");
     let mut client = connect(&server, "example.net");
     auth(&mut client, "OAUTHBEARER", "n,,\u{1}auth=\u{1}\u{1}");
-    let refusal = BASE64.decode(answer(&mut client).split(['>', '<']).nth(2).unwrap()).unwrap();
+    let refusal = BASE64.decode(response(&mut client).split(['>', '<']).nth(2).unwrap()).unwrap();
     let url = "https://id.example/example.net/.well-known/openid-configuration";
     let expected = json!({ "status": "invalid_token", "openid-configuration": url });
     assert_eq!(serde_json::from_slice::<Value>(&refusal).unwrap(), expected);

@@ -6,8 +6,8 @@ use super::*;
 use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
 
-fn start(settings: &str, limits: &str) -> (Server, MockService) {
-    let (server, service) = (Server::start(&[]), MockService::start());
+fn start(settings: &str, limits: &str) -> (CheckedServer, MockService) {
+    let (server, service) = (CheckedServer::start(&[]), MockService::start());
     knows_all_but(&service, &[]);
     let login =
         format!("provider = 'http'\nhttp.url = '{}'\nhttp.secret_file = 'login.secret'\n", service.url);
@@ -16,7 +16,7 @@ fn start(settings: &str, limits: &str) -> (Server, MockService) {
 }
 
 fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
-    service.answers(move |request| {
+    service.respond_with(move |request| {
         let asked: Value = serde_json::from_str(request.split_once("\n\n")?.1).ok()?;
         let is_right = asked["action"] == "status" || asked["password"] == PASSWORD;
         let allow = is_right && !disabled.iter().any(|name| asked["user"] == *name);
@@ -27,28 +27,31 @@ fn knows_all_but(service: &MockService, disabled: &'static [&str]) {
 #[test]
 fn disabled_person_loses_sessions_and_tokens() {
     let (server, service) = start("recheck_seconds = 1\ntimeout_seconds = 120", "");
-    has(&plain(&server, JULIET, "wrong").1, "not-authorized");
+    assert_contains(&plain(&server, JULIET, "wrong").1, "not-authorized");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let [mut juliet, mut romeo] = [JULIET, "romeo@example.net"].map(|jid| online(&server, jid, PASSWORD));
-    juliet.settle();
+    juliet.sync();
 
-    service.always(503, "");
-    rechecked(&server, "failed");
-    has(&by_device_token(&server, DOMAIN, &device), "<success");
-    juliet.settle();
+    service.respond_always(503, "");
+    wait_for_recheck(&server, "failed");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
+    juliet.sync();
 
     knows_all_but(&service, &["juliet"]);
-    has(&juliet.until("</stream:error>"), "the account is disabled");
-    romeo.settle();
-    has(&run(&server, &format!("check login {JULIET}")).unwrap_err(), "failed  the service says no");
+    assert_contains(&juliet.read_until("</stream:error>"), "the account is disabled");
+    romeo.sync();
+    assert_contains(
+        &run(&server, &format!("check login {JULIET}")).unwrap_err(),
+        "failed  the service says no",
+    );
 
     knows_all_but(&service, &[]);
-    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
-    has(&by_device_token(&server, DOMAIN, &device), "<success");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     // She has no session now, so no round asks about her.
     knows_all_but(&service, &["juliet"]);
-    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     drop((juliet, romeo));
     stop(server);
 }
@@ -56,20 +59,21 @@ fn disabled_person_loses_sessions_and_tokens() {
 #[test]
 fn new_password_at_the_provider_ends_sessions_and_tokens() {
     let (server, service) = start("timeout_seconds = 120", "");
-    let changed =
-        |time: u64| service.always(200, &json!({ "allow": true, "password_changed": time }).to_string());
+    let changed = |time: u64| {
+        service.respond_always(200, &json!({ "allow": true, "password_changed": time }).to_string())
+    };
     changed(99);
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
     let mut juliet = online(&server, JULIET, PASSWORD);
     // A replica that lags changes nothing.
     changed(98);
-    has(&by_device_token(&server, DOMAIN, &device), "<success");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     changed(100);
-    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
-    has(&juliet.until("</stream:error>"), "the password was changed");
-    has(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    assert_contains(&juliet.read_until("</stream:error>"), "the password was changed");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
     let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{PASSWORD}"));
-    has(&by_device_token(&server, DOMAIN, &device), "<success");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     drop(juliet);
     stop(server);
 }
@@ -79,11 +83,11 @@ fn service_without_data_disables_nobody() {
     let (server, service) = start("timeout_seconds = 120", "");
     let mut clients: Vec<_> =
         (0..10).map(|n| online(&server, &format!("u{n}@example.net"), PASSWORD)).collect();
-    service.always(200, r#"{"allow":false}"#);
+    service.respond_always(200, r#"{"allow":false}"#);
     // A reload begins a round, and no earlier one is under way then.
     run(&server, "reload").unwrap();
     wait_for("the round", || server.log().concat().contains("knows none of 10 people"));
-    clients.iter_mut().for_each(|client| drop(client.settle()));
+    clients.iter_mut().for_each(|client| drop(client.sync()));
     drop(clients);
     stop(server);
 }
@@ -91,20 +95,23 @@ fn service_without_data_disables_nobody() {
 #[test]
 fn outage_is_no_wrong_password() {
     let (server, service) = start("timeout_seconds = 120", "fruitless_per_minute_max = 10\n");
-    service.always(0, "");
+    service.respond_always(0, "");
     // More than would bar the account and the address.
     for _ in 0..12 {
-        has(&plain(&server, JULIET, PASSWORD).1, TRY_LATER);
+        assert_contains(&plain(&server, JULIET, PASSWORD).1, TRY_LATER);
     }
-    has(&run(&server, &format!("check login {JULIET}")).unwrap_err(), "the provider gave no answer");
+    assert_contains(
+        &run(&server, &format!("check login {JULIET}")).unwrap_err(),
+        "the provider gave no answer",
+    );
     knows_all_but(&service, &[]);
-    has(&plain(&server, JULIET, PASSWORD).1, "<success");
-    assert_eq!(figure(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
+    assert_contains(&plain(&server, JULIET, PASSWORD).1, "<success");
+    assert_eq!(metric(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
 
     let mut client = connect(&server, "example.net");
     let asked = service.requests().len();
     auth(&mut client, "PLAIN", "\0juliet\0");
-    has(&answer(&mut client), "<failure");
+    assert_contains(&response(&mut client), "<failure");
     assert_eq!(service.requests().len(), asked, "an empty password is not passed on");
     drop(client);
     stop(server);
@@ -114,9 +121,9 @@ fn outage_is_no_wrong_password() {
 fn hanging_service_holds_up_nobody_else() {
     let (server, service) =
         start("timeout_seconds = 120\ncalls_max = 1", "unauthenticated_per_address_max = 2\n");
-    server.account("romeo@example.org");
+    server.ensure_account("romeo@example.org");
     let mut juliet = online(&server, JULIET, PASSWORD);
-    service.answers(|_| None);
+    service.respond_with(|_| None);
     let waiting = ["a", "b"].map(|name| {
         let mut client = connect(&server, "example.net");
         auth(&mut client, "PLAIN", &format!("\0{name}\0{PASSWORD}"));
@@ -124,17 +131,17 @@ fn hanging_service_holds_up_nobody_else() {
     });
     let calls =
         || service.requests().iter().filter(|it| it.contains("\"login\"") && !it.contains("juliet")).count();
-    wait_for("both wait", || figure(&server, "calls") >= 2.0);
+    wait_for("both wait", || metric(&server, "calls") >= 2.0);
 
     // He has the same address, whose places they have taken.
-    let mut romeo = Client::online(&server, address("providers"), "romeo@example.org/a");
+    let mut romeo = TestClient::online(&server, address("providers"), "romeo@example.org/a");
     romeo.send(&format!("<message to='{JULIET}' type='chat'><body>through</body></message>"));
-    juliet.until("<body>through</body>");
+    juliet.read_until("<body>through</body>");
     assert!(calls() <= 1);
 
     let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 1", service.url);
     configure(&server, &login, "");
-    has(&plain(&server, "c@example.net", PASSWORD).1, TRY_LATER);
+    assert_contains(&plain(&server, "c@example.net", PASSWORD).1, TRY_LATER);
     drop((waiting, juliet, romeo));
     stop(server);
 }

@@ -13,18 +13,18 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use socket2::{Domain, Socket, Type};
-use stentor_config::{Config, Reload};
+use stentor_config::{Config, ReloadMode};
 
-use stentor_testkit::checked::{Server, address};
-use stentor_testkit::client::Client;
+use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::client::TestClient;
 
 /// A setting, its new value, and the function that looks for the effect.
-type Row = (&'static str, &'static str, fn(&Live) -> bool);
+type ReloadCase = (&'static str, &'static str, fn(&ReloadFixture) -> bool);
 
-const TABLES: &[&[Row]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
+const TABLES: &[&[ReloadCase]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
 
 /// Live settings without a row, with the reason and the place of their test.
-const ELSEWHERE: &[(&str, &str)] = &[
+const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.domain", "it adds and drops a host: domains.rs"),
     ("profile.name", "it needs a stored domain: domains.rs"),
     ("profile.certificate", "it needs a stored domain: domains.rs"),
@@ -81,29 +81,29 @@ const BASE: &[(&str, &str)] = &[
 ];
 
 /// A running server, whose configuration changes.
-struct Live {
-    server: Server,
+struct ReloadFixture {
+    server: CheckedServer,
     /// The configuration with the values of [`BASE`].
     text: String,
     /// These sockets are bound, so no other program can listen there. They do not listen either.
     closed: [(Socket, SocketAddr); 2],
 }
 
-impl Live {
+impl ReloadFixture {
     fn start() -> Self {
-        let server = Server::start(&[
+        let server = CheckedServer::start(&[
             ("STENTOR__FEDERATION__ENABLED", "true"),
             ("STENTOR__FEDERATION__LISTEN", "[]"),
             ("STENTOR__FEDERATION__LISTEN_TLS", "[\"127.0.0.1:0\"]"),
         ]);
         let text = std::fs::read_to_string(server.folder().join("stentor.toml")).unwrap();
         let text = BASE.iter().fold(text, |text, (setting, value)| with(&text, setting, value));
-        let live = Self { server, text, closed: [closed(), closed()] };
-        live.reload(&live.text);
+        let fixture = Self { server, text, closed: [closed(), closed()] };
+        fixture.reload(&fixture.text);
         for local in ["juliet", "romeo", "away"] {
-            live.server.account(&format!("{local}@example.org"));
+            fixture.server.ensure_account(&format!("{local}@example.org"));
         }
-        live
+        fixture
     }
 
     /// Puts a configuration in force. Returns the names of the settings that changed.
@@ -120,31 +120,31 @@ impl Live {
     }
 
     /// Juliet's client with this resource.
-    fn juliet(&self, resource: &str) -> Client {
-        Client::online(&self.server, address("live juliet"), &format!("juliet@example.org/{resource}"))
+    fn juliet(&self, resource: &str) -> TestClient {
+        TestClient::online(&self.server, address("live juliet"), &format!("juliet@example.org/{resource}"))
     }
 
-    fn romeo(&self) -> Client {
-        Client::online(&self.server, address("live romeo"), "romeo@example.org/a")
+    fn romeo(&self) -> TestClient {
+        TestClient::online(&self.server, address("live romeo"), "romeo@example.org/a")
     }
 
     /// True if `text` arrives while the server handles many other requests. Each round also waits for the disk, as a
     /// message does.
-    fn gets(&self, client: &mut Client, text: &str) -> bool {
+    fn receives(&self, client: &mut TestClient, text: &str) -> bool {
         (0..20).any(|round| {
             self.server.sessions();
             client.send(&format!(
                 "<iq type='set' id='round'><query xmlns='jabber:iq:private'><x xmlns='urn:x'>{round}</x></query></iq>"
             ));
-            let before = client.until("id='round'");
-            client.until(">");
+            let before = client.read_until("id='round'");
+            client.read_until(">");
             before.contains(text)
         })
     }
 
     /// A connection with TLS from this place, and the features that it is offered.
-    fn stranger(&self, place: &str) -> (Client, String) {
-        Client::starttls(&self.server, address(&format!("live {place}")), "example.org")
+    fn connect_unauthenticated(&self, source: &str) -> (TestClient, String) {
+        TestClient::starttls(&self.server, address(&format!("live {source}")), "example.org")
     }
 }
 
@@ -167,38 +167,38 @@ fn closed() -> (Socket, SocketAddr) {
 
 #[test]
 fn reload_puts_each_setting_in_force() {
-    let live = Live::start();
+    let fixture = ReloadFixture::start();
     // She is online all the time, so that the server does not load her account again after a reload.
-    let mut juliet = live.juliet("stays");
+    let mut juliet = fixture.juliet("stays");
     let mut failed = Vec::new();
     for (setting, value, is_seen) in TABLES.iter().copied().flatten() {
         let run = || {
-            assert!(!is_seen(&live), "the effect is there before the reload");
-            let changed = live.reload(&with(&live.text, setting, value));
+            assert!(!is_seen(&fixture), "the effect is there before the reload");
+            let changed = fixture.reload(&with(&fixture.text, setting, value));
             assert_eq!(changed, [setting.replace("host.", "host.example.org.")]);
-            assert!(is_seen(&live), "the reload has no effect");
+            assert!(is_seen(&fixture), "the reload has no effect");
         };
         if catch_unwind(AssertUnwindSafe(run)).is_err() {
             failed.push(format!("{setting} = {value}"));
         }
-        live.reload(&live.text);
+        fixture.reload(&fixture.text);
     }
-    juliet.settle();
+    juliet.sync();
     assert!(failed.is_empty(), "failed: {failed:#?}");
 }
 
 #[test]
 fn each_live_setting_has_a_test() {
     let rows = TABLES.iter().copied().flatten().map(|(setting, ..)| *setting);
-    let mut tested: Vec<_> = rows.chain(ELSEWHERE.iter().map(|(setting, _)| *setting)).collect();
-    let settings = Config::settings().into_iter().filter(|setting| setting.reload == Reload::Live);
+    let mut tested: Vec<_> = rows.chain(TESTED_ELSEWHERE.iter().map(|(setting, _)| *setting)).collect();
+    let settings = Config::settings().into_iter().filter(|setting| setting.reload == ReloadMode::Live);
     // A reload replaces a provider, a script, a list and an app as a whole. Their own tests change them.
     let is_whole = |name: &str| {
         ["host.login.", "script.", "block_list.", "push_app."].iter().any(|it| name.starts_with(it))
     };
     let names = settings.map(|setting| setting.name);
-    let mut live: Vec<_> = names.filter(|name| !is_whole(name)).collect();
+    let mut fixture: Vec<_> = names.filter(|name| !is_whole(name)).collect();
     tested.sort_unstable();
-    live.sort_unstable();
-    assert_eq!(tested, live);
+    fixture.sort_unstable();
+    assert_eq!(tested, fixture);
 }

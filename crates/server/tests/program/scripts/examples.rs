@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::json;
-use stentor_testkit::client::ask;
+use stentor_testkit::client::send_iq;
 use stentor_testkit::mock_service::MockService;
 
 use super::*;
@@ -22,14 +22,14 @@ fn words_are_masked_and_links_refused() {
     install(&server, &example("words"), "options = { words = ['casino', 'лото'] }");
     let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
     juliet.send(&chat(ROMEO, "No Casino, no ЛОТО, but casinos"));
-    romeo.until("<body>No ***, no ***, but casinos</body>");
+    romeo.read_until("<body>No ***, no ***, but casinos</body>");
     juliet.send(&format!("<message to='{ROMEO}'><body>a</body><body xml:lang='de'>casino</body></message>"));
-    assert!(!romeo.until("</message>").contains("lang='de'"));
+    assert!(!romeo.read_until("</message>").contains("lang='de'"));
     juliet.send(&chat(ROMEO, "see https://x.example"));
-    juliet.until("New accounts cannot send links.");
+    juliet.read_until("New accounts cannot send links.");
     enter(&mut juliet, BALL, "j");
-    say(&mut juliet, BALL, "casino!");
-    juliet.until("<body>***!</body>");
+    send_groupchat(&mut juliet, BALL, "casino!");
+    juliet.read_until("<body>***!</body>");
 }
 
 #[test]
@@ -39,19 +39,19 @@ fn new_account_reaches_five_strangers() {
     install(&server, &example("strangers"), "");
     let mut juliet = online(&server, JULIET);
     (1..=5).for_each(|number| juliet.send(&chat(&format!("s{number}@example.net"), "hi")));
-    assert!(!juliet.settle().contains("many strangers"));
+    assert!(!juliet.sync().contains("many strangers"));
     let server = with_queues(server.kill_and_restart());
     let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
     juliet
         .send(&[chat("s1@example.net", "again"), chat("s6@example.net", "hi"), chat(ROMEO, "dear")].concat());
-    assert_eq!(juliet.settle().matches("many strangers").count(), 1);
-    romeo.until("<body>dear");
+    assert_eq!(juliet.sync().matches("many strangers").count(), 1);
+    romeo.read_until("<body>dear");
 }
 
 #[test]
 fn customers_reach_only_staff() {
     let server = start();
-    ["customer@example.net", "device-1@example.org"].into_iter().for_each(|jid| server.account(jid));
+    ["customer@example.net", "device-1@example.org"].into_iter().for_each(|jid| server.ensure_account(jid));
     run(&server, &format!("group create staff@example.org {ROMEO}")).unwrap();
     install(
         &server,
@@ -63,13 +63,13 @@ fn customers_reach_only_staff() {
     let (mut customer, mut device) =
         (online(&server, "customer@example.net"), online(&server, "device-1@example.org"));
     customer.send(&(chat(JULIET, "help") + &chat(ROMEO, "help")));
-    customer.until("only to our staff");
+    customer.read_until("only to our staff");
     customer.send(&format!("<presence to='{JULIET}' type='subscribe'/>"));
-    customer.until("only to our staff");
+    customer.read_until("only to our staff");
     device.send(&(chat(ROMEO, "beep") + &chat(JULIET, "beep")));
-    device.until("only to their backend");
-    assert!(!juliet.until("<body>beep").contains("customer"));
-    assert!(!(romeo.until("<body>help") + &romeo.settle()).contains("beep"));
+    device.read_until("only to their backend");
+    assert!(!juliet.read_until("<body>beep").contains("customer"));
+    assert!(!(romeo.read_until("<body>help") + &romeo.sync()).contains("beep"));
 }
 
 #[test]
@@ -79,26 +79,26 @@ fn names_are_reserved_and_staff_stays_in_the_office() {
     install(&server, &example("office"), &format!("options = {{ office = '{}/32' }}", address("scripts")));
     wait_for("Romeo is staff", || run(&server, &format!("user groups {ROMEO}")).unwrap().contains("staff"));
     for (name, expected) in [("admin2", "This name is reserved."), ("paris", "type='result'")] {
-        let mut client = Client::starttls(&server, address(name), "example.net").0;
+        let mut client = TestClient::starttls(&server, address(name), "example.net").0;
         let fields = format!("<username>{name}</username><password>long enough</password>");
-        has(
-            &ask(&mut client, "", "set", &format!("<query xmlns='jabber:iq:register'>{fields}</query>")),
+        assert_contains(
+            &send_iq(&mut client, "", "set", &format!("<query xmlns='jabber:iq:register'>{fields}</query>")),
             expected,
         );
     }
-    server.keeps("paris");
+    server.allow_loaded("paris");
     let mut inside = online(&server, ROMEO);
-    let stream = inside.enable();
-    Client::online(&server, address("home"), &format!("{JULIET}/a"));
-    let mut outside = Client::authenticated(&server, address("home"), ROMEO);
+    let stream = inside.enable_sm();
+    TestClient::online(&server, address("home"), &format!("{JULIET}/a"));
+    let mut outside = TestClient::authenticated(&server, address("home"), ROMEO);
     outside.send(&format!("<resume xmlns='urn:xmpp:sm:3' h='0' previd='{stream}'/>"));
-    outside.until("<failed");
-    has(
-        &ask(&mut outside, "", "set", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>"),
+    outside.read_until("<failed");
+    assert_contains(
+        &send_iq(&mut outside, "", "set", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>"),
         "only from the office",
     );
     inside.send("</stream:stream>");
-    inside.rest();
+    inside.read_to_end();
 }
 
 #[test]
@@ -110,20 +110,20 @@ fn new_account_is_welcomed() {
         &example("welcome"),
         &format!("role = 'administer'\noptions = {{ contact = '{ROMEO}', room = '{BALL}' }}"),
     );
-    server.account("nurse@example.org");
+    server.ensure_account("nurse@example.org");
     // Pending actions run after the restart. The greeting arrives once.
     let server = with_queues(server.kill_and_restart());
-    let mut nurse = Client::bound(&server, address("scripts"), "nurse@example.org/a");
+    let mut nurse = TestClient::bound(&server, address("scripts"), "nurse@example.org/a");
     nurse.send("<presence/>");
-    has(&nurse.until("Welcome! Write to romeo"), "from='example.org'");
-    has(&ask(&mut nurse, "", "get", "<query xmlns='jabber:iq:roster'/>"), ROMEO);
-    has(&enter(&mut nurse, BALL, "n"), "affiliation='member'");
-    assert!(!nurse.settle().contains("Welcome!"));
+    assert_contains(&nurse.read_until("Welcome! Write to romeo"), "from='example.org'");
+    assert_contains(&send_iq(&mut nurse, "", "get", "<query xmlns='jabber:iq:roster'/>"), ROMEO);
+    assert_contains(&enter(&mut nurse, BALL, "n"), "affiliation='member'");
+    assert!(!nurse.sync().contains("Welcome!"));
 }
 
 #[test]
 fn token_names_the_room_and_its_moderators() {
-    let server = with_queues(Server::start(&[]));
+    let server = with_queues(CheckedServer::start(&[]));
     providers::configure(&server, "provider = 'jwt'\njwt.secret_file = 'login.secret'\n", "");
     install(&server, &example("tokens"), "");
     let (ball, mut clients) = ("ball@rooms.example.net", Vec::new());
@@ -135,25 +135,25 @@ fn token_names_the_room_and_its_moderators() {
     ] {
         let mut claims = claims;
         claims["sub"] = name.into();
-        server.keeps(name);
+        server.allow_loaded(name);
         let mut client = providers::online(&server, &format!("{name}@example.net"), &token(claims));
         let presence = enter(&mut client, ball, name);
         assert!(presence.contains(expected) && !presence.contains("claims"), "{name}: {presence}");
         if name == "capulet" {
-            say(&mut client, ball, "open");
-            client.until("open</body>");
+            send_groupchat(&mut client, ball, "open");
+            client.read_until("open</body>");
         }
         clients.push(client);
     }
     let forged = r#"<claims xmlns='urn:stentor:scripts:1'>{"room":"*"}</claims>"#;
     clients[0].send(&format!("<presence to='{ball}/t'>{forged}<x xmlns='{MUC}'/></presence>"));
-    clients[0].until("not for this room");
+    clients[0].read_until("not for this room");
 }
 
 #[test]
 fn backend_allows_a_room_and_gives_its_settings() {
     let (server, backend) = (start(), MockService::start());
-    backend.answers(|request| {
+    backend.respond_with(|request| {
         let settings = json!({ "settings": { "roomname": "The Ball", "membersonly": true } });
         Some((
             200,
@@ -162,10 +162,10 @@ fn backend_allows_a_room_and_gives_its_settings() {
     });
     install(&server, &example("new-rooms"), &format!("services = {{ backend = '{}' }}", backend.url));
     let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
-    has(&enter(&mut juliet, "duel@rooms.example.org", "j"), "No duels.");
-    has(&enter(&mut juliet, BALL, "j"), "code='201'");
-    has(&enter(&mut romeo, BALL, "r"), "<registration-required");
-    has(&run(&server, &format!("room show {BALL}")).unwrap(), "The Ball");
+    assert_contains(&enter(&mut juliet, "duel@rooms.example.org", "j"), "No duels.");
+    assert_contains(&enter(&mut juliet, BALL, "j"), "code='201'");
+    assert_contains(&enter(&mut romeo, BALL, "r"), "<registration-required");
+    assert_contains(&run(&server, &format!("room show {BALL}")).unwrap(), "The Ball");
     assert_eq!(backend.requests().len(), 2);
 }
 
@@ -176,8 +176,8 @@ fn meeting_is_slow_and_ends() {
     run(&server, &format!("room create {room} --owner {JULIET}")).unwrap();
     let mut romeo = online(&server, ROMEO);
     enter(&mut romeo, room, "r");
-    ["one", "two"].into_iter().for_each(|text| say(&mut romeo, room, text));
-    assert!(!romeo.until("slow mode").contains("<body>two</body><"));
+    ["one", "two"].into_iter().for_each(|text| send_groupchat(&mut romeo, room, text));
+    assert!(!romeo.read_until("slow mode").contains("<body>two</body><"));
 
     install(&server, &example("meetings"), "role = 'moderate'\noptions = { seconds = 2 }");
     run(&server, &format!("room create meeting-2@rooms.example.org --owner {JULIET}")).unwrap();
@@ -193,21 +193,21 @@ fn reminder_survives_a_crash() {
     let server = start();
     install(&server, &example("reminders"), "");
     let mut juliet = online(&server, JULIET);
-    has(
-        &ask(&mut juliet, "", "get", "<query xmlns='http://jabber.org/protocol/disco#info'/>"),
+    assert_contains(
+        &send_iq(&mut juliet, "", "get", "<query xmlns='http://jabber.org/protocol/disco#info'/>"),
         "urn:example:reminders",
     );
     let remind = |seconds| {
         format!("<remind xmlns='urn:example:reminders' seconds='{seconds}'>Tea &amp; cake</remind>")
     };
-    has(&ask(&mut juliet, "", "set", &remind("soon")), "<bad-request");
-    has(&ask(&mut juliet, "", "set", &remind("2")), "id='1'");
+    assert_contains(&send_iq(&mut juliet, "", "set", &remind("soon")), "<bad-request");
+    assert_contains(&send_iq(&mut juliet, "", "set", &remind("2")), "id='1'");
     let server = with_queues(server.kill_and_restart());
     // The timer may also have run out before the crash.
     let has_message = || server.command(&["backup", "-"]).stdout.windows(9).any(|it| it == b"Reminder:");
     wait_for("the timer runs out without a login", has_message);
-    let mut juliet = Client::bound(&server, address("scripts"), &format!("{JULIET}/a"));
+    let mut juliet = TestClient::bound(&server, address("scripts"), &format!("{JULIET}/a"));
     juliet.send("<presence/>");
-    juliet.until("Reminder: Tea &amp; cake");
-    assert!(!juliet.settle().contains("Reminder"));
+    juliet.read_until("Reminder: Tea &amp; cake");
+    assert!(!juliet.sync().contains("Reminder"));
 }

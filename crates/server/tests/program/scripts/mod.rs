@@ -1,38 +1,38 @@
 //! Operators' scripts in the program: working on one, and what happens when it fails, waits or is killed.
 
-mod asking;
 mod block_lists;
 mod examples;
+mod web_requests;
 
 use std::fs;
 
 use serde_json::Value;
-use stentor_entities::webhooks::QUEUES;
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use stentor_entities::webhooks::QUEUE_COUNT;
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 
-use crate::providers::{has, run};
+use crate::providers::{assert_contains, run};
 
 const JULIET: &str = "juliet@example.org";
 const ROMEO: &str = "romeo@example.org";
 const MUC: &str = "http://jabber.org/protocol/muc";
 
 /// A server with Juliet and Romeo.
-fn start() -> Server {
-    let server = Server::start(&[]);
-    [JULIET, ROMEO].into_iter().for_each(|jid| server.account(jid));
+fn start() -> CheckedServer {
+    let server = CheckedServer::start(&[]);
+    [JULIET, ROMEO].into_iter().for_each(|jid| server.ensure_account(jid));
     with_queues(server)
 }
 
 /// The queues of a script stay loaded, like the rooms of a test.
-fn with_queues(server: Server) -> Server {
-    (0..2 * QUEUES + 8).for_each(|number| server.keeps(&number.to_string()));
+fn with_queues(server: CheckedServer) -> CheckedServer {
+    (0..2 * QUEUE_COUNT + 8).for_each(|number| server.allow_loaded(&number.to_string()));
     server
 }
 
 /// Replaces all scripts by `rule`, which has this text and these further settings.
-fn write(server: &Server, text: &str, settings: &str) {
+fn write(server: &CheckedServer, text: &str, settings: &str) {
     fs::write(server.folder().join("rule.luau"), text).unwrap();
     let file = server.folder().join("stentor.toml");
     let others = fs::read_to_string(&file).unwrap().split("[[script]]").next().unwrap().to_owned();
@@ -41,18 +41,18 @@ fn write(server: &Server, text: &str, settings: &str) {
 }
 
 #[track_caller]
-fn install(server: &Server, text: &str, settings: &str) {
+fn install(server: &CheckedServer, text: &str, settings: &str) {
     write(server, text, settings);
     run(server, "reload").unwrap();
 }
 
 /// The server's last check sends a message, which must pass unchanged.
-fn uninstall(server: &Server) {
+fn uninstall(server: &CheckedServer) {
     install(server, "function sent() end", "");
 }
 
-fn online(server: &Server, jid: &str) -> Client {
-    Client::online(server, address("scripts"), &format!("{jid}/a"))
+fn online(server: &CheckedServer, jid: &str) -> TestClient {
+    TestClient::online(server, address("scripts"), &format!("{jid}/a"))
 }
 
 fn chat(to: &str, text: &str) -> String {
@@ -62,19 +62,19 @@ fn chat(to: &str, text: &str) -> String {
     )
 }
 
-fn say(client: &mut Client, room: &str, text: &str) {
+fn send_groupchat(client: &mut TestClient, room: &str, text: &str) {
     client.send(&format!("<message to='{room}' type='groupchat' id='said'><body>{text}</body></message>"));
 }
 
 /// The room's presence about the client itself, or its error.
-fn enter(client: &mut Client, room: &str, nick: &str) -> String {
+fn enter(client: &mut TestClient, room: &str, nick: &str) -> String {
     client.send(&format!("<presence id='enter' to='{room}/{nick}'><x xmlns='{MUC}'/></presence>"));
-    client.until("id='enter'");
-    client.until("</presence>")
+    client.read_until("id='enter'");
+    client.read_until("</presence>")
 }
 
-fn listed(server: &Server) -> Value {
-    server.told(&["script", "list"])["scripts"][0].clone()
+fn listed(server: &CheckedServer) -> Value {
+    server.run_json(&["script", "list"])["scripts"][0].clone()
 }
 
 #[test]
@@ -86,22 +86,22 @@ fn refusal_is_one_error_that_the_trace_names() {
         "",
     );
     let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
-    juliet.enable();
+    juliet.enable_sm();
     // The second one is a repeat.
     juliet.send(&[chat(ROMEO, "no"), chat(ROMEO, "no"), chat(ROMEO, "yes")].concat());
-    assert!(!romeo.until("<body>yes").contains("<body>no"));
-    let got = juliet.settle();
+    assert!(!romeo.read_until("<body>yes").contains("<body>no"));
+    let got = juliet.sync();
     assert_eq!(
         (got.matches("<policy-violation").count(), got.matches("Not that. (script rule)").count()),
         (1, 1),
         "{got}"
     );
-    has(&run(&server, &format!("trace {JULIET} {ROMEO}")).unwrap(), "Not that. (script rule)");
+    assert_contains(&run(&server, &format!("trace {JULIET} {ROMEO}")).unwrap(), "Not that. (script rule)");
 
-    let figures = figures(server.http.unwrap());
-    let of = |name: &str| figures[&format!("stentor_script_{name}_total{{script=\"rule\"}}")];
+    let metrics = values(server.http.unwrap());
+    let of = |name: &str| metrics[&format!("stentor_script_{name}_total{{script=\"rule\"}}")];
     assert_eq!((of("calls"), of("refusals"), of("failures")), (2.0, 1.0, 0.0));
-    assert_eq!(figures["stentor_script_tallies_total{counter=\"rule.seen\"}"], 1.0);
+    assert_eq!(metrics["stentor_script_tallies_total{counter=\"rule.seen\"}"], 1.0);
 }
 
 #[test]
@@ -118,14 +118,14 @@ fn bad_script_ends_in_the_verdict_of_the_settings() {
         for kind in ["loop", "bomb", "pattern"] {
             juliet.send(&chat(ROMEO, &format!("{kind} {verdict}")));
             match verdict {
-                "refuse" => has(&juliet.until("(script rule)"), "<internal-server-error"),
-                _ => assert!(!romeo.until(&format!("{kind} allow</body>")).contains("refuse")),
+                "refuse" => assert_contains(&juliet.read_until("(script rule)"), "<internal-server-error"),
+                _ => assert!(!romeo.read_until(&format!("{kind} allow</body>")).contains("refuse")),
             }
         }
     }
     assert_eq!(listed(&server)["failures"], 6);
     wait_for("the log has each", || server.log().concat().matches("a script has failed").count() == 6);
-    has(&server.log().concat(), "rule.luau:2: the call takes too many steps");
+    assert_contains(&server.log().concat(), "rule.luau:2: the call takes too many steps");
 }
 
 #[test]
@@ -134,16 +134,16 @@ fn broken_file_is_named_and_the_old_one_stays() {
     install(&server, "function sent() return refuse('First.') end", "");
     write(&server, "function sent()\n  if then\nend", "");
     for command in ["check", "reload"] {
-        has(&run(&server, command).unwrap_err(), "script.0.file: rule.luau:2: ");
+        assert_contains(&run(&server, command).unwrap_err(), "script.0.file: rule.luau:2: ");
     }
     let mut juliet = online(&server, JULIET);
     juliet.send(&chat(ROMEO, "1"));
-    juliet.until("First.");
+    juliet.read_until("First.");
     // As an editor on Windows saves it.
     write(&server, "\u{feff}function sent()\r\n  return refuse('Second.')\r\nend", "");
-    has(&run(&server, "reload").unwrap(), "script.rule");
+    assert_contains(&run(&server, "reload").unwrap(), "script.rule");
     juliet.send(&chat(ROMEO, "2"));
-    juliet.until("Second.");
+    juliet.read_until("Second.");
     assert_eq!(listed(&server)["calls"], 2);
     uninstall(&server);
 }
@@ -162,12 +162,15 @@ fn trial_prints_the_verdict_and_the_effects() {
         "asks s: 0\nwaits for the answer; give one with --answer\n"
     );
     let command = r#"script try rule sent hello --answer {"word":"you"} --values {"n":4}"#;
-    let told = run(&server, command).unwrap();
+    let run_json = run(&server, command).unwrap();
     ["\nallows\n", "<body>hello you 5</body>", "keeps n = 5", "sends to juliet@example.org: Noted."]
         .iter()
-        .for_each(|it| has(&told, it));
-    has(&run(&server, &format!(r#"{command} --with {{"is_contact":true}}"#)).unwrap_err(), "rule.luau:4: oh");
-    has(&run(&server, "script try rule login").unwrap_err(), "rule has no function login");
+        .for_each(|it| assert_contains(&run_json, it));
+    assert_contains(
+        &run(&server, &format!(r#"{command} --with {{"is_contact":true}}"#)).unwrap_err(),
+        "rule.luau:4: oh",
+    );
+    assert_contains(&run(&server, "script try rule login").unwrap_err(), "rule has no function login");
 }
 
 #[test]
@@ -175,37 +178,37 @@ fn changed_message_is_recognised_after_a_crash() {
     let server = start();
     install(&server, "function sent(m) m.body ..= ` {count('n')}` end", "");
     let mut juliet = online(&server, JULIET);
-    juliet.enable();
+    juliet.enable_sm();
     juliet.send(&(chat(ROMEO, "first") + "<r xmlns='urn:xmpp:sm:3'/>"));
-    juliet.until("<a ");
+    juliet.read_until("<a ");
     let server = with_queues(server.kill_and_restart());
     online(&server, JULIET).send(&(chat(ROMEO, "first") + &chat(ROMEO, "last")));
-    let mut romeo = Client::bound(&server, address("scripts"), &format!("{ROMEO}/a"));
+    let mut romeo = TestClient::bound(&server, address("scripts"), &format!("{ROMEO}/a"));
     romeo.send("<presence/>");
-    assert_eq!(romeo.until("<body>last 2<").matches("<body>first").count(), 1);
+    assert_eq!(romeo.read_until("<body>last 2<").matches("<body>first").count(), 1);
     uninstall(&server);
 }
 
 #[test]
 fn script_stays_within_its_domains_and_its_role() {
     let server = start();
-    server.account("tybalt@example.net");
+    server.ensure_account("tybalt@example.net");
     let text = "function sent(m) call(m.body, { jid = 'tybalt@example.net' }) end";
     install(&server, text, "domains = ['example.org']\nrole = 'moderate'");
     let (mut tybalt, mut juliet) = (online(&server, "tybalt@example.net"), online(&server, JULIET));
     tybalt.send(&chat(JULIET, "user.disable"));
-    juliet.until("<body>user.disable");
+    juliet.read_until("<body>user.disable");
     for (count, (operation, reason)) in
         (1..).zip([("user.disable", "limited to the domain"), ("user.remove", "needs the role")])
     {
         juliet.send(&chat(ROMEO, operation));
         wait_for("it fails", || listed(&server)["failures"] == count);
-        has(listed(&server)["failure"].as_str().unwrap(), reason);
+        assert_contains(listed(&server)["failure"].as_str().unwrap(), reason);
     }
     assert_eq!(listed(&server)["calls"], 2);
     install(&server, text, "role = 'moderate'");
     juliet.send(&(chat(JULIET, "user.disable")));
-    tybalt.rest();
+    tybalt.read_to_end();
     wait_for("the audit log has it", || run(&server, "audit").unwrap().contains("script rule"));
 }
 
@@ -219,10 +222,10 @@ fn next_holder_of_a_name_inherits_no_value() {
     for _ in 0..2 {
         let (mut juliet, mut romeo) = (online(&server, JULIET), online(&server, ROMEO));
         juliet.send(&chat(ROMEO, "x"));
-        juliet.until("number 1.");
+        juliet.read_until("number 1.");
         run(&server, &format!("user remove {JULIET}")).unwrap();
-        romeo.until(&format!("<body>{JULIET}"));
-        server.account(JULIET);
+        romeo.read_until(&format!("<body>{JULIET}"));
+        server.ensure_account(JULIET);
     }
     uninstall(&server);
 }

@@ -10,41 +10,41 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use stentor_entities::webhooks::{Kind, QUEUES};
+use stentor_entities::webhooks::{QUEUE_COUNT, WebhookEventKind};
 
-use receiver::{Manner, Receiver};
-use stentor_testkit::checked::{Server, address, wait_for};
-use stentor_testkit::client::Client;
-use stentor_testkit::metrics::figures;
+use receiver::{MockWebhookReceiver, ReceiverBehavior};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
+use stentor_testkit::client::TestClient;
+use stentor_testkit::metrics::values;
 
 const KEY: &[u8] = &[7; 32];
 const ROMEO: &str = "romeo@example.org";
 /// The queues stay loaded, like the rooms and nodes of a test.
-const ENTITIES: u16 = 2 * QUEUES + 4;
+const ENTITIES: u16 = 2 * QUEUE_COUNT + 4;
 
 /// Juliet and Romeo have accounts, and then the webhook `backend` is added with these further settings.
-fn start(receiver: &Receiver, settings: &str) -> Server {
-    let server = Server::start(&[]);
-    server.account("juliet@example.org");
-    server.account(ROMEO);
+fn start(receiver: &MockWebhookReceiver, settings: &str) -> CheckedServer {
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("juliet@example.org");
+    server.ensure_account(ROMEO);
     write_secrets(&server, "secret", &[KEY]);
     let url = format!("http://{}/in?token=hidden", receiver.address);
     reload(&server, &format!("name = 'backend'\nurl = '{url}'\nsecret_file = 'secret'\n{settings}"));
     with_queues(server)
 }
 
-fn with_queues(server: Server) -> Server {
-    (0..ENTITIES).for_each(|number| server.keeps(&number.to_string()));
+fn with_queues(server: CheckedServer) -> CheckedServer {
+    (0..ENTITIES).for_each(|number| server.allow_loaded(&number.to_string()));
     server
 }
 
-fn write_secrets(server: &Server, file: &str, keys: &[&[u8]]) {
+fn write_secrets(server: &CheckedServer, file: &str, keys: &[&[u8]]) {
     let lines: Vec<_> = keys.iter().map(|key| format!("whsec_{}\n", STANDARD.encode(key))).collect();
     fs::write(server.folder().join(file), lines.concat()).unwrap();
 }
 
 /// Replaces the settings of the webhook in the file.
-fn write_webhook(server: &Server, settings: &str) {
+fn write_webhook(server: &CheckedServer, settings: &str) {
     let file = server.folder().join("stentor.toml");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(file, format!("{}\n[[webhook]]\n{settings}\n", text.split("[[webhook]]").next().unwrap()))
@@ -52,52 +52,52 @@ fn write_webhook(server: &Server, settings: &str) {
 }
 
 #[track_caller]
-fn reload(server: &Server, settings: &str) {
+fn reload(server: &CheckedServer, settings: &str) {
     write_webhook(server, settings);
-    runs(server, "reload");
+    assert_succeeds(server, "reload");
 }
 
 #[track_caller]
-fn runs(server: &Server, command: &str) {
+fn assert_succeeds(server: &CheckedServer, command: &str) {
     let output = server.command(&command.split(' ').collect::<Vec<_>>());
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn juliet(server: &Server) -> Client {
-    let mut juliet = Client::online(server, address("webhooks"), "juliet@example.org/a");
-    juliet.enable();
+fn juliet(server: &CheckedServer) -> TestClient {
+    let mut juliet = TestClient::online(server, address("webhooks"), "juliet@example.org/a");
+    juliet.enable_sm();
     juliet
 }
 
 /// Sends a message with each of these ids to Romeo, and waits until all are on disk.
-fn writes(juliet: &mut Client, ids: impl IntoIterator<Item = impl std::fmt::Display>) {
+fn send_messages(juliet: &mut TestClient, ids: impl IntoIterator<Item = impl std::fmt::Display>) {
     for id in ids {
         juliet.send(&format!("<message to='{ROMEO}' type='chat' id='{id}'><body>text {id}</body></message>"));
     }
     juliet.send("<r xmlns='urn:xmpp:sm:3'/>");
-    assert!(!juliet.until("<a ").contains("error"));
+    assert!(!juliet.read_until("<a ").contains("error"));
 }
 
 fn numbers(events: &[Value]) -> Vec<u64> {
     events.iter().filter_map(|event| event["data"]["message_id"].as_str()?.parse().ok()).collect()
 }
 
-fn listed(server: &Server) -> Value {
-    server.told(&["webhook", "list"])["webhooks"][0].clone()
+fn listed(server: &CheckedServer) -> Value {
+    server.run_json(&["webhook", "list"])["webhooks"][0].clone()
 }
 
-fn metric(server: &Server, name: &str) -> f64 {
-    figures(server.http.unwrap())[&format!("stentor_webhook_{name}{{webhook=\"backend\"}}")]
+fn metric(server: &CheckedServer, name: &str) -> f64 {
+    values(server.http.unwrap())[&format!("stentor_webhook_{name}{{webhook=\"backend\"}}")]
 }
 
 #[test]
 fn each_kind_of_event_arrives_signed() {
-    let receiver = Receiver::start(Manner::Accepts, None);
-    let kinds: BTreeSet<_> = Kind::NAMED.iter().map(|(name, _)| (*name).to_owned()).collect();
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
+    let kinds: BTreeSet<_> = WebhookEventKind::NAMED.iter().map(|(name, _)| (*name).to_owned()).collect();
     let server = start(&receiver, &format!("events = {:?}", Vec::from_iter(&kinds)));
     let mut juliet = juliet(&server);
-    writes(&mut juliet, [1]);
-    receiver.event_of("1");
+    send_messages(&mut juliet, [1]);
+    receiver.wait_for_event("1");
     let (room, muc, pubsub) =
         ("ball@rooms.example.org", "http://jabber.org/protocol/muc", "http://jabber.org/protocol/pubsub");
     let publish = format!(
@@ -105,7 +105,7 @@ fn each_kind_of_event_arrives_signed() {
     );
     let report = "<item jid='x@example.net'><report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/></item>";
     juliet.send(&format!("<presence to='{room}/j'><x xmlns='{muc}'/></presence>"));
-    juliet.until("<subject");
+    juliet.read_until("<subject");
     for (to, payload) in [
         (room, format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>")),
         (room, format!("<query xmlns='{muc}#admin'><item jid='{ROMEO}' affiliation='member'/></query>")),
@@ -115,16 +115,16 @@ fn each_kind_of_event_arrives_signed() {
         ("juliet@example.org", format!("<block xmlns='urn:xmpp:blocking'>{report}</block>")),
     ] {
         juliet.send(&format!("<iq type='set' id='step' to='{to}'>{payload}</iq>"));
-        juliet.until("id='step'");
+        juliet.read_until("id='step'");
     }
     juliet.send(&format!("<message to='{room}' type='groupchat' id='2'><body>text 2</body></message>"));
-    juliet.until("text 2");
+    juliet.read_until("text 2");
     juliet.send(&format!(
         "<iq type='set' id='end' to='{room}'><query xmlns='{muc}#owner'><destroy/></query></iq>"
     ));
-    server.account("new@example.org");
+    server.ensure_account("new@example.org");
     for command in ["disable new@example.org", "enable new@example.org", "remove new@example.org"] {
-        runs(&server, &format!("user {command}"));
+        assert_succeeds(&server, &format!("user {command}"));
     }
     let arrived = || {
         receiver.events().iter().map(|it| it["type"].as_str().unwrap().to_owned()).collect::<BTreeSet<_>>()
@@ -143,47 +143,47 @@ fn each_kind_of_event_arrives_signed() {
     });
     assert!(listed(&server)["delivered"].is_string() && metric(&server, "delivered_total") > 0.0);
     // The service of nodes has further entities.
-    (100..164).for_each(|number| server.keeps(&number.to_string()));
+    (100..164).for_each(|number| server.allow_loaded(&number.to_string()));
 }
 
 #[test]
 fn room_lists_no_disabled_member() {
-    let receiver = Receiver::start(Manner::Accepts, None);
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&receiver, "events = ['room.message.offline']");
     let (room, muc) = ("ball@rooms.example.org", "http://jabber.org/protocol/muc");
     let mut juliet = juliet(&server);
     juliet.send(&format!("<presence to='{room}/j'><x xmlns='{muc}'/></presence>"));
-    juliet.until("<subject");
-    server.account("nurse@example.org");
+    juliet.read_until("<subject");
+    server.ensure_account("nurse@example.org");
     let member = |jid| format!("<item jid='{jid}' affiliation='member'/>");
     let members =
         format!("<query xmlns='{muc}#admin'>{}{}</query>", member(ROMEO), member("nurse@example.org"));
     for payload in
         [format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>"), members]
     {
-        stentor_testkit::client::ask(&mut juliet, room, "set", &payload);
+        stentor_testkit::client::send_iq(&mut juliet, room, "set", &payload);
     }
-    runs(&server, "user disable nurse@example.org");
+    assert_succeeds(&server, "user disable nurse@example.org");
     juliet.send(&format!("<message to='{room}' type='groupchat' id='1'><body>text</body></message>"));
-    assert_eq!(receiver.event_of("1")["data"]["absent"], serde_json::json!([ROMEO]));
+    assert_eq!(receiver.wait_for_event("1")["data"]["absent"], serde_json::json!([ROMEO]));
 }
 
 #[test]
 fn backlog_survives_kill_and_restore() {
-    let receiver = Receiver::start(Manner::Hangs, None);
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Hangs, None);
     let server = start(&receiver, "events = ['message.offline']\nanswer_seconds_max = 120");
     let mut juliet = juliet(&server);
-    writes(&mut juliet, 0..1);
+    send_messages(&mut juliet, 0..1);
     wait_for("a request", || !receiver.requests().is_empty());
     // The request hangs meanwhile, and the last messages may be on their way to Romeo at the kill.
-    writes(&mut juliet, 1..300);
+    send_messages(&mut juliet, 1..300);
     let server = with_queues(server.kill_and_restart());
     wait_for("all events", || listed(&server)["backlog_events"].as_u64() >= Some(300));
     let backup = server.folder().join("backup");
     fs::write(&backup, server.command(&["backup", "-"]).stdout).unwrap();
-    receiver.behaves(Manner::Accepts);
+    receiver.set_behavior(ReceiverBehavior::Accepts);
     let _server = with_queues(server.kill_and_restore(&backup));
-    receiver.event_of("299");
+    receiver.wait_for_event("299");
     let events = receiver.events();
     assert_eq!(numbers(&events), Vec::from_iter(0..300));
     assert_eq!(receiver.requests()[0].events()[0], events[0], "its id is stable");
@@ -191,21 +191,21 @@ fn backlog_survives_kill_and_restore() {
 
 #[test]
 fn unacknowledged_message_has_its_event_after_kill() {
-    let receiver = Receiver::start(Manner::Accepts, None);
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&receiver, "");
-    let mut romeo = Client::online(&server, address("webhooks"), "romeo@example.org/phone");
-    romeo.enable();
-    writes(&mut juliet(&server), [1]);
-    romeo.until("text 1");
+    let mut romeo = TestClient::online(&server, address("webhooks"), "romeo@example.org/phone");
+    romeo.enable_sm();
+    send_messages(&mut juliet(&server), [1]);
+    romeo.read_until("text 1");
     let _server = with_queues(server.kill_and_restart());
-    assert_eq!(receiver.event_of("1")["type"], "message.offline");
+    assert_eq!(receiver.wait_for_event("1")["type"], "message.offline");
 }
 
 #[test]
 fn dead_receiver_has_a_bounded_backlog() {
-    let receiver = Receiver::start(Manner::Closes, None);
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Closes, None);
     let server = start(&receiver, "backlog_bytes_max = 65_536");
-    writes(&mut juliet(&server), 0..200);
+    send_messages(&mut juliet(&server), 0..200);
     let count = |entry: &Value, name| entry[name].as_u64().unwrap();
     wait_for("all events, and a failure", || {
         let entry = listed(&server);
@@ -223,13 +223,13 @@ fn dead_receiver_has_a_bounded_backlog() {
             && metric(&server, "failures_total") > 0.0
             && metric(&server, "backlog_age_seconds") > 0.0
     });
-    receiver.behaves(Manner::Accepts);
+    receiver.set_behavior(ReceiverBehavior::Accepts);
     // A reload ends the pause, however long it has grown.
     wait_for("the events", || {
-        runs(&server, "reload");
+        assert_succeeds(&server, "reload");
         !receiver.events().is_empty()
     });
-    receiver.event_of("199");
+    receiver.wait_for_event("199");
     let events = receiver.events();
     assert_eq!(
         (&events[0]["type"], &events[0]["data"]["count"]),
@@ -242,14 +242,15 @@ fn dead_receiver_has_a_bounded_backlog() {
 
 #[test]
 fn refused_request_is_repeated_after_its_pause() {
-    let receiver = Receiver::start(Manner::Refuses("429 Slow Down\r\nRetry-After: 2"), None);
+    let receiver =
+        MockWebhookReceiver::start(ReceiverBehavior::Rejects("429 Slow Down\r\nRetry-After: 2"), None);
     let server = start(&receiver, "");
     let mut juliet = juliet(&server);
-    writes(&mut juliet, [1]);
+    send_messages(&mut juliet, [1]);
     wait_for("a request", || !receiver.requests().is_empty());
-    writes(&mut juliet, [2]);
-    receiver.behaves(Manner::Accepts);
-    receiver.event_of("2");
+    send_messages(&mut juliet, [2]);
+    receiver.set_behavior(ReceiverBehavior::Accepts);
+    receiver.wait_for_event("2");
     let [first, second, ..] = &receiver.requests()[..] else { panic!("there was no repeat") };
     assert!(second.at - first.at >= Duration::from_secs(2));
     assert_eq!((&first.headers["webhook-id"], &first.body), (&second.headers["webhook-id"], &second.body));
@@ -258,8 +259,8 @@ fn refused_request_is_repeated_after_its_pause() {
 
 #[test]
 fn long_answer_counts_by_its_status() {
-    let (server, service) = (Server::start(&[]), stentor_testkit::mock_service::MockService::start());
-    service.always(200, &"a".repeat(2 << 20));
+    let (server, service) = (CheckedServer::start(&[]), stentor_testkit::mock_service::MockService::start());
+    service.respond_always(200, &"a".repeat(2 << 20));
     write_secrets(&server, "secret", &[KEY]);
     reload(
         &server,
@@ -268,5 +269,5 @@ fn long_answer_counts_by_its_status() {
             service.url
         ),
     );
-    runs(&with_queues(server), "webhook test backend");
+    assert_succeeds(&with_queues(server), "webhook test backend");
 }

@@ -16,10 +16,10 @@ use stentor_testkit::checked::wait_for;
 
 /// How the receiver treats a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum ReceiverBehavior {
     Accepts,
     /// It answers with this status, and the headers behind it.
-    Refuses(&'static str),
+    Rejects(&'static str),
     /// It closes the connection without an answer.
     Closes,
     /// It keeps the connection, and never answers.
@@ -27,15 +27,15 @@ pub(super) enum Manner {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(super) struct RecordedRequest {
     pub(super) at: Instant,
     pub(super) line: String,
     pub(super) headers: BTreeMap<String, String>,
     pub(super) body: Vec<u8>,
-    pub(super) manner: Manner,
+    pub(super) behavior: ReceiverBehavior,
 }
 
-impl Request {
+impl RecordedRequest {
     pub(super) fn events(&self) -> Vec<Value> {
         serde_json::from_slice::<Value>(&self.body).unwrap()["events"].as_array().unwrap().clone()
     }
@@ -48,19 +48,19 @@ impl Request {
     }
 }
 
-type Shared = Arc<Mutex<(Manner, Vec<Request>)>>;
+type ReceiverState = Arc<Mutex<(ReceiverBehavior, Vec<RecordedRequest>)>>;
 
-pub(super) struct Receiver {
+pub(super) struct MockWebhookReceiver {
     pub(super) address: SocketAddr,
-    shared: Shared,
+    shared: ReceiverState,
 }
 
-impl Receiver {
-    pub(super) fn start(manner: Manner, tls: Option<Arc<rustls::ServerConfig>>) -> Self {
+impl MockWebhookReceiver {
+    pub(super) fn start(behavior: ReceiverBehavior, tls: Option<Arc<rustls::ServerConfig>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let receiver = Self {
             address: listener.local_addr().unwrap(),
-            shared: Arc::new(Mutex::new((manner, Vec::new()))),
+            shared: Arc::new(Mutex::new((behavior, Vec::new()))),
         };
         let shared = Arc::clone(&receiver.shared);
         std::thread::spawn(move || {
@@ -77,17 +77,18 @@ impl Receiver {
         receiver
     }
 
-    pub(super) fn behaves(&self, manner: Manner) {
-        self.shared.lock().unwrap().0 = manner;
+    pub(super) fn set_behavior(&self, behavior: ReceiverBehavior) {
+        self.shared.lock().unwrap().0 = behavior;
     }
 
-    pub(super) fn requests(&self) -> Vec<Request> {
+    pub(super) fn requests(&self) -> Vec<RecordedRequest> {
         self.shared.lock().unwrap().1.clone()
     }
 
     /// The accepted events in the order of their first arrival. A repeat must equal the first.
     pub(super) fn events(&self) -> Vec<Value> {
-        let accepted = self.requests().into_iter().filter(|request| request.manner == Manner::Accepts);
+        let accepted =
+            self.requests().into_iter().filter(|request| request.behavior == ReceiverBehavior::Accepts);
         let mut events: Vec<Value> = accepted.flat_map(|request| request.events()).collect();
         let mut seen = BTreeSet::new();
         events.retain(|event| seen.insert(event.to_string()));
@@ -97,14 +98,14 @@ impl Receiver {
     }
 
     /// Waits for an event about the message with this id, and returns it.
-    pub(super) fn event_of(&self, id: &str) -> Value {
+    pub(super) fn wait_for_event(&self, id: &str) -> Value {
         let find = || self.events().into_iter().find(|event| event["data"]["message_id"] == id);
         wait_for(&format!("the event of {id}"), || find().is_some());
         find().unwrap()
     }
 }
 
-fn serve(socket: impl Read + Write, shared: &Shared) -> Option<()> {
+fn serve(socket: impl Read + Write, receiver_state: &ReceiverState) -> Option<()> {
     let mut socket = BufReader::new(socket);
     loop {
         let mut lines = socket.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty());
@@ -114,16 +115,16 @@ fn serve(socket: impl Read + Write, shared: &Shared) -> Option<()> {
         let headers: BTreeMap<_, _> = lines.filter_map(header).collect();
         let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
         socket.read_exact(&mut body).ok()?;
-        let manner = {
-            let (manner, requests) = &mut *shared.lock().unwrap();
-            requests.push(Request { at: Instant::now(), line, headers, body, manner: *manner });
-            *manner
+        let behavior = {
+            let (behavior, requests) = &mut *receiver_state.lock().unwrap();
+            requests.push(RecordedRequest { at: Instant::now(), line, headers, body, behavior: *behavior });
+            *behavior
         };
-        let status = match manner {
-            Manner::Accepts => "200 OK",
-            Manner::Refuses(status) => status,
-            Manner::Closes => return None,
-            Manner::Hangs => continue,
+        let status = match behavior {
+            ReceiverBehavior::Accepts => "200 OK",
+            ReceiverBehavior::Rejects(status) => status,
+            ReceiverBehavior::Closes => return None,
+            ReceiverBehavior::Hangs => continue,
         };
         socket
             .get_mut()

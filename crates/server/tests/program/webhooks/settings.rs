@@ -5,53 +5,59 @@ use std::sync::Arc;
 use super::*;
 
 /// Sends the test event. The error is what the command says.
-fn trial(server: &Server, name: &str) -> Result<(), String> {
+fn send_test_event(server: &CheckedServer, name: &str) -> Result<(), String> {
     let output = server.command(&["webhook", "test", name]);
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }
 
 #[test]
 fn reload_changes_what_is_sent() {
-    let (old, new) = (Receiver::start(Manner::Hangs, None), Receiver::start(Manner::Accepts, None));
+    let (old, new) = (
+        MockWebhookReceiver::start(ReceiverBehavior::Hangs, None),
+        MockWebhookReceiver::start(ReceiverBehavior::Accepts, None),
+    );
     let server = start(&old, "answer_seconds_max = 1");
     let mut juliet = juliet(&server);
-    writes(&mut juliet, 0..5);
+    send_messages(&mut juliet, 0..5);
     wait_for("all events", || listed(&server)["backlog_events"] == 5);
     wait_for("a time-out", || listed(&server)["failure"] == "no answer within 1s");
     let base = format!("name = 'backend'\nurl = 'http://{}'\nsecret_file = 'secret'", new.address);
     reload(&server, &format!("{base}\nbatch_events_max = 2\ntext = true"));
-    assert_eq!(new.event_of("4")["data"].get("body"), None, "the backlog follows the name");
+    assert_eq!(new.wait_for_event("4")["data"].get("body"), None, "the backlog follows the name");
     assert!(new.requests().iter().all(|request| request.events().len() <= 2));
-    writes(&mut juliet, [5]);
-    assert_eq!(new.event_of("5")["data"]["body"], "text 5");
+    send_messages(&mut juliet, [5]);
+    assert_eq!(new.wait_for_event("5")["data"]["body"], "text 5");
 
     reload(&server, &format!("{base}\nevents = ['message.sent']\ndomains = ['example.net']"));
-    writes(&mut juliet, [6]);
+    send_messages(&mut juliet, [6]);
     reload(&server, &format!("{base}\nevents = ['message.sent']\ndomains = ['example.org']"));
-    writes(&mut juliet, [7]);
-    assert_eq!(new.event_of("7")["type"], "message.sent");
+    send_messages(&mut juliet, [7]);
+    assert_eq!(new.wait_for_event("7")["type"], "message.sent");
     assert_eq!(numbers(&new.events()), [0, 1, 2, 3, 4, 5, 7]);
 }
 
 #[test]
 fn secrets_change_without_a_gap() {
-    let receiver = Receiver::start(Manner::Accepts, None);
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let (server, new) = (start(&receiver, "events = ['room.created']"), &[9; 24][..]);
     let signers = |name| {
-        trial(&server, name).unwrap();
+        send_test_event(&server, name).unwrap();
         let request = receiver.requests().pop().unwrap();
         assert_eq!(request.events()[0]["type"], "webhook.test");
         [KEY, new].map(|key| request.is_signed_by(key))
     };
     write_secrets(&server, "secret", &[new, KEY]);
     assert_eq!(signers("backend"), [true, false]);
-    runs(&server, "reload");
+    assert_succeeds(&server, "reload");
     assert_eq!(signers("backend"), [true, true]);
 
     write_secrets(&server, "secret", &[b"short"]);
     let refused = server.command(&["reload"]);
-    let told = String::from_utf8_lossy(&refused.stderr);
-    assert!(told.contains("webhook.0.secret_file") && told.contains("5 bytes in line 1"), "{told}");
+    let run_json = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        run_json.contains("webhook.0.secret_file") && run_json.contains("5 bytes in line 1"),
+        "{run_json}"
+    );
     assert_eq!(signers("backend"), [true, true]);
 
     write_secrets(&server, "other", &[new]);
@@ -60,9 +66,9 @@ fn secrets_change_without_a_gap() {
         &format!("name = 'renamed'\nurl = 'http://{}/'\nsecret_file = 'other'", receiver.address),
     );
     assert_eq!(signers("renamed"), [false, true]);
-    assert!(trial(&server, "backend").unwrap_err().contains("has no webhook"));
-    receiver.behaves(Manner::Refuses("307 Elsewhere\r\nLocation: /other"));
-    assert!(trial(&server, "renamed").unwrap_err().contains("307, and redirects are not followed"));
+    assert!(send_test_event(&server, "backend").unwrap_err().contains("has no webhook"));
+    receiver.set_behavior(ReceiverBehavior::Rejects("307 Elsewhere\r\nLocation: /other"));
+    assert!(send_test_event(&server, "renamed").unwrap_err().contains("307, and redirects are not followed"));
     assert!(!server.log().concat().contains(&STANDARD.encode(KEY)));
 }
 
@@ -73,12 +79,12 @@ fn receiver_needs_a_trusted_certificate() {
     let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
-    let receiver = Receiver::start(Manner::Accepts, Some(Arc::new(tls)));
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, Some(Arc::new(tls)));
     let server = start(&receiver, "");
     let base = format!("name = 'backend'\nurl = 'https://{}/'\nsecret_file = 'secret'", receiver.address);
     reload(&server, &base);
-    assert!(trial(&server, "backend").unwrap_err().contains("certificate"));
+    assert!(send_test_event(&server, "backend").unwrap_err().contains("certificate"));
     fs::write(server.folder().join("receiver.crt"), made.cert.pem()).unwrap();
     reload(&server, &format!("{base}\nauthority = 'receiver.crt'"));
-    assert_eq!(trial(&server, "backend"), Ok(()));
+    assert_eq!(send_test_event(&server, "backend"), Ok(()));
 }

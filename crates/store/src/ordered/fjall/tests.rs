@@ -1,12 +1,14 @@
 //! Full memtables, and tables with damage.
 
 use super::*;
-use crate::ordered::Ordered;
-use crate::ordered::layout::{self, Keys, Place};
-use crate::{Backend, Owner, Reader};
+use crate::ordered::OrderedBackend;
+use crate::ordered::layout::{self, RowKeys, RowLocation};
+use crate::{RowOwner, StoreBackend, StoreReader};
 use std::fs;
 use std::path::{Path, PathBuf};
-use stentor_engine::{Append, Batch, Epoch, Key, LogId, Query, Rows, Write, WriteSet};
+use stentor_engine::{
+    EntityKey, Epoch, LogAppend, LogId, QueryResult, StoreQuery, StoreWrite, WriteBatch, WriteSet,
+};
 use stentor_xmpp::BareJid;
 
 /// The entries of each of the three owners. Each fills a block.
@@ -17,31 +19,32 @@ const ENTRIES: u64 = 5;
 fn full_memtable_is_sealed_without_the_worker() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::builder(folder.path()).worker_threads_unchecked(0).open().unwrap();
-    let opened = Opened::over(database, FormatLevel::NEWEST).unwrap();
+    let open_database = OpenDatabase::from_database(database, FormatLevel::NEWEST).unwrap();
     for key in 0..10 {
-        opened.commit(&[Changes::from([(vec![key], Some(vec![key; 8 << 20]))])]).unwrap();
+        open_database.commit(&[RowChanges::from([(vec![key], Some(vec![key; 8 << 20]))])]).unwrap();
     }
-    assert_eq!(opened.rows.sealed_memtable_count(), 1);
-    assert!(opened.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
-    assert_eq!(opened.rows.get([0]).unwrap().map(|value| value.len()), Some(8 << 20));
+    assert_eq!(open_database.rows.sealed_memtable_count(), 1);
+    assert!(open_database.rows.tree.active_memtable().size() < MEMTABLE_BYTES_MAX);
+    assert_eq!(open_database.rows.get([0]).unwrap().map(|value| value.len()), Some(8 << 20));
 }
 
-fn open(folder: &Path) -> Ordered<Fjall> {
-    Ordered::open(Fjall::open(Directory::open(folder, "fjall").unwrap(), 1 << 20).unwrap()).unwrap()
+fn open(folder: &Path) -> OrderedBackend<FjallTable> {
+    OrderedBackend::open(FjallTable::open(StoreDirectory::open(folder, "fjall").unwrap(), 1 << 20).unwrap())
+        .unwrap()
 }
 
-fn user(name: &str) -> Key {
-    Key::User(BareJid::parse(&format!("{name}@example.org")).unwrap())
+fn user(name: &str) -> EntityKey {
+    EntityKey::User(BareJid::parse(&format!("{name}@example.org")).unwrap())
 }
 
-fn append(store: &mut Ordered<Fjall>, name: &str, id: u64) {
+fn append(store: &mut OrderedBackend<FjallTable>, name: &str, id: u64) {
     let value = format!("{name}-{id}-{}", "x".repeat(5_000)).into();
-    let writes = vec![Write::Append(Append { id: LogId(id), contact: Some("nurse".into()), value })];
-    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes, tie: None }];
-    assert_eq!(store.commit(&Batch { number: 1, sets }), []);
+    let writes = vec![StoreWrite::Append(LogAppend { id: LogId(id), contact: Some("nurse".into()), value })];
+    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes, offer_role: None }];
+    assert_eq!(store.commit(&WriteBatch { number: 1, sets }), []);
 }
 
-fn flush(table: &Fjall) {
+fn flush(table: &FjallTable) {
     table.opened().as_ref().unwrap().rows.rotate_memtable_and_wait().unwrap();
 }
 
@@ -60,9 +63,9 @@ fn with_table() -> (tempfile::TempDir, PathBuf) {
     (folder, table)
 }
 
-fn flip(file: &Path, place: impl FnOnce(&[u8]) -> usize) {
+fn flip(file: &Path, offset: impl FnOnce(&[u8]) -> usize) {
     let mut bytes = fs::read(file).unwrap();
-    let at = place(&bytes);
+    let at = offset(&bytes);
     bytes[at] ^= 1;
     fs::write(file, bytes).unwrap();
 }
@@ -72,11 +75,11 @@ fn position(bytes: &[u8], text: &[u8]) -> usize {
 }
 
 /// The ids of an owner's entries, found by their contact.
-fn ids(store: &Ordered<Fjall>, name: &str) -> Vec<u64> {
+fn ids(store: &OrderedBackend<FjallTable>, name: &str) -> Vec<u64> {
     let (contact, after, before) = (Some("nurse".into()), LogId(0), LogId(99));
-    let query = Query::LogBetween { contact, after, before, is_backward: false, limit: 99 };
+    let query = StoreQuery::LogBetween { contact, after, before, is_backward: false, limit: 99 };
     match store.query(&user(name), &[query]).remove(0) {
-        Rows::Log(rows) => rows.iter().map(|row| row.id.0).collect(),
+        QueryResult::Log(query_result) => query_result.iter().map(|row| row.id.0).collect(),
         other => panic!("{other:?}"),
     }
 }
@@ -144,13 +147,13 @@ fn commits_go_on_after_a_failed_merge() {
     flip(&table, |bytes| position(bytes, b"b-3-x"));
     let store = open(folder.path());
     // The rows lie around the damaged one, so their tables are merged with it. Nothing reads it.
-    let tail = |name| Keys::from(&Owner::from(&user(name))).row(Place::Tail);
-    let changes = || Changes::from(["a", "c"].map(|name| (tail(name), Some(layout::id_value(LogId(9))))));
+    let tail = |name| RowKeys::from(&RowOwner::from(&user(name))).row(RowLocation::Tail);
+    let changes = || RowChanges::from(["a", "c"].map(|name| (tail(name), Some(layout::id_value(LogId(9))))));
     let files = folder.path().join("rows");
     while quarantine::losses(&files).unwrap().is_empty() {
         store.table.apply(&[changes()]).unwrap();
-        let opened = store.table.opened();
-        let Opened { database, rows, .. } = opened.as_ref().unwrap();
+        let open_database = store.table.opened();
+        let OpenDatabase { database, rows, .. } = open_database.as_ref().unwrap();
         rows.rotate_memtable().unwrap();
         while rows.sealed_memtable_count() > 0 && database.persist(PersistMode::Buffer).is_ok() {
             std::thread::yield_now();
@@ -163,7 +166,7 @@ fn commits_go_on_after_a_failed_merge() {
 fn merged_tables_are_compressed_from_level_3_on() {
     for level in [FormatLevel::V2, FormatLevel::V3] {
         let folder = tempfile::tempdir().unwrap();
-        Directory::open(folder.path(), "fjall").unwrap().format().set_level(level).unwrap();
+        StoreDirectory::open(folder.path(), "fjall").unwrap().format().set_level(level).unwrap();
         let mut store = open(folder.path());
         (1..=ENTRIES).for_each(|id| append(&mut store, "b", id));
         flush(&store.table);

@@ -1,21 +1,33 @@
 //! Tests XEP-0288: one stream for both directions.
 
-use stentor_stream::server::{InitiatingAction, InitiatingStream, PeerRule, Purpose, Refusal, Step};
+use stentor_stream::server::{
+    InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress, StreamPurpose,
+};
 
-use super::pair::{INITIATING, RECEIVING, lead, secret};
+use super::pair::{INITIATING, RECEIVING, run_pair, secret};
 
 #[test]
 fn both_directions_begin_with_the_proof_of_identity() {
     let check = |rule, certified, purpose, expected: &[&str]| {
-        let led = lead(rule, certified, purpose, false);
+        let led = run_pair(rule, certified, purpose, false);
         assert_eq!(led.received, expected);
     };
     let proved = "Proved capulet.example";
-    check(PeerRule::Certificate, Some(INITIATING), Purpose::Both, &["StartTls", proved, "Both", "Enabled"]);
-    check(PeerRule::Certificate, Some(INITIATING), Purpose::Stanzas, &["StartTls", proved, "Enabled"]);
+    check(
+        PeerRule::Certificate,
+        Some(INITIATING),
+        StreamPurpose::Bidirectional,
+        &["StartTls", proved, "Both", "Enabled"],
+    );
+    check(PeerRule::Certificate, Some(INITIATING), StreamPurpose::Stanzas, &["StartTls", proved, "Enabled"]);
     let asked = "Check capulet.example montague.example";
     let by_dialback = "Proved capulet.example by dialback";
-    check(PeerRule::Either, None, Purpose::Both, &["StartTls", asked, by_dialback, "Both", "Enabled"]);
+    check(
+        PeerRule::Either,
+        None,
+        StreamPurpose::Bidirectional,
+        &["StartTls", asked, by_dialback, "Both", "Enabled"],
+    );
 }
 
 const HEADER: &str = "<stream:stream xmlns='jabber:server' xmlns:db='jabber:server:dialback' \
@@ -27,16 +39,22 @@ const MECHANISMS: &str =
 /// lead to the `expected` results.
 fn check(feature: &str, sent: &str, expected: &[&str]) -> String {
     let mut out = Vec::new();
-    let mut stream = InitiatingStream::new((INITIATING, RECEIVING), Purpose::Both, secret(), true, &mut out);
+    let mut stream = InitiatingStream::new(
+        (INITIATING, RECEIVING),
+        StreamPurpose::Bidirectional,
+        secret(),
+        true,
+        &mut out,
+    );
     let input = format!(
         "{HEADER}<stream:features>{MECHANISMS}{feature}</stream:features><success xmlns='urn:ietf:params:xml:ns:xmpp-sasl'/>\
          {HEADER}<stream:features/>{sent}"
     );
     let (mut input, mut said) = (input.as_bytes(), Vec::new());
-    while let Step::Action(action) = stream.receive(&mut input, &mut out) {
+    while let PeerStreamProgress::Action(action) = stream.receive(&mut input, &mut out) {
         said.push(match action {
             InitiatingAction::Stanza(stanza) => format!("{} came", stanza.id().unwrap_or("?")),
-            InitiatingAction::Refused(Refusal::Unreadable(error)) => error.condition.name().to_owned(),
+            InitiatingAction::Rejected(PeerRejection::Unreadable(error)) => error.condition.name().to_owned(),
             InitiatingAction::Ready { .. } => "ready".to_owned(),
             other => format!("{other:?}"),
         });

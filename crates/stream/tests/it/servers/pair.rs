@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use stentor_auth::DialbackSecret;
 use stentor_stream::server::{
-    DialbackVerdict, InitiatingAction, InitiatingStream, Judge, PeerRule, PeerRules, Purpose,
-    ReceivingAction, ReceivingSettings, ReceivingStream, Step,
+    DialbackVerdict, DomainVerifier, InitiatingAction, InitiatingStream, PeerRule, PeerRules,
+    PeerStreamProgress, ReceivingAction, ReceivingStream, ReceivingStreamSettings, StreamPurpose,
 };
-use stentor_xml::Limits;
+use stentor_xml::XmlLimits;
 
 pub(crate) const INITIATING: &str = "capulet.example";
 pub(crate) const RECEIVING: &str = "montague.example";
@@ -16,27 +16,27 @@ pub(crate) fn secret() -> DialbackSecret {
     DialbackSecret::new(b"s3cr3tf0rd14lb4ck")
 }
 
-pub(crate) fn settings(rule: PeerRule) -> Arc<ReceivingSettings> {
-    Arc::new(ReceivingSettings {
+pub(crate) fn settings(rule: PeerRule) -> Arc<ReceivingStreamSettings> {
+    Arc::new(ReceivingStreamSettings {
         hosts: Arc::new(std::collections::BTreeSet::from(
             [RECEIVING, "rooms.montague.example"].map(Box::<str>::from),
         )),
         rules: PeerRules { others: rule, ..PeerRules::default() },
         secret: secret(),
-        proved_limits: Limits::SERVER,
-        unproved_limits: Limits::BEFORE_AUTHENTICATION,
+        authenticated_limits: XmlLimits::SERVER,
+        unauthenticated_limits: XmlLimits::BEFORE_AUTHENTICATION,
         is_bidirectional: true,
     })
 }
 
 /// A judge that accepts a certificate for this domain only, or for none.
-pub(crate) fn certificate(of: Option<&'static str>) -> Judge {
+pub(crate) fn certificate(of: Option<&'static str>) -> DomainVerifier {
     Arc::new(move |domain| {
         if of == Some(domain) { Ok(()) } else { Err("the certificate is for another domain".to_owned()) }
     })
 }
 
-pub(crate) fn entropy() -> stentor_stream::Entropy {
+pub(crate) fn entropy() -> stentor_stream::EntropySource {
     let mut next = 0_u8;
     Box::new(move |buffer| {
         next = next.wrapping_add(1);
@@ -49,12 +49,12 @@ pub(crate) fn receive(stream: &mut ReceivingStream, input: &str) -> (String, Vec
     let (mut input, mut out, mut asked) = (input.as_bytes(), Vec::new(), Vec::new());
     loop {
         match stream.receive(&mut input, &mut out) {
-            Step::More => break,
-            Step::Ended => {
+            PeerStreamProgress::More => break,
+            PeerStreamProgress::Ended => {
                 asked.push("Ended".to_owned());
                 break;
             }
-            Step::Action(action) => {
+            PeerStreamProgress::Action(action) => {
                 asked.push(name(&action));
                 if let ReceivingAction::StartTls { .. } = action {
                     stream.tls_established(certificate(None));
@@ -68,9 +68,11 @@ pub(crate) fn receive(stream: &mut ReceivingStream, input: &str) -> (String, Vec
 fn name(action: &ReceivingAction) -> String {
     match action {
         ReceivingAction::Stanza(stanza) => String::from_utf8(stanza.to_bytes().to_vec()).expect("text"),
-        ReceivingAction::Proved { domain, by_certificate: true } => format!("Proved {domain}"),
-        ReceivingAction::Proved { domain, by_certificate: false } => format!("Proved {domain} by dialback"),
-        ReceivingAction::Check { from, to, .. } => format!("Check {from} {to}"),
+        ReceivingAction::Authenticated { domain, by_certificate: true } => format!("Proved {domain}"),
+        ReceivingAction::Authenticated { domain, by_certificate: false } => {
+            format!("Proved {domain} by dialback")
+        }
+        ReceivingAction::VerifyDialbackKey { from, to, .. } => format!("Check {from} {to}"),
         ReceivingAction::Failed(error) => format!("Failed {}", error.condition.name()),
         other => format!("{other:?}").split([' ', '(', '{']).next().unwrap_or_default().to_owned(),
     }
@@ -78,47 +80,47 @@ fn name(action: &ReceivingAction) -> String {
 
 /// Runs both ends until they need something from outside. The initiating end has a certificate for `certified`. Its
 /// keys are checked with its own secret, or with another one if `is_forged`.
-pub(crate) fn lead(
+pub(crate) fn run_pair(
     rule: PeerRule,
     certified: Option<&'static str>,
-    purpose: Purpose,
+    purpose: StreamPurpose,
     is_forged: bool,
-) -> Led {
+) -> PairActions {
     let mut to_receiving = Vec::new();
     let mut initiating =
         InitiatingStream::new((INITIATING, RECEIVING), purpose, secret(), false, &mut to_receiving);
     let mut receiving = ReceivingStream::new(settings(rule), None, entropy());
-    let mut led = Led { received: Vec::new(), initiated: Vec::new() };
+    let mut pair_actions = PairActions { received: Vec::new(), initiated: Vec::new() };
     let mut to_initiating = Vec::new();
     while !to_receiving.is_empty() || !to_initiating.is_empty() {
         let bytes = std::mem::take(&mut to_receiving);
         let mut input = &*bytes;
-        while let Step::Action(action) = receiving.receive(&mut input, &mut to_initiating) {
-            led.received.push(name(&action));
+        while let PeerStreamProgress::Action(action) = receiving.receive(&mut input, &mut to_initiating) {
+            pair_actions.received.push(name(&action));
             match action {
                 ReceivingAction::StartTls { .. } => receiving.tls_established(certificate(certified)),
-                ReceivingAction::Check { from, to, id, key } => {
-                    let is_key = !is_forged && secret().is_key(&key, &to, &from, &id);
+                ReceivingAction::VerifyDialbackKey { from, to, id, key } => {
+                    let is_key = !is_forged && secret().verify_key(&key, &to, &from, &id);
                     let verdict = if is_key { DialbackVerdict::Valid } else { DialbackVerdict::Invalid };
-                    receiving.checked(&from, &to, &verdict, &mut to_initiating);
+                    receiving.on_dialback_verdict(&from, &to, &verdict, &mut to_initiating);
                 }
                 _ => {}
             }
         }
         let bytes = std::mem::take(&mut to_initiating);
         let mut input = &*bytes;
-        while let Step::Action(action) = initiating.receive(&mut input, &mut to_receiving) {
+        while let PeerStreamProgress::Action(action) = initiating.receive(&mut input, &mut to_receiving) {
             if action == InitiatingAction::StartTls {
                 initiating.tls_established(&mut to_receiving);
             }
-            led.initiated.push(action);
+            pair_actions.initiated.push(action);
         }
     }
-    led
+    pair_actions
 }
 
 /// The actions of both ends.
-pub(crate) struct Led {
+pub(crate) struct PairActions {
     pub(crate) received: Vec<String>,
     pub(crate) initiated: Vec<InitiatingAction>,
 }

@@ -1,12 +1,14 @@
 //! Every way to prove a domain, under every rule.
 
-use stentor_stream::server::{DialbackVerdict, InitiatingAction, PeerRule, Purpose, Refusal};
-use stentor_xml::Limits;
+use stentor_stream::server::{DialbackVerdict, InitiatingAction, PeerRejection, PeerRule, StreamPurpose};
+use stentor_xml::XmlLimits;
 
-use super::pair::{INITIATING, RECEIVING, lead, secret};
+use super::pair::{INITIATING, RECEIVING, run_pair, secret};
 
-const READY: InitiatingAction =
-    InitiatingAction::Ready { is_managed: true, stanza_bytes_max: Some(Limits::SERVER.stanza_bytes_max) };
+const READY: InitiatingAction = InitiatingAction::Ready {
+    is_sm_enabled: true,
+    stanza_bytes_max: Some(XmlLimits::SERVER.stanza_bytes_max),
+};
 
 /// S074 of docs/security.md.
 #[test]
@@ -26,7 +28,7 @@ fn rule_decides_how_a_domain_is_proved() {
         ("XEP-0220 2.2.1, certificate of another", PeerRule::Either, other, &by_dialback),
     ];
     for (section, rule, certified, expected) in table {
-        let led = lead(rule, certified, Purpose::Stanzas, false);
+        let led = run_pair(rule, certified, StreamPurpose::Stanzas, false);
         // After SASL, the peer opens a new stream, on which its domain is known.
         let received: Vec<_> = led.received.iter().map(String::as_str).collect();
         assert_eq!(received, expected, "{section}");
@@ -36,15 +38,18 @@ fn rule_decides_how_a_domain_is_proved() {
 
 #[test]
 fn unproved_domains_are_refused() {
-    let refusal = |led: super::pair::Led| match led.initiated.last() {
-        Some(InitiatingAction::Refused(refusal)) => refusal.clone(),
+    let peer_rejection = |led: super::pair::PairActions| match led.initiated.last() {
+        Some(InitiatingAction::Rejected(peer_rejection)) => peer_rejection.clone(),
         other => panic!("{other:?}"),
     };
-    let forged = refusal(lead(PeerRule::Either, None, Purpose::Stanzas, true));
-    assert!(matches!(forged, Refusal::NotBelieved(_)), "{forged}");
-    let uncertified = refusal(lead(PeerRule::Certificate, None, Purpose::Stanzas, false)).to_string();
+    let forged = peer_rejection(run_pair(PeerRule::Either, None, StreamPurpose::Stanzas, true));
+    assert!(matches!(forged, PeerRejection::AuthenticationFailed(_)), "{forged}");
+    let uncertified =
+        peer_rejection(run_pair(PeerRule::Certificate, None, StreamPurpose::Stanzas, false)).to_string();
     assert!(uncertified.contains("the certificate is for another domain"), "{uncertified}");
-    let blocked = refusal(lead(PeerRule::Blocked, Some(INITIATING), Purpose::Stanzas, false)).to_string();
+    let blocked =
+        peer_rejection(run_pair(PeerRule::Blocked, Some(INITIATING), StreamPurpose::Stanzas, false))
+            .to_string();
     assert!(blocked.contains("policy-violation"), "{blocked}");
 }
 
@@ -52,8 +57,8 @@ fn unproved_domains_are_refused() {
 #[test]
 fn server_confirms_only_its_own_keys() {
     let check = |key: String, id: &str, expected| {
-        let purpose = Purpose::Verify { id: id.into(), key };
-        let led = lead(PeerRule::Certificate, None, purpose, false);
+        let purpose = StreamPurpose::Verify { id: id.into(), key };
+        let led = run_pair(PeerRule::Certificate, None, purpose, false);
         assert_eq!(led.initiated.last(), Some(&InitiatingAction::Verified(expected)));
     };
     let key = secret().key(INITIATING, RECEIVING, "D60000229F");

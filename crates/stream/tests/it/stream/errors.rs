@@ -2,7 +2,7 @@
 
 use stentor_xmpp::StreamCondition;
 
-use super::harness::{Event, Given, HEADER, Session};
+use super::harness::{HEADER, InitialState, StreamHarness, TranscriptEvent};
 
 fn header(attributes: &str) -> String {
     format!(
@@ -11,11 +11,13 @@ fn header(attributes: &str) -> String {
 }
 
 /// Columns: section, stage, input of the client, error.
-fn table() -> Vec<(&'static str, Given, String, &'static str)> {
-    use Given::{Authenticated, Bound, Clear, Features, Managed, Mechanisms, Tls};
+fn table() -> Vec<(&'static str, InitialState, String, &'static str)> {
+    use InitialState::{Authenticated, Bound, Clear, Features, Managed, Mechanisms, Tls};
     let good = "to='im.example.com' version='1.0'";
-    let mut rows: Vec<(&str, Given, String, &str)> = Vec::new();
-    let mut row = |section, given, input: &str, error| rows.push((section, given, input.to_owned(), error));
+    let mut rows: Vec<(&str, InitialState, String, &str)> = Vec::new();
+    let mut row = |section, initial_state, input: &str, error| {
+        rows.push((section, initial_state, input.to_owned(), error))
+    };
 
     row("4.9.3.1", Clear, &header(good).replace("stream:stream", "stream:flood"), "bad-format");
     row(
@@ -65,20 +67,20 @@ fn table() -> Vec<(&'static str, Given, String, &'static str)> {
     for stanza in
         ["<message/>", "<presence/>", "<iq type='get' id='1'><query xmlns='jabber:iq:roster'/></iq>"]
     {
-        for given in [Clear, Mechanisms, Features] {
-            let input = if given == Clear { header(good) + stanza } else { stanza.to_owned() };
-            row("4.9.3.12", given, &input, "not-authorized");
+        for initial_state in [Clear, Mechanisms, Features] {
+            let input = if initial_state == Clear { header(good) + stanza } else { stanza.to_owned() };
+            row("4.9.3.12", initial_state, &input, "not-authorized");
         }
     }
     row("S045", Authenticated, &header("to='chat.example.org' version='1.0'"), "not-authorized");
 
-    for given in [Clear, Tls, Authenticated] {
-        row("4.9.3.13", given, "hello", "not-well-formed");
-        row("4.9.3.13", given, "</stream:stream>", "not-well-formed");
+    for initial_state in [Clear, Tls, Authenticated] {
+        row("4.9.3.13", initial_state, "hello", "not-well-formed");
+        row("4.9.3.13", initial_state, "</stream:stream>", "not-well-formed");
     }
     for input in ["<a></b>", "<a b='1' b='2'/>", "<a b='<'/>", "<message>&#0;</message>", "x"] {
-        for given in [Mechanisms, Features, Bound] {
-            row("4.9.3.13", given, input, "not-well-formed");
+        for initial_state in [Mechanisms, Features, Bound] {
+            row("4.9.3.13", initial_state, input, "not-well-formed");
         }
     }
 
@@ -103,20 +105,20 @@ fn table() -> Vec<(&'static str, Given, String, &'static str)> {
     for input in
         ["<!-- -->", "<!DOCTYPE x>", "<?x?>", "<message>&foo;</message>", "<message><!--x--></message>"]
     {
-        for given in [Mechanisms, Features, Bound] {
-            row("4.9.3.18", given, input, "restricted-xml");
+        for initial_state in [Mechanisms, Features, Bound] {
+            row("4.9.3.18", initial_state, input, "restricted-xml");
         }
     }
     row("4.9.3.18", Clear, "<!DOCTYPE foo [<!ENTITY a 'b'>]>", "restricted-xml");
     row("4.9.3.19", Tls, &header("to='moved.example.net' version='1.0'"), "see-other-host");
     row("4.9.3.22", Clear, "<?xml version='1.0' encoding='UTF-16'?>", "unsupported-encoding");
 
-    for given in [Clear, Mechanisms, Features, Bound, Managed] {
+    for initial_state in [Clear, Mechanisms, Features, Bound, Managed] {
         for element in
             ["<foo xmlns='bar'/>", "<foo/>", "<challenge xmlns='urn:ietf:params:xml:ns:xmpp-sasl'/>"]
         {
-            let input = if given == Clear { header(good) + element } else { element.to_owned() };
-            row("4.9.3.24", given, &input, "unsupported-stanza-type");
+            let input = if initial_state == Clear { header(good) + element } else { element.to_owned() };
+            row("4.9.3.24", initial_state, &input, "unsupported-stanza-type");
         }
     }
     row(
@@ -138,23 +140,27 @@ fn each_invalid_input_has_its_stream_error() {
     assert_eq!(table.len(), 111);
     for (section, given, input, error) in table {
         for piece in [input.len(), 1] {
-            let mut session = Session::begin(given);
+            let mut stream_harness = StreamHarness::begin(given);
             // The client continues as if there had been no error.
             let all = input.clone() + HEADER + "<presence/>";
-            all.as_bytes().chunks(piece.max(1)).for_each(|bytes| session.feed(bytes));
+            all.as_bytes().chunks(piece.max(1)).for_each(|bytes| stream_harness.feed(bytes));
             let shown = all.chars().take(200).collect::<String>();
-            let [.., failed, Event::Ended] = session.events.as_slice() else {
-                panic!("{section} {given:?} {shown}: {:#?}", session.events)
+            let [.., failed, TranscriptEvent::Ended] = stream_harness.events.as_slice() else {
+                panic!("{section} {given:?} {shown}: {:#?}", stream_harness.events)
             };
-            assert_eq!(*failed, Event::Asked(format!("Failed {error}")), "{section} {given:?} {shown}");
-            let sent = &session.written;
+            assert_eq!(
+                *failed,
+                TranscriptEvent::Action(format!("Failed {error}")),
+                "{section} {given:?} {shown}"
+            );
+            let sent = &stream_harness.written;
             assert!(
                 sent.contains(&format!("<stream:error><{error} xmlns=")),
                 "{section} {given:?} {shown}: {sent}"
             );
             assert!(sent.contains("<stream:stream "), "{section} {given:?} {shown}");
             assert!(
-                session.written.ends_with("</stream:error></stream:stream>"),
+                stream_harness.written.ends_with("</stream:error></stream:stream>"),
                 "{section} {given:?} {shown}"
             );
         }
@@ -165,18 +171,25 @@ fn each_invalid_input_has_its_stream_error() {
 #[test]
 fn caller_can_cause_every_stream_error() {
     for condition in StreamCondition::all() {
-        for given in
-            [Given::Clear, Given::Tls, Given::Mechanisms, Given::Features, Given::Bound, Given::Managed]
-        {
-            let mut session = Session::begin(given);
-            session.answer(&format!("fail {}", condition.name()));
-            let failed = Event::Asked(format!("Failed {}", condition.name()));
-            let [Event::Sent(sent), asked, Event::Ended] = session.events.as_slice() else {
-                panic!("{condition:?} {given:?}: {:#?}", session.events)
+        for initial_state in [
+            InitialState::Clear,
+            InitialState::Tls,
+            InitialState::Mechanisms,
+            InitialState::Features,
+            InitialState::Bound,
+            InitialState::Managed,
+        ] {
+            let mut stream_harness = StreamHarness::begin(initial_state);
+            stream_harness.respond(&format!("fail {}", condition.name()));
+            let failed = TranscriptEvent::Action(format!("Failed {}", condition.name()));
+            let [TranscriptEvent::Sent(sent), asked, TranscriptEvent::Ended] =
+                stream_harness.events.as_slice()
+            else {
+                panic!("{condition:?} {initial_state:?}: {:#?}", stream_harness.events)
             };
             assert_eq!(*asked, failed);
             assert!(sent.ends_with("</stream:error></stream:stream>"), "{sent}");
-            assert!(session.written.contains("<stream:stream "), "{sent}");
+            assert!(stream_harness.written.contains("<stream:stream "), "{sent}");
         }
     }
 }

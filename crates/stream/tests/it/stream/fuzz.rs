@@ -4,19 +4,19 @@
 
 use std::collections::BTreeSet;
 
-use stentor_xml::{Frame, Framer, Limits};
+use stentor_xml::{Framer, XmlFrame, XmlLimits};
 
-use super::harness::{Event, Given, Session};
+use super::harness::{InitialState, StreamHarness, TranscriptEvent};
 
-const STAGES: [Given; 8] = [
-    Given::Clear,
-    Given::Tls,
-    Given::Mechanisms,
-    Given::Registration,
-    Given::Authenticated,
-    Given::Features,
-    Given::Bound,
-    Given::Managed,
+const STAGES: [InitialState; 8] = [
+    InitialState::Clear,
+    InitialState::Tls,
+    InitialState::Mechanisms,
+    InitialState::Registration,
+    InitialState::Authenticated,
+    InitialState::Features,
+    InitialState::Bound,
+    InitialState::Managed,
 ];
 
 /// The first byte chooses the stage. The second one chooses how the rest is cut, and whether we close the stream
@@ -26,7 +26,7 @@ const STAGES: [Given; 8] = [
 /// - the pieces make no difference,
 /// - the output is well-formed and ends with the stream,
 /// - nobody logs in.
-pub(crate) fn client_stream(data: &[u8]) -> Vec<Event> {
+pub(crate) fn client_stream(data: &[u8]) -> Vec<TranscriptEvent> {
     let [stage, cut, input @ ..] = data else { return Vec::new() };
     let given = STAGES[usize::from(*stage) % STAGES.len()];
     let closes = cut & 0xc0 == 0;
@@ -35,38 +35,38 @@ pub(crate) fn client_stream(data: &[u8]) -> Vec<Event> {
     assert_eq!(whole.events, pieces.events, "cut into {}", cut % 32 + 1);
     check_output(&whole);
     for event in &whole.events {
-        if let Event::Asked(asked) = event {
+        if let TranscriptEvent::Action(asked) = event {
             assert!(!asked.starts_with("Authenticated "), "{asked}");
         }
     }
     whole.events
 }
 
-fn run(given: Given, input: &[u8], length: usize, closes: bool) -> Session {
-    let mut session = Session::begin(given);
+fn run(initial_state: InitialState, input: &[u8], length: usize, closes: bool) -> StreamHarness {
+    let mut stream_harness = StreamHarness::begin(initial_state);
     let (first, second) = input.split_at(input.len() / 2);
-    feed(&mut session, first, length);
+    feed(&mut stream_harness, first, length);
     if closes {
-        session.answer("close");
+        stream_harness.respond("close");
     }
-    feed(&mut session, second, length);
-    session
+    feed(&mut stream_harness, second, length);
+    stream_harness
 }
 
-fn feed(session: &mut Session, input: &[u8], length: usize) {
+fn feed(stream_harness: &mut StreamHarness, input: &[u8], length: usize) {
     for piece in input.chunks(length.max(1)) {
-        session.feed(piece);
+        stream_harness.feed(piece);
         // Answers each question of the stream, until there is none.
-        while let Some(answer) = question(session) {
-            session.events.push(Event::Asked(format!("answered: {answer}")));
-            session.answer(answer);
+        while let Some(answer) = pending_response(stream_harness) {
+            stream_harness.events.push(TranscriptEvent::Action(format!("answered: {answer}")));
+            stream_harness.respond(answer);
         }
     }
 }
 
 /// An answer to the question that the stream is waiting for.
-fn question(session: &Session) -> Option<&'static str> {
-    let Some(Event::Asked(asked)) = session.events.last() else { return None };
+fn pending_response(stream_harness: &StreamHarness) -> Option<&'static str> {
+    let Some(TranscriptEvent::Action(asked)) = stream_harness.events.last() else { return None };
     let (verb, _) = asked.split_once(' ').unwrap_or((asked, ""));
     Some(match verb {
         "NeedCredentials" => "credentials",
@@ -80,8 +80,8 @@ fn question(session: &Session) -> Option<&'static str> {
     })
 }
 
-fn check_output(session: &Session) {
-    let limits = Limits {
+fn check_output(stream_harness: &StreamHarness) {
+    let limits = XmlLimits {
         stanza_bytes_max: 1 << 20,
         depth_max: 64,
         attributes_max: 64,
@@ -90,20 +90,20 @@ fn check_output(session: &Session) {
     };
     let mut framer = Framer::new(limits);
     // Each stream on the connection starts with an XML declaration.
-    for stream in session.written.split("<?xml version='1.0'?>").filter(|stream| !stream.is_empty()) {
+    for stream in stream_harness.written.split("<?xml version='1.0'?>").filter(|stream| !stream.is_empty()) {
         framer.restart();
         let mut bytes = stream.as_bytes();
         let mut is_over = false;
         while let Some(frame) = framer.next(&mut bytes).unwrap_or_else(|error| panic!("{error}: {stream}")) {
             assert!(!is_over, "{stream}");
-            is_over = matches!(frame, Frame::End);
+            is_over = matches!(frame, XmlFrame::End);
         }
         assert!(!framer.is_partial(), "{stream}");
     }
     // Between two streams, no end tag can be written.
-    if session.events.last() == Some(&Event::Ended) && !session.written.is_empty() {
+    if stream_harness.events.last() == Some(&TranscriptEvent::Ended) && !stream_harness.written.is_empty() {
         let ends = ["</stream:stream>", "<proceed xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>", "</success>"];
-        assert!(ends.iter().any(|end| session.written.ends_with(end)), "{}", session.written);
+        assert!(ends.iter().any(|end| stream_harness.written.ends_with(end)), "{}", stream_harness.written);
     }
 }
 
@@ -141,7 +141,7 @@ fn seeded() {
             }
         }
         for event in client_stream(&input) {
-            if let Event::Asked(asked) = event {
+            if let TranscriptEvent::Action(asked) = event {
                 seen.insert(asked.split(' ').next().unwrap_or_default().to_owned());
             }
         }

@@ -4,29 +4,33 @@ use std::sync::{Arc, LazyLock};
 
 use rcgen::{CertificateParams, KeyPair, OtherNameValue, SanType};
 use stentor_auth::{
-    ChannelBindings, ClientIdentities, Credential, Family, Fault, Found, Iterations, KnownClient, PlainCheck,
-    Salts, ServerSecret, TokenRecord, limits::TOKEN_MILLISECONDS,
+    AuthBackendError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, Iterations,
+    KnownClient, MechanismFamily, PasswordCheck, Salts, ServerSecret, TokenRecord,
+    limits::TOKEN_TTL_MILLISECONDS,
 };
 use stentor_stream::{
-    Action, ClientStream, Connection, Enabled, FoundClient, Host, Progress, Settings, TlsInfo,
+    ClientStream, ClientStreamAction, ClientStreamProgress, ClientStreamSettings, ConnectionKind,
+    SmEnabledResponse, TlsInfo, TokenLookup, VirtualHost,
 };
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{Condition, FullJid, Stanza, StanzaError, StreamCondition, StreamManagementError, ns};
+use stentor_xmpp::{
+    FullJid, Stanza, StanzaCondition, StanzaError, StreamCondition, StreamManagementError, ns,
+};
 
 /// An event of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum TranscriptEvent {
     /// The stream wrote this text.
     Sent(String),
     /// The stream asked its caller for this action.
-    Asked(String),
+    Action(String),
     /// The stream has ended.
     Ended,
 }
 
 /// The state in which a test starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Given {
+pub(crate) enum InitialState {
     /// A connection without TLS.
     Clear,
     /// A connection with TLS.
@@ -51,8 +55,8 @@ pub(crate) enum Given {
     Managed,
 }
 
-impl Given {
-    pub(crate) fn named(name: &str) -> Self {
+impl InitialState {
+    pub(crate) fn from_name(name: &str) -> Self {
         match name {
             "clear" => Self::Clear,
             "tls" => Self::Tls,
@@ -79,57 +83,65 @@ const BIND: &str = "<iq id='b' type='set'><bind xmlns='urn:ietf:params:xml:ns:xm
     <resource>balcony</resource></bind></iq>";
 
 /// A stream with its unread input and its log.
-pub(crate) struct Session {
+pub(crate) struct StreamHarness {
     pub(crate) stream: ClientStream,
-    pub(crate) events: Vec<Event>,
+    pub(crate) events: Vec<TranscriptEvent>,
     /// Everything that the stream has written.
     pub(crate) written: String,
     unread: Vec<u8>,
     is_websocket: bool,
-    check: Option<PlainCheck>,
+    check: Option<PasswordCheck>,
     bind: Option<FullJid>,
     request: Option<Box<Stanza>>,
 }
 
-impl Session {
-    pub(crate) fn begin(given: Given) -> Self {
-        let connection = match given {
-            Given::Clear => Connection::Clear,
-            Given::WebSocket => Connection::WebSocket,
-            Given::Tls | Given::Mechanisms | Given::Registration | Given::Guests => {
-                Connection::Tls(tls(None))
-            }
-            _ => Connection::Tls(TlsInfo { client: Some(JULIET.clone()), ..tls(None) }),
+impl StreamHarness {
+    pub(crate) fn begin(initial_state: InitialState) -> Self {
+        let connection = match initial_state {
+            InitialState::Clear => ConnectionKind::Clear,
+            InitialState::WebSocket => ConnectionKind::WebSocket,
+            InitialState::Tls
+            | InitialState::Mechanisms
+            | InitialState::Registration
+            | InitialState::Guests => ConnectionKind::Tls(tls(None)),
+            _ => ConnectionKind::Tls(TlsInfo { client: Some(JULIET.clone()), ..tls(None) }),
         };
         let mut session = Self {
             stream: ClientStream::new(Arc::clone(&SETTINGS), connection, Box::new(|bytes| bytes.fill(0))),
             events: Vec::new(),
             written: String::new(),
             unread: Vec::new(),
-            is_websocket: given == Given::WebSocket,
+            is_websocket: initial_state == InitialState::WebSocket,
             check: None,
             bind: None,
             request: None,
         };
-        let script: &[(Given, &str, &[&str])] = &[
-            (Given::Mechanisms, HEADER, &[]),
-            (Given::Authenticated, AUTH, &["credentials"]),
-            (Given::Features, HEADER, &[]),
-            (Given::Bound, BIND, &["bound"]),
-            (Given::Managed, "<enable xmlns='urn:xmpp:sm:3' resume='true'/>", &["enabled"]),
+        let script: &[(InitialState, &str, &[&str])] = &[
+            (InitialState::Mechanisms, HEADER, &[]),
+            (InitialState::Authenticated, AUTH, &["credentials"]),
+            (InitialState::Features, HEADER, &[]),
+            (InitialState::Bound, BIND, &["bound"]),
+            (InitialState::Managed, "<enable xmlns='urn:xmpp:sm:3' resume='true'/>", &["enabled"]),
         ];
-        let order = [Given::Mechanisms, Given::Authenticated, Given::Features, Given::Bound, Given::Managed];
-        let reached = order.iter().position(|state| *state == given).map_or(0, |position| position + 1);
+        let order = [
+            InitialState::Mechanisms,
+            InitialState::Authenticated,
+            InitialState::Features,
+            InitialState::Bound,
+            InitialState::Managed,
+        ];
+        let reached =
+            order.iter().position(|state| *state == initial_state).map_or(0, |position| position + 1);
         for (state, input, answers) in script {
             if order.iter().take(reached).any(|reached| reached == state) {
                 session.feed(input.as_bytes());
-                answers.iter().for_each(|answer| session.answer(answer));
+                answers.iter().for_each(|answer| session.respond(answer));
             }
         }
-        if given == Given::Registration {
+        if initial_state == InitialState::Registration {
             session.feed(HEADER.replace("im.example.com", "chat.example.org").as_bytes());
         }
-        if given == Given::Guests {
+        if initial_state == InitialState::Guests {
             session.feed(HEADER.replace("im.example.com", "guests.example.com").as_bytes());
         }
         session.events.clear();
@@ -151,22 +163,22 @@ impl Session {
             let progress = self.stream.receive(&mut input, &mut out);
             self.sent(&out);
             match progress {
-                Progress::Action(action) => {
-                    let is_tls = matches!(action, Action::StartTls { .. });
+                ClientStreamProgress::ClientStreamAction(action) => {
+                    let is_tls = matches!(action, ClientStreamAction::StartTls { .. });
                     assert!(!is_tls || input.is_empty(), "S030: {} bytes in clear are left", input.len());
-                    self.act(action);
+                    self.handle_action(action);
                 }
-                Progress::Ended => {
-                    if self.events.last() != Some(&Event::Ended) {
-                        self.events.push(Event::Ended);
+                ClientStreamProgress::Ended => {
+                    if self.events.last() != Some(&TranscriptEvent::Ended) {
+                        self.events.push(TranscriptEvent::Ended);
                     }
                     return;
                 }
-                Progress::More => {
+                ClientStreamProgress::More => {
                     assert!(input.is_empty(), "it wants more, and left {} bytes", input.len());
                     return;
                 }
-                Progress::Wait => break,
+                ClientStreamProgress::Wait => break,
             }
         }
         self.unread = input.to_vec();
@@ -174,114 +186,127 @@ impl Session {
 
     fn sent(&mut self, out: &[u8]) {
         if self.is_websocket {
-            return self.events.extend(messages(out).map(Event::Sent));
+            return self.events.extend(messages(out).map(TranscriptEvent::Sent));
         }
         let text = std::str::from_utf8(out).expect("output is UTF-8");
         self.written.push_str(text);
         match self.events.last_mut() {
             _ if text.is_empty() => {}
-            Some(Event::Sent(earlier)) => earlier.push_str(text),
-            _ => self.events.push(Event::Sent(text.to_owned())),
+            Some(TranscriptEvent::Sent(earlier)) => earlier.push_str(text),
+            _ => self.events.push(TranscriptEvent::Sent(text.to_owned())),
         }
     }
 
-    fn act(&mut self, action: Action) {
+    fn handle_action(&mut self, action: ClientStreamAction) {
         let asked = match action {
-            Action::StartTls { host } => format!("StartTls {host}"),
-            Action::NeedCredentials { account } => format!("NeedCredentials {account}"),
-            Action::AskProvider(login) => format!("AskProvider {}", login.domain),
-            Action::Verify(check) => {
+            ClientStreamAction::StartTls { host } => format!("StartTls {host}"),
+            ClientStreamAction::NeedCredentials { account } => format!("NeedCredentials {account}"),
+            ClientStreamAction::CheckWithProvider(login) => format!("AskProvider {}", login.domain),
+            ClientStreamAction::Verify(check) => {
                 self.check = Some(check);
                 "Verify".to_owned()
             }
-            Action::Authenticated { account, mechanism } => {
+            ClientStreamAction::Authenticated { account, mechanism } => {
                 format!("Authenticated {account} {}", mechanism.name())
             }
-            Action::NeedClient { account, id } => format!("NeedClient {account} {id}"),
-            Action::Client(login) => {
+            ClientStreamAction::NeedClient { account, id } => format!("NeedClient {account} {id}"),
+            ClientStreamAction::RecordClient(login) => {
                 let token = login.token.map(|(_, mechanism)| mechanism.name());
                 format!("Client {} used={:?} token={token:?}", login.id, login.used)
             }
-            Action::AuthenticationFailed { account, failure } => {
+            ClientStreamAction::AuthenticationFailed { account, failure } => {
                 let account = account.map_or("-".to_owned(), |account| account.to_string());
                 format!("AuthenticationFailed {account} {}", failure.name())
             }
-            Action::Register { host, request } => {
+            ClientStreamAction::Register { host, request } => {
                 let asked = format!("Register {host} {}", text(&request.to_bytes()));
                 self.request = Some(request);
                 asked
             }
-            Action::Bind { jid } => {
+            ClientStreamAction::Bind { jid } => {
                 self.bind = Some(jid.clone());
                 format!("Bind {jid}")
             }
-            Action::Resume { previd, h } => format!("Resume {previd} {h}"),
-            Action::Enable { resume, max } => format!("Enable resume={resume} max={max:?}"),
-            Action::Begin { carbons, is_active } => format!("Begin carbons={carbons} active={is_active}"),
-            Action::Stanza(stanza) => format!("Stanza {}", text(&stanza.to_bytes())),
-            Action::Answered(None) => "Answered".to_owned(),
-            Action::Answered(Some(answer)) => format!("Answered {}", text(&answer.to_bytes())),
-            Action::AckRequest => "AckRequest".to_owned(),
-            Action::Ack(h) => format!("Ack {h}"),
-            Action::ClientState { is_active } => format!("ClientState {is_active}"),
-            Action::Closed => "Closed".to_owned(),
-            Action::Failed(error) => format!("Failed {}", error.condition.name()),
+            ClientStreamAction::Resume { previd, h } => format!("Resume {previd} {h}"),
+            ClientStreamAction::EnableSm { resume, max } => format!("Enable resume={resume} max={max:?}"),
+            ClientStreamAction::BeginSession { carbons, is_active } => {
+                format!("Begin carbons={carbons} active={is_active}")
+            }
+            ClientStreamAction::Stanza(stanza) => format!("Stanza {}", text(&stanza.to_bytes())),
+            ClientStreamAction::HandledByStream(None) => "Answered".to_owned(),
+            ClientStreamAction::HandledByStream(Some(answer)) => {
+                format!("Answered {}", text(&answer.to_bytes()))
+            }
+            ClientStreamAction::AckRequest => "AckRequest".to_owned(),
+            ClientStreamAction::Ack(h) => format!("Ack {h}"),
+            ClientStreamAction::ClientState { is_active } => format!("ClientState {is_active}"),
+            ClientStreamAction::Closed => "Closed".to_owned(),
+            ClientStreamAction::Failed(error) => format!("Failed {}", error.condition.name()),
         };
-        self.events.push(Event::Asked(asked));
+        self.events.push(TranscriptEvent::Action(asked));
     }
 
     /// Gives the stream an answer, or acts on it without a question.
-    pub(crate) fn answer(&mut self, answer: &str) {
+    pub(crate) fn respond(&mut self, answer: &str) {
         let mut out = Vec::new();
         let (verb, argument) = answer.split_once(' ').unwrap_or((answer, ""));
         let stream = &mut self.stream;
         match verb {
             "tls" => stream.tls_established(tls(Some(argument).filter(|name| !name.is_empty()))),
-            "credentials" => stream.credentials(Ok(Found::Account(CREDENTIAL.clone())), &mut out),
-            "no-credentials" => stream.credentials(Ok(Found::nobody()), &mut out),
-            "fault" => stream.credentials(Err(Fault::new("the store is away")), &mut out),
+            "credentials" => {
+                stream.on_credentials(Ok(CredentialLookup::Account(CREDENTIAL.clone())), &mut out)
+            }
+            "no-credentials" => stream.on_credentials(Ok(CredentialLookup::not_found()), &mut out),
+            "fault" => stream.on_credentials(Err(AuthBackendError::new("the store is away")), &mut out),
             "verified" => {
                 let verdict = self.check.take().expect("a check was asked for").run();
-                stream.verified(verdict, &mut out);
+                stream.on_password_verdict(verdict, &mut out);
             }
             "client" => {
-                let found = (argument != "unknown").then(|| known_client(argument));
-                stream.client_found(Ok(found), &mut out);
+                let lookup = (argument != "unknown").then(|| known_client(argument));
+                stream.on_client_lookup(Ok(lookup), &mut out);
             }
-            "noted" => stream.client_noted(Some(argument).filter(|ends| !ends.is_empty())),
+            "noted" => stream.on_client_recorded(Some(argument).filter(|ends| !ends.is_empty())),
             "registered" => {
                 let answer = self.request.take().expect("a registration was asked for").result_reply(None);
-                stream.registration_answered(&answer, &mut out);
+                stream.send_registration_response(&answer, &mut out);
             }
-            "refuse" => stream.postpone_authentication(stentor_stream::Postponed::TooManyFailures, &mut out),
+            "refuse" => {
+                stream.postpone_authentication(stentor_stream::PostponeReason::TooManyFailures, &mut out)
+            }
             "bound" => {
                 let jid = if argument.is_empty() {
                     self.bind.clone().expect("a bind was asked for")
                 } else {
                     FullJid::parse(argument).expect("a full JID")
                 };
-                stream.bound(&jid, &mut out);
+                stream.on_bound(&jid, &mut out);
             }
             "bind-refused" => {
-                let condition = Condition::from_name(argument).expect("a condition");
-                stream.bind_refused(&StanzaError::new(condition), &mut out);
+                let condition = StanzaCondition::from_name(argument).expect("a condition");
+                stream.on_bind_rejected(&StanzaError::new(condition), &mut out);
             }
             "resumed" => {
                 let h = argument.parse().expect("a count");
                 let jid = FullJid::parse("juliet@im.example.com/balcony").expect("a full JID");
-                stream.resumed(&jid, h, &mut out);
+                stream.on_resumed(&jid, h, &mut out);
             }
-            "resume-failed" => stream.resume_failed(Condition::ItemNotFound, argument.parse().ok(), &mut out),
+            "resume-failed" => {
+                stream.on_resume_failed(StanzaCondition::ItemNotFound, argument.parse().ok(), &mut out)
+            }
             "enabled" => {
-                let enabled = Enabled { id: Some("some-long-sm-id"), max: Some(300), location: None };
-                stream.management_enabled(&enabled, &mut out);
+                let enabled =
+                    SmEnabledResponse { id: Some("some-long-sm-id"), max: Some(300), location: None };
+                stream.on_sm_enabled(&enabled, &mut out);
             }
-            "begun" if argument.is_empty() => stream.begun(None, &mut out),
-            "begun" => stream.begun(Some(&Element::parse(argument, "").expect("an element")), &mut out),
-            "stanza" => stream.stanza(argument.as_bytes(), &mut out),
-            "enabled-unresumable" => stream.management_enabled(&Enabled::default(), &mut out),
-            "enable-refused" => stream.management_refused(Condition::ResourceConstraint, &mut out),
-            "handled" => stream.handled(argument.parse().expect("a count"), &mut out),
+            "begun" if argument.is_empty() => stream.on_session_started(None, &mut out),
+            "begun" => {
+                stream.on_session_started(Some(&Element::parse(argument, "").expect("an element")), &mut out)
+            }
+            "stanza" => stream.send_stanza(argument.as_bytes(), &mut out),
+            "enabled-unresumable" => stream.on_sm_enabled(&SmEnabledResponse::default(), &mut out),
+            "enable-refused" => stream.on_sm_rejected(StanzaCondition::ResourceConstraint, &mut out),
+            "handled" => stream.send_ack(argument.parse().expect("a count"), &mut out),
             "request-ack" => stream.request_ack(&mut out),
             "too-high" => {
                 let error = StreamManagementError { h: 10, sent: 8 };
@@ -297,11 +322,11 @@ impl Session {
 }
 
 /// A known client with one token. Its random bytes are all zero.
-fn known_client(token: &str) -> FoundClient {
+fn known_client(token: &str) -> TokenLookup {
     let now = 1_700_000_000_000;
     let lives = match token {
-        "new" => TOKEN_MILLISECONDS,
-        "old" => TOKEN_MILLISECONDS / 3,
+        "new" => TOKEN_TTL_MILLISECONDS,
+        "old" => TOKEN_TTL_MILLISECONDS / 3,
         _ => 0,
     };
     let mut client = KnownClient::new(now);
@@ -311,7 +336,7 @@ fn known_client(token: &str) -> FoundClient {
         ends: now + lives,
         credential: CREDENTIAL.digest().into(),
     });
-    FoundClient { client, credential: CREDENTIAL.clone(), now }
+    TokenLookup { client, credential: CREDENTIAL.clone(), now }
 }
 
 /// The text messages in these WebSocket frames (RFC 6455 5.2). There are no other frames. Each message is a document
@@ -342,25 +367,25 @@ pub(crate) fn tls(sni: Option<&str>) -> TlsInfo {
 
 /// Several hosts: one with PLAIN in addition to SCRAM, one with registration, one that has moved, one with almost no
 /// features, one with SASL2, and one for guests.
-static SETTINGS: LazyLock<Arc<Settings>> = LazyLock::new(|| {
-    let mut first = Host::new("im.example.com");
-    first.authentication.families.push(Family::Plain);
+static SETTINGS: LazyLock<Arc<ClientStreamSettings>> = LazyLock::new(|| {
+    let mut first = VirtualHost::new("im.example.com");
+    first.authentication.families.push(MechanismFamily::Plain);
     first.features = vec![feature("ver", ns::ROSTER_VERSIONING), feature("sub", ns::PRE_APPROVAL)];
-    let mut second = Host::new("chat.example.org");
+    let mut second = VirtualHost::new("chat.example.org");
     second.stream_management = false;
     second.registration = true;
-    let mut third = Host::new("moved.example.net");
+    let mut third = VirtualHost::new("moved.example.net");
     third.see_other_host = Some("[2001:db8::7]:5222".to_owned());
-    let mut fourth = Host::new("plain.example.com");
+    let mut fourth = VirtualHost::new("plain.example.com");
     fourth.stream_management = false;
-    fourth.authentication.families = vec![Family::Plain];
-    let mut fifth = Host::new("sasl2.example.com");
+    fourth.authentication.families = vec![MechanismFamily::Plain];
+    let mut fifth = VirtualHost::new("sasl2.example.com");
     fifth.sasl2 = true;
-    fifth.authentication.families = vec![Family::Plain];
-    let mut sixth = Host::new("guests.example.com");
-    sixth.authentication.families.push(Family::Anonymous);
+    fifth.authentication.families = vec![MechanismFamily::Plain];
+    let mut sixth = VirtualHost::new("guests.example.com");
+    sixth.authentication.families.push(MechanismFamily::Anonymous);
     let hosts = [first, second, third, fourth, fifth, sixth];
-    let mut settings = Settings::new(ServerSecret::new([3; 32]), hosts);
+    let mut settings = ClientStreamSettings::new(ServerSecret::new([3; 32]), hosts);
     settings.idle_seconds = Some(600);
     settings.unbound_idle_seconds = Some(30);
     Arc::new(settings)

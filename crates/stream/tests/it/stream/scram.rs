@@ -7,12 +7,12 @@ use sasl::client::mechanisms::Scram;
 use sasl::common::ChannelBinding;
 use sasl::common::scram::{ScramProvider, Sha1, Sha256};
 
-use super::harness::{Event, Given, HEADER, Session};
+use super::harness::{HEADER, InitialState, StreamHarness, TranscriptEvent};
 
 /// The decoded text of this element in the stream's last output.
-fn received(session: &Session, name: &str) -> Option<Vec<u8>> {
-    let sent = session.events.iter().rev().find_map(|event| match event {
-        Event::Sent(text) => Some(text),
+fn received(stream_harness: &StreamHarness, name: &str) -> Option<Vec<u8>> {
+    let sent = stream_harness.events.iter().rev().find_map(|event| match event {
+        TranscriptEvent::Sent(text) => Some(text),
         _ => None,
     });
     let (_, rest) = sent?.split_once(&format!("<{name} xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>"))?;
@@ -21,34 +21,34 @@ fn received(session: &Session, name: &str) -> Option<Vec<u8>> {
 }
 
 fn log_in<S: ScramProvider>(password: &str, bound: ChannelBinding) -> bool {
-    let mut session = Session::begin(Given::Tls);
-    session.feed(HEADER.as_bytes());
+    let mut stream_harness = StreamHarness::begin(InitialState::Tls);
+    stream_harness.feed(HEADER.as_bytes());
     let mut client = Scram::<S>::new("juliet", password.to_owned(), bound).expect("a client");
     let mechanism = client.name().to_owned();
-    assert!(session.written.contains(&format!("<mechanism>{mechanism}</mechanism>")), "{mechanism}");
+    assert!(stream_harness.written.contains(&format!("<mechanism>{mechanism}</mechanism>")), "{mechanism}");
     let initial = STANDARD.encode(client.initial());
-    session.feed(
+    stream_harness.feed(
         format!("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='{mechanism}'>{initial}</auth>")
             .as_bytes(),
     );
-    let asked = Event::Asked("NeedCredentials juliet@im.example.com".to_owned());
-    if session.events.last() == Some(&asked) {
-        session.answer("credentials");
+    let asked = TranscriptEvent::Action("NeedCredentials juliet@im.example.com".to_owned());
+    if stream_harness.events.last() == Some(&asked) {
+        stream_harness.respond("credentials");
     }
-    let Some(challenge) = received(&session, "challenge") else { return false };
+    let Some(challenge) = received(&stream_harness, "challenge") else { return false };
     let response = STANDARD.encode(client.response(&challenge).expect("a challenge for it"));
-    session
+    stream_harness
         .feed(format!("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>{response}</response>").as_bytes());
-    let Some(data) = received(&session, "success") else {
+    let Some(data) = received(&stream_harness, "success") else {
         let account = Some("AuthenticationFailed juliet@im.example.com not-authorized".to_owned());
-        assert_eq!(session.events.last().cloned(), account.map(Event::Asked));
+        assert_eq!(stream_harness.events.last().cloned(), account.map(TranscriptEvent::Action));
         return false;
     };
     client.success(&data).expect("the server knows the password, too");
-    session.feed(HEADER.as_bytes());
-    session.feed(b"<iq id='b' type='set'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>");
-    session.answer("bound");
-    assert_eq!(session.stream.jid().map(|jid| jid.bare()), Some("juliet@im.example.com"));
+    stream_harness.feed(HEADER.as_bytes());
+    stream_harness.feed(b"<iq id='b' type='set'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>");
+    stream_harness.respond("bound");
+    assert_eq!(stream_harness.stream.jid().map(|jid| jid.bare()), Some("juliet@im.example.com"));
     true
 }
 

@@ -1,61 +1,70 @@
 //! The information that a stream gives its caller: deadlines, its user and its ids.
 
-use stentor_stream::Deadline;
+use stentor_stream::StreamDeadline;
 
-use super::harness::{Event, Given, HEADER, Session};
+use super::harness::{HEADER, InitialState, StreamHarness, TranscriptEvent};
 
 #[test]
 fn each_stage_has_its_deadline() {
-    let partial = Deadline::Element;
-    for (given, input, answers, expected) in [
-        (Given::Clear, "", &[][..], Deadline::Negotiation),
-        (Given::Clear, HEADER, &[], Deadline::Negotiation),
-        (Given::Clear, "<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>", &[], Deadline::Handshake),
+    let partial = StreamDeadline::Element;
+    for (initial_state, input, answers, expected) in [
+        (InitialState::Clear, "", &[][..], StreamDeadline::Negotiation),
+        (InitialState::Clear, HEADER, &[], StreamDeadline::Negotiation),
         (
-            Given::Clear,
+            InitialState::Clear,
+            "<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>",
+            &[],
+            StreamDeadline::Handshake,
+        ),
+        (
+            InitialState::Clear,
             "<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>",
             &["tls"],
-            Deadline::Negotiation,
+            StreamDeadline::Negotiation,
         ),
-        (Given::Tls, "", &[], Deadline::Negotiation),
-        (Given::Mechanisms, "<auth", &[], Deadline::Negotiation),
-        (Given::Authenticated, "", &[], Deadline::Negotiation),
-        (Given::Features, "<iq", &[], Deadline::Negotiation),
-        (Given::Bound, "", &[], Deadline::None),
-        (Given::Bound, " ", &[], Deadline::None),
-        (Given::Bound, "<presence", &[], partial),
-        (Given::Bound, "<presence>", &[], partial),
-        (Given::Bound, "<presence/>", &[], Deadline::None),
-        (Given::Bound, "<presence/><", &[], partial),
-        (Given::Bound, "", &["close"], Deadline::Close),
-        (Given::Bound, "<presence", &["close"], Deadline::Close),
-        (Given::Bound, "</stream:stream>", &[], Deadline::Close),
-        (Given::Mechanisms, "", &["close"], Deadline::Close),
-        (Given::Bound, "", &["fail reset"], Deadline::Close),
+        (InitialState::Tls, "", &[], StreamDeadline::Negotiation),
+        (InitialState::Mechanisms, "<auth", &[], StreamDeadline::Negotiation),
+        (InitialState::Authenticated, "", &[], StreamDeadline::Negotiation),
+        (InitialState::Features, "<iq", &[], StreamDeadline::Negotiation),
+        (InitialState::Bound, "", &[], StreamDeadline::None),
+        (InitialState::Bound, " ", &[], StreamDeadline::None),
+        (InitialState::Bound, "<presence", &[], partial),
+        (InitialState::Bound, "<presence>", &[], partial),
+        (InitialState::Bound, "<presence/>", &[], StreamDeadline::None),
+        (InitialState::Bound, "<presence/><", &[], partial),
+        (InitialState::Bound, "", &["close"], StreamDeadline::Close),
+        (InitialState::Bound, "<presence", &["close"], StreamDeadline::Close),
+        (InitialState::Bound, "</stream:stream>", &[], StreamDeadline::Close),
+        (InitialState::Mechanisms, "", &["close"], StreamDeadline::Close),
+        (InitialState::Bound, "", &["fail reset"], StreamDeadline::Close),
     ] {
-        let mut session = Session::begin(given);
+        let mut stream_harness = StreamHarness::begin(initial_state);
         if input.starts_with("<starttls") {
-            session.feed(HEADER.as_bytes());
+            stream_harness.feed(HEADER.as_bytes());
         }
-        session.feed(input.as_bytes());
-        answers.iter().for_each(|answer| session.answer(answer));
-        assert_eq!(session.stream.deadline(), expected, "{given:?} {input} {answers:?}");
+        stream_harness.feed(input.as_bytes());
+        answers.iter().for_each(|answer| stream_harness.respond(answer));
+        assert_eq!(stream_harness.stream.deadline(), expected, "{initial_state:?} {input} {answers:?}");
     }
 }
 
 #[test]
 fn stream_knows_its_account() {
-    for (given, account, jid) in [
-        (Given::Clear, None, None),
-        (Given::Mechanisms, None, None),
-        (Given::Authenticated, Some("juliet@im.example.com"), None),
-        (Given::Features, Some("juliet@im.example.com"), None),
-        (Given::Bound, Some("juliet@im.example.com"), Some("juliet@im.example.com/balcony")),
-        (Given::Managed, Some("juliet@im.example.com"), Some("juliet@im.example.com/balcony")),
+    for (initial_state, account, jid) in [
+        (InitialState::Clear, None, None),
+        (InitialState::Mechanisms, None, None),
+        (InitialState::Authenticated, Some("juliet@im.example.com"), None),
+        (InitialState::Features, Some("juliet@im.example.com"), None),
+        (InitialState::Bound, Some("juliet@im.example.com"), Some("juliet@im.example.com/balcony")),
+        (InitialState::Managed, Some("juliet@im.example.com"), Some("juliet@im.example.com/balcony")),
     ] {
-        let session = Session::begin(given);
-        assert_eq!(session.stream.account().as_ref().map(|account| account.as_str()), account, "{given:?}");
-        assert_eq!(session.stream.jid().map(|jid| jid.as_str()), jid, "{given:?}");
+        let stream_harness = StreamHarness::begin(initial_state);
+        assert_eq!(
+            stream_harness.stream.account().as_ref().map(|account| account.as_str()),
+            account,
+            "{initial_state:?}"
+        );
+        assert_eq!(stream_harness.stream.jid().map(|jid| jid.as_str()), jid, "{initial_state:?}");
     }
 }
 
@@ -75,50 +84,65 @@ fn answers_without_a_question_are_ignored() {
         "enabled",
         "enable-refused",
     ];
-    for given in
-        [Given::Clear, Given::Tls, Given::Mechanisms, Given::Authenticated, Given::Features, Given::Bound]
-    {
-        let mut session = Session::begin(given);
-        let (deadline, account) = (session.stream.deadline(), session.stream.account());
-        answers.iter().for_each(|answer| session.answer(answer));
-        assert_eq!(session.events, [], "{given:?}");
-        assert_eq!((session.stream.deadline(), session.stream.account()), (deadline, account), "{given:?}");
-        session.feed(b"<foo xmlns='bar'/>");
-        assert_eq!(session.events.last(), Some(&Event::Ended), "{given:?}");
+    for initial_state in [
+        InitialState::Clear,
+        InitialState::Tls,
+        InitialState::Mechanisms,
+        InitialState::Authenticated,
+        InitialState::Features,
+        InitialState::Bound,
+    ] {
+        let mut stream_harness = StreamHarness::begin(initial_state);
+        let (deadline, account) = (stream_harness.stream.deadline(), stream_harness.stream.account());
+        answers.iter().for_each(|answer| stream_harness.respond(answer));
+        assert_eq!(stream_harness.events, [], "{initial_state:?}");
+        assert_eq!(
+            (stream_harness.stream.deadline(), stream_harness.stream.account()),
+            (deadline, account),
+            "{initial_state:?}"
+        );
+        stream_harness.feed(b"<foo xmlns='bar'/>");
+        assert_eq!(stream_harness.events.last(), Some(&TranscriptEvent::Ended), "{initial_state:?}");
     }
 }
 
 /// The stream ended before it could ask a question. The question is then dropped.
 #[test]
 fn question_is_dropped_after_the_end() {
-    let mut session = Session::begin(Given::Mechanisms);
-    session.feed(b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>AGp1bGlldAB4</auth>");
-    session.events.clear();
-    session.stream.credentials(Ok(stentor_auth::Found::nobody()), &mut Vec::new());
-    session.answer("fail system-shutdown");
-    let [Event::Sent(_), Event::Asked(asked), Event::Ended] = session.events.as_slice() else {
-        panic!("{:?}", session.events)
+    let mut stream_harness = StreamHarness::begin(InitialState::Mechanisms);
+    stream_harness
+        .feed(b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>AGp1bGlldAB4</auth>");
+    stream_harness.events.clear();
+    stream_harness.stream.on_credentials(Ok(stentor_auth::CredentialLookup::not_found()), &mut Vec::new());
+    stream_harness.respond("fail system-shutdown");
+    let [TranscriptEvent::Sent(_), TranscriptEvent::Action(asked), TranscriptEvent::Ended] =
+        stream_harness.events.as_slice()
+    else {
+        panic!("{:?}", stream_harness.events)
     };
     assert_eq!(asked, "Failed system-shutdown");
 }
 
 #[test]
 fn successful_registrations_do_not_end_the_stream() {
-    let mut session = Session::begin(Given::Registration);
+    let mut stream_harness = StreamHarness::begin(InitialState::Registration);
     let query = "<query xmlns='jabber:iq:register'/>";
     for _ in 0..20 {
-        session.feed(format!("<iq type='get' id='a'>{query}</iq>").as_bytes());
-        session.answer("registered");
-        session.feed(format!("<iq type='set' id='b'>{query}</iq>").as_bytes());
-        session.answer("registered");
+        stream_harness.feed(format!("<iq type='get' id='a'>{query}</iq>").as_bytes());
+        stream_harness.respond("registered");
+        stream_harness.feed(format!("<iq type='set' id='b'>{query}</iq>").as_bytes());
+        stream_harness.respond("registered");
     }
-    assert_eq!(session.events.last(), Some(&Event::Sent("<iq type='result' id='b'/>".to_owned())));
+    assert_eq!(
+        stream_harness.events.last(),
+        Some(&TranscriptEvent::Sent("<iq type='result' id='b'/>".to_owned()))
+    );
     for _ in 0..20 {
-        session.feed(format!("<iq type='get' id='a'>{query}</iq>").as_bytes());
-        if session.events.last() == Some(&Event::Ended) {
+        stream_harness.feed(format!("<iq type='get' id='a'>{query}</iq>").as_bytes());
+        if stream_harness.events.last() == Some(&TranscriptEvent::Ended) {
             return;
         }
-        session.answer("registered");
+        stream_harness.respond("registered");
     }
     panic!("a stranger may ask for the form as often as it likes");
 }

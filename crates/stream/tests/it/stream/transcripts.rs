@@ -1,9 +1,9 @@
 //! Runs the files in `transcripts/`. The start of a line says what it is:
 //!
 //! - `=` a test and its name,
-//! - `given:` the state in which it starts (see [`Given`]),
+//! - `given:` the state in which it starts (see [`InitialState`]),
 //! - `C:` input from the client, in one read,
-//! - `do:` an answer of the caller (see [`Session::answer`]),
+//! - `do:` an answer of the caller (see [`StreamHarness::respond`]),
 //! - `S:` output of the stream, `A:` an action, `end` the end of the stream. Together they are everything since the
 //!   last `C:` or `do:`, in order,
 //! - white space: a continuation of the previous line, joined by a space unless it starts with a tag,
@@ -11,36 +11,36 @@
 //!
 //! Each test runs several times, with the client's input cut into different pieces.
 
-use super::harness::{Event, Given, Session};
+use super::harness::{InitialState, StreamHarness, TranscriptEvent};
 
-struct Test {
+struct TranscriptCase {
     name: String,
-    given: Given,
-    steps: Vec<Step>,
+    given: InitialState,
+    steps: Vec<TranscriptStep>,
 }
 
-struct Step {
+struct TranscriptStep {
     line: usize,
-    stimulus: Stimulus,
-    expected: Vec<Event>,
+    stimulus: TranscriptInput,
+    expected: Vec<TranscriptEvent>,
 }
 
-enum Stimulus {
+enum TranscriptInput {
     Client(String),
     Caller(String),
 }
 
 /// The pieces into which the client's input is cut.
 #[derive(Clone, Copy, Debug)]
-enum Cut {
+enum InputChunking {
     Whole,
     Every(usize),
     /// Pieces of random length, from this seed.
     Random(u64),
 }
 
-fn parse(file: &str, text: &str) -> Vec<Test> {
-    let mut tests: Vec<Test> = Vec::new();
+fn parse(file: &str, text: &str) -> Vec<TranscriptCase> {
+    let mut tests: Vec<TranscriptCase> = Vec::new();
     let mut lines: Vec<(usize, String)> = Vec::new();
     for (number, line) in text.lines().enumerate() {
         match line.strip_prefix([' ', '\t']) {
@@ -59,30 +59,34 @@ fn parse(file: &str, text: &str) -> Vec<Test> {
     for (number, line) in lines {
         let (kind, rest) = line.split_once(' ').unwrap_or((&line, ""));
         if kind == "=" {
-            tests.push(Test { name: format!("{file}: {rest}"), given: Given::Clear, steps: Vec::new() });
+            tests.push(TranscriptCase {
+                name: format!("{file}: {rest}"),
+                given: InitialState::Clear,
+                steps: Vec::new(),
+            });
             continue;
         }
-        let test = tests.last_mut().expect("a test begins with '='");
-        let stimulus = match kind {
+        let case = tests.last_mut().expect("a test begins with '='");
+        let input = match kind {
             "given:" => {
-                test.given = Given::named(rest);
+                case.given = InitialState::from_name(rest);
                 continue;
             }
-            "C:" => Some(Stimulus::Client(unescape(rest))),
-            "do:" => Some(Stimulus::Caller(rest.to_owned())),
+            "C:" => Some(TranscriptInput::Client(unescape(rest))),
+            "do:" => Some(TranscriptInput::Caller(rest.to_owned())),
             _ => None,
         };
-        if let Some(stimulus) = stimulus {
-            test.steps.push(Step { line: number, stimulus, expected: Vec::new() });
+        if let Some(input) = input {
+            case.steps.push(TranscriptStep { line: number, stimulus: input, expected: Vec::new() });
             continue;
         }
         let event = match kind {
-            "S:" => Event::Sent(rest.to_owned()),
-            "A:" => Event::Asked(rest.to_owned()),
-            "end" => Event::Ended,
+            "S:" => TranscriptEvent::Sent(rest.to_owned()),
+            "A:" => TranscriptEvent::Action(rest.to_owned()),
+            "end" => TranscriptEvent::Ended,
             _ => panic!("{file}:{number}: {line}"),
         };
-        test.steps.last_mut().expect("a stimulus before").expected.push(event);
+        case.steps.last_mut().expect("a stimulus before").expected.push(event);
     }
     tests
 }
@@ -92,33 +96,33 @@ fn unescape(text: &str) -> String {
     text.replace("\\n", "\n").replace("\\0", "\0")
 }
 
-fn run(test: &Test, cut: Cut) {
-    let mut session = Session::begin(test.given);
-    let mut seed = if let Cut::Random(seed) = cut { seed } else { 1 };
-    for step in &test.steps {
-        session.events.clear();
+fn run(case: &TranscriptCase, input_chunking: InputChunking) {
+    let mut stream_harness = StreamHarness::begin(case.given);
+    let mut seed = if let InputChunking::Random(seed) = input_chunking { seed } else { 1 };
+    for step in &case.steps {
+        stream_harness.events.clear();
         match &step.stimulus {
-            Stimulus::Caller(answer) => session.answer(answer),
-            Stimulus::Client(text) => {
+            TranscriptInput::Caller(answer) => stream_harness.respond(answer),
+            TranscriptInput::Client(text) => {
                 let mut rest = text.as_bytes();
                 while !rest.is_empty() {
                     seed =
                         seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                    let length = match cut {
-                        Cut::Whole => rest.len(),
-                        Cut::Every(length) => length,
-                        Cut::Random(_) => usize::try_from(seed >> 59).expect("five bits") + 1,
+                    let length = match input_chunking {
+                        InputChunking::Whole => rest.len(),
+                        InputChunking::Every(length) => length,
+                        InputChunking::Random(_) => usize::try_from(seed >> 59).expect("five bits") + 1,
                     };
                     let (piece, left) = rest.split_at(length.min(rest.len()));
-                    session.feed(piece);
+                    stream_harness.feed(piece);
                     rest = left;
                 }
             }
         }
         assert_eq!(
-            session.events, step.expected,
-            "\n{} (line {}), cut {cut:?}\nread: {:#?}",
-            test.name, step.line, session.events
+            stream_harness.events, step.expected,
+            "\n{} (line {}), cut {input_chunking:?}\nread: {:#?}",
+            case.name, step.line, stream_harness.events
         );
     }
 }
@@ -143,8 +147,8 @@ pub(crate) fn client_lines() -> Vec<Vec<u8>> {
     let steps = tests.flat_map(|test| test.steps);
     steps
         .filter_map(|step| match step.stimulus {
-            Stimulus::Client(text) => Some(text.into_bytes()),
-            Stimulus::Caller(_) => None,
+            TranscriptInput::Client(text) => Some(text.into_bytes()),
+            TranscriptInput::Caller(_) => None,
         })
         .collect()
 }
@@ -154,9 +158,9 @@ fn check(file: &str) {
     let tests = parse(file, text);
     assert_eq!(tests.len(), *count, "tests in {file}");
     for test in &tests {
-        let cuts = [Cut::Whole, Cut::Every(1), Cut::Every(7)];
-        for cut in cuts.into_iter().chain((0..8).map(Cut::Random)) {
-            run(test, cut);
+        let cuts = [InputChunking::Whole, InputChunking::Every(1), InputChunking::Every(7)];
+        for input_chunking in cuts.into_iter().chain((0..8).map(InputChunking::Random)) {
+            run(test, input_chunking);
         }
     }
 }

@@ -1,24 +1,24 @@
 //! The configuration of a member.
 
-use super::{Cluster, Member};
-use crate::database::Database;
-use crate::server::{DOMAIN, Listeners};
+use super::{TestCluster, TestMember};
+use crate::database::TestDatabase;
+use crate::server::{ClientPorts, DOMAIN};
 use std::fs;
 use std::path::PathBuf;
 
-impl Cluster {
+impl TestCluster {
     /// Writes a member's configuration.
-    pub(super) fn configure(&self, name: &str, of_host: &str) -> Result<PathBuf, String> {
+    pub(super) fn configure(&self, name: &str, host_settings: &str) -> Result<PathBuf, String> {
         let file = self.member(name).folder.join("stentor.toml");
-        fs::write(&file, self.configuration(name, of_host)).map_err(|e| e.to_string())?;
+        fs::write(&file, self.configuration(name, host_settings)).map_err(|e| e.to_string())?;
         Ok(file)
     }
 
-    fn configuration(&self, name: &str, of_host: &str) -> String {
-        let Member { listeners: Listeners { starttls, direct }, http, web, database: proxy, .. } =
+    fn configuration(&self, name: &str, host_settings: &str) -> String {
+        let TestMember { listeners: ClientPorts { starttls, direct }, http, web, database: proxy, .. } =
             self.member(name);
         let (chain, key) = (&self.files.chain, &self.files.key);
-        let Database { engine, user, name: database, .. } = &self.database;
+        let TestDatabase { engine, user, name: database, .. } = &self.database;
         let (engine, scheme) = engine.names();
         let (place, federation) = (proxy.address(), &self.federation);
         format!(
@@ -27,7 +27,7 @@ impl Cluster {
 domain = {DOMAIN:?}
 certificate = {chain:?}
 key = {key:?}
-{of_host}
+{host_settings}
 [listen]
 c2s = ["{starttls}"]
 c2s_tls = ["{direct}"]

@@ -2,7 +2,7 @@
 
 use super::{framed, ours};
 use crate::programs::{line_of, read, takes};
-use crate::support::{HEADER, Random, damage, stanza};
+use crate::support::{HEADER, SeededRng, damage, stanza};
 
 const DOCUMENTS: u64 = 8_000;
 
@@ -11,10 +11,10 @@ const DOCUMENTS: u64 = 8_000;
 fn agrees(parser: &str) {
     let (mut documents, mut expected) = (Vec::new(), Vec::new());
     for seed in 0..DOCUMENTS {
-        let mut random = Random::new(seed);
-        let mut fragment = stanza(&mut random, seed % 2 == 0).into_bytes();
+        let mut seeded_rng = SeededRng::new(seed);
+        let mut fragment = stanza(&mut seeded_rng, seed % 2 == 0).into_bytes();
         if seed % 5 == 0 {
-            damage(&mut random, &mut fragment);
+            damage(&mut seeded_rng, &mut fragment);
         }
         let Some((element, text)) = framed(&fragment).filter(|(_, text)| takes(parser, text)) else {
             continue;

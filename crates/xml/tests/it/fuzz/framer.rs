@@ -1,10 +1,10 @@
 //! Bodies of two fuzz targets. One reads the bytes as a stream, the other as an element.
 
-use stentor_xml::{Element, Frame, Framer, Limits};
+use stentor_xml::{Element, Framer, XmlFrame, XmlLimits};
 
 /// Limits so low that random input exceeds them.
-const LIMITS: Limits =
-    Limits { stanza_bytes_max: 512, depth_max: 6, attributes_max: 4, namespaces_max: 4, elements_max: 12 };
+const LIMITS: XmlLimits =
+    XmlLimits { stanza_bytes_max: 512, depth_max: 6, attributes_max: 4, namespaces_max: 4, elements_max: 12 };
 
 /// Reads the bytes whole, byte by byte, and in two halves. The frames and the error must be the same. Each element
 /// must be within the limits, and must stay the same when it is written and read again.
@@ -32,13 +32,13 @@ fn frames<'a>(pieces: impl Iterator<Item = &'a [u8]>) -> Vec<String> {
     for mut piece in pieces {
         loop {
             match framer.next(&mut piece) {
-                Ok(Some(Frame::Header(raw))) => found.push(format!("{raw:?}")),
-                Ok(Some(Frame::Element(raw))) => {
+                Ok(Some(XmlFrame::Header(raw))) => found.push(format!("{raw:?}")),
+                Ok(Some(XmlFrame::Element(raw))) => {
                     assert!(raw.bytes.len() <= LIMITS.stanza_bytes_max as usize);
                     found.push(format!("{raw:?}"));
                     round_trip(&raw.to_element());
                 }
-                Ok(Some(Frame::End)) => found.push("end".to_owned()),
+                Ok(Some(XmlFrame::End)) => found.push("end".to_owned()),
                 Ok(None) => break,
                 Err(error) => {
                     found.push(format!("{error:?}"));

@@ -1,7 +1,7 @@
 //! Body of a fuzz target. The bytes are read as the stanzas of a stream.
 
-use stentor_xml::{ElementBuilder, Frame, Framer, Limits};
-use stentor_xmpp::{Condition, Stanza, StanzaFault, ns};
+use stentor_xml::{ElementBuilder, Framer, XmlFrame, XmlLimits};
+use stentor_xmpp::{InvalidStanzaError, Stanza, StanzaCondition, ns};
 
 /// Checks that:
 ///
@@ -9,17 +9,17 @@ use stentor_xmpp::{Condition, Stanza, StanzaFault, ns};
 /// - a change to the stanza changes nothing else,
 /// - the answer to a refused stanza is a valid stanza.
 pub(crate) fn stanza(data: &[u8]) {
-    let mut framer = Framer::new(Limits::CLIENT);
+    let mut framer = Framer::new(XmlLimits::CLIENT);
     let mut input = data;
     while let Ok(Some(frame)) = framer.next(&mut input) {
-        let Frame::Element(raw) = frame else { continue };
+        let XmlFrame::Element(raw) = frame else { continue };
         match Stanza::from_raw(&raw, ns::CLIENT) {
             Ok(stanza) => accepted(&stanza),
-            Err(StanzaFault::Stanza(reply)) => {
+            Err(InvalidStanzaError::Stanza(reply)) => {
                 assert!(reply.is_error() && reply.has_child("error", ns::CLIENT));
                 same_when_read(&reply);
             }
-            Err(StanzaFault::Stream(_) | StanzaFault::Drop) => {}
+            Err(InvalidStanzaError::Stream(_) | InvalidStanzaError::Drop) => {}
         }
     }
 }
@@ -45,7 +45,7 @@ fn accepted(stanza: &Stanza) {
     assert_eq!(changed.children().len(), 0, "{before}");
     // Some namespace declarations may be left that are no longer needed.
     like_when_read(&changed);
-    if let Some(reply) = stanza.error_reply(Condition::ServiceUnavailable.into()) {
+    if let Some(reply) = stanza.error_reply(StanzaCondition::ServiceUnavailable.into()) {
         same_when_read(&reply);
     }
     assert_eq!(text(stanza), before);

@@ -5,7 +5,7 @@
 //! answers for a while, and repeats the `unavailable` unless the last answer says that the client is out.
 //! A record names the leavings without such an answer, so that the account's next owner goes on with them.
 
-use super::{BROKEN, ENTERING, SEATS_MAX, Seats};
+use super::{JOINING_PROPERTY_PREFIX, RECONNECT_PING_DELAY, REMOTE_OCCUPANTS_MAX, RemoteOccupants};
 use crate::stanza::xep_0045_status::codes;
 use crate::stored;
 use crate::user::User;
@@ -13,24 +13,24 @@ use crate::user::collection::STATE;
 use crate::user::contacts::bare_presence;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Key, Now};
-use stentor_xmpp::{FullJid, Jid, Kind, PresenceType, Stanza, ns};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// Milliseconds from the leaving to each check.
-const CHECKS: [u64; 4] = [10_000, 30_000, 60_000, 120_000];
-/// The name of the [`Unconfirmed`] record.
+const CHECK_DELAYS: [u64; 4] = [10_000, 30_000, 60_000, 120_000];
+/// The name of the [`StoredPendingLeaves`] record.
 pub(super) const RECORD: &str = "leaving";
 
 /// The leavings that no room has confirmed: each client, and its address in the room.
 #[derive(Debug, Serialize, Deserialize)]
-struct Unconfirmed {
+struct StoredPendingLeaves {
     v: u8,
     seats: Vec<(String, String)>,
 }
 
 /// A seat that its client has left.
 #[derive(Debug)]
-pub(super) struct Left {
+pub(super) struct PendingLeave {
     client: FullJid,
     address: FullJid,
     /// When the checks began, on the monotonic clock. `None` for a stored leaving, until all sessions have attached.
@@ -38,39 +38,41 @@ pub(super) struct Left {
     /// The number of checks that are done.
     checks: usize,
     /// True if the room's last answer says that the client is out.
-    is_gone: bool,
+    is_confirmed: bool,
 }
 
-impl Left {
+impl PendingLeave {
     /// True for this client, with this address in a room.
-    pub(super) fn is_of(&self, client: &str, address: &str) -> bool {
+    pub(super) fn matches(&self, client: &str, address: &str) -> bool {
         self.client.as_str() == client && self.address.as_str() == address
     }
 
     /// The time of the next check, on the monotonic clock.
     pub(super) fn due(&self) -> Option<u64> {
-        Some(self.at? + CHECKS.get(self.checks)?)
+        Some(self.at? + CHECK_DELAYS.get(self.checks)?)
     }
 
     fn has_checks(&self) -> bool {
-        self.checks < CHECKS.len()
+        self.checks < CHECK_DELAYS.len()
     }
 }
 
-impl Seats {
+impl RemoteOccupants {
     /// Begins the checks of a leaving, unless there are too many.
     pub(super) fn watch_leaving(&mut self, now: Option<Now>, client: FullJid, address: FullJid) {
-        self.left.retain(|it| !it.is_of(client.as_str(), address.as_str()));
-        if self.left.len() < SEATS_MAX {
+        self.pending_leaves.retain(|it| !it.matches(client.as_str(), address.as_str()));
+        if self.pending_leaves.len() < REMOTE_OCCUPANTS_MAX {
             let at = now.map(|now| now.monotonic);
-            self.left.push(Left { client, address, at, checks: 0, is_gone: false });
+            self.pending_leaves.push(PendingLeave { client, address, at, checks: 0, is_confirmed: false });
         }
     }
 
     /// Restores the stored leavings.
     pub(super) fn recover_leaving(&mut self, record: &[u8]) {
         self.has_record = true;
-        for (client, address) in stored::read::<Unconfirmed>(record).into_iter().flat_map(|it| it.seats) {
+        for (client, address) in
+            stored::decode::<StoredPendingLeaves>(record).into_iter().flat_map(|it| it.seats)
+        {
             if let (Ok(client), Ok(address)) = (FullJid::parse(&client), FullJid::parse(&address)) {
                 self.watch_leaving(None, client, address);
             }
@@ -79,8 +81,9 @@ impl Seats {
 
     /// The room itself has ended this stay, so there is no leaving to repeat.
     pub(super) fn end_checks(&mut self, client: &str, address: &str) {
-        let left = self.left.iter_mut().filter(|left| left.is_of(client, address));
-        left.for_each(|left| left.checks = CHECKS.len());
+        let pending_leaves =
+            self.pending_leaves.iter_mut().filter(|pending_leaves| pending_leaves.matches(client, address));
+        pending_leaves.for_each(|pending_leaves| pending_leaves.checks = CHECK_DELAYS.len());
     }
 }
 
@@ -94,9 +97,14 @@ fn is_echo(presence: &Stanza) -> bool {
 impl User {
     /// All sessions have attached, so the checks of stored leavings can tell who has entered again.
     pub(crate) fn resume_leaving(&mut self, now: Now, effects: &mut Effects) {
-        if self.rooms.seats.left.iter().any(|left| left.at.is_none()) {
-            self.rooms.seats.left.iter_mut().for_each(|left| left.at = left.at.or(Some(now.monotonic)));
-            self.schedule_rooms(now, effects);
+        if self.rooms.remote_occupants.pending_leaves.iter().any(|pending_leaves| pending_leaves.at.is_none())
+        {
+            self.rooms
+                .remote_occupants
+                .pending_leaves
+                .iter_mut()
+                .for_each(|pending_leaves| pending_leaves.at = pending_leaves.at.or(Some(now.monotonic)));
+            self.schedule_self_pings(now, effects);
         }
     }
 
@@ -109,90 +117,111 @@ impl User {
         directed: &BTreeSet<Jid>,
         effects: &mut Effects,
     ) {
-        let is_remote = |to: &&Jid| matches!(self.hosts.entity_of(to), Some(Key::Domain(_)));
+        let is_remote = |to: &&Jid| matches!(self.hosts.entity_of(to), Some(EntityKey::Domain(_)));
         let others = directed.iter().filter(is_remote).filter(|to| !self.sees_presence(to));
         for address in others.filter_map(Jid::to_full).collect::<Vec<_>>() {
-            self.rooms.seats.watch_leaving(Some(now), client.clone(), address);
+            self.rooms.remote_occupants.watch_leaving(Some(now), client.clone(), address);
         }
-        if !self.rooms.seats.left.is_empty() {
+        if !self.rooms.remote_occupants.pending_leaves.is_empty() {
             self.record_leaving(effects);
-            self.schedule_rooms(now, effects);
+            self.schedule_self_pings(now, effects);
         }
     }
 
     /// Stores the leavings that are not confirmed.
     pub(super) fn record_leaving(&mut self, effects: &mut Effects) {
-        if self.rooms.seats.left.len() >= SEATS_MAX {
+        if self.rooms.remote_occupants.pending_leaves.len() >= REMOTE_OCCUPANTS_MAX {
             effects.limit_reached(format!(
-                "The limit of rooms on other servers that an account has left and still checks is {SEATS_MAX}."
+                "The limit of rooms on other servers that an account has left and still checks is {REMOTE_OCCUPANTS_MAX}."
             ));
         }
-        let open = self.rooms.seats.left.iter().filter(|left| left.has_checks() && !left.is_gone);
-        let seats: Vec<_> = open.map(|left| (left.client.to_string(), left.address.to_string())).collect();
-        if !seats.is_empty() && self.account.is_some() {
-            self.rooms.seats.has_record = true;
-            effects.put(STATE, RECORD, serde_json::json!(Unconfirmed { v: 1, seats }).to_string());
-        } else if self.rooms.seats.has_record {
-            self.rooms.seats.has_record = false;
+        let open = self
+            .rooms
+            .remote_occupants
+            .pending_leaves
+            .iter()
+            .filter(|pending_leaves| pending_leaves.has_checks() && !pending_leaves.is_confirmed);
+        let remote_occupants: Vec<_> = open
+            .map(|pending_leaves| (pending_leaves.client.to_string(), pending_leaves.address.to_string()))
+            .collect();
+        if !remote_occupants.is_empty() && self.account.is_some() {
+            self.rooms.remote_occupants.has_record = true;
+            effects.put(
+                STATE,
+                RECORD,
+                serde_json::json!(StoredPendingLeaves { v: 1, seats: remote_occupants }).to_string(),
+            );
+        } else if self.rooms.remote_occupants.has_record {
+            self.rooms.remote_occupants.has_record = false;
             effects.delete(STATE, RECORD);
         }
     }
 
     /// Notes the presence of a client that has left its room.
-    pub(super) fn note_leaving(&mut self, stanza: &Stanza) {
-        if self.rooms.seats.left.is_empty() || stanza.kind() != Kind::Presence {
+    pub(super) fn on_leave_presence(&mut self, stanza: &Stanza) {
+        if self.rooms.remote_occupants.pending_leaves.is_empty() || stanza.kind() != StanzaKind::Presence {
             return;
         }
         if let Some((address, client)) = stanza.from().zip(stanza.to()) {
-            let is_gone = stanza.presence_type() != PresenceType::Available;
-            let left = self.rooms.seats.left.iter_mut();
-            left.filter(|it| it.is_of(client.as_str(), address.as_str())).for_each(|it| it.is_gone = is_gone);
+            let is_confirmed = stanza.presence_type() != PresenceType::Available;
+            let pending_leaves = self.rooms.remote_occupants.pending_leaves.iter_mut();
+            pending_leaves
+                .filter(|it| it.matches(client.as_str(), address.as_str()))
+                .for_each(|it| it.is_confirmed = is_confirmed);
         }
     }
 
     /// Handles the late answer to a leaving, for a client that has asked to enter again. A presence of the old stay may
     /// have passed for the answer to that request. So the client counts as entering once more.
-    pub(super) fn note_echo(&mut self, now: Now, place: usize, presence: &Stanza, effects: &mut Effects) {
-        let Seats { seats, left, .. } = &mut *self.rooms.seats;
-        let Some(seat) = seats.get_mut(place).filter(|_| is_echo(presence)) else { return };
-        let has_left = |it: &Left| it.has_checks() && it.is_of(seat.client.as_str(), seat.address.as_str());
-        let resource = self.resources.iter_mut().find(|it| it.jid == seat.client && !seat.is_entered_by(it));
-        if let Some(resource) = resource.filter(|_| left.iter().any(has_left)) {
-            resource.switches.set(&format!("{ENTERING}{}", seat.address), Some(""));
-            resource.show(effects);
-            seat.ask = now.monotonic + BROKEN;
-            self.schedule_rooms(now, effects);
+    pub(super) fn on_leave_echo(
+        &mut self,
+        now: Now,
+        occupant_index: usize,
+        presence: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let RemoteOccupants { occupants, pending_leaves, .. } = &mut *self.rooms.remote_occupants;
+        let Some(seat) = occupants.get_mut(occupant_index).filter(|_| is_echo(presence)) else { return };
+        let has_left =
+            |it: &PendingLeave| it.has_checks() && it.matches(seat.client.as_str(), seat.address.as_str());
+        let resource = self.resources.iter_mut().find(|it| it.jid == seat.client && !seat.is_joining(it));
+        if let Some(resource) = resource.filter(|_| pending_leaves.iter().any(has_left)) {
+            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", seat.address), Some(""));
+            resource.send_snapshot(effects);
+            seat.next_ping = now.monotonic + RECONNECT_PING_DELAY;
+            self.schedule_self_pings(now, effects);
         }
     }
 
     /// Does the checks that are due. A client that has entered the room again is left alone.
-    pub(super) fn repeat_leaving(&mut self, now: Now, effects: &mut Effects) {
+    pub(super) fn retry_leaves(&mut self, now: Now, effects: &mut Effects) {
         let (mut repeats, mut has_checked) = (Vec::new(), false);
-        let is_due = |left: &&mut Left| left.due().is_some_and(|due| due <= now.monotonic);
-        for left in self.rooms.seats.left.iter_mut().filter(is_due) {
-            left.checks += 1;
+        let is_due =
+            |pending_leave: &&mut PendingLeave| pending_leave.due().is_some_and(|due| due <= now.monotonic);
+        for pending_leave in self.rooms.remote_occupants.pending_leaves.iter_mut().filter(is_due) {
+            pending_leave.checks += 1;
             has_checked = true;
-            let resource = self.resources.iter().filter(|resource| resource.jid == left.client);
+            let resource = self.resources.iter().filter(|resource| resource.jid == pending_leave.client);
             let mut directed =
                 resource.flat_map(|it| it.directed.iter().flat_map(|directed| directed.iter()));
-            if !left.is_gone && !directed.any(|to| to.bare() == left.address.bare()) {
-                let presence = bare_presence(PresenceType::Unavailable, left.client.to_jid());
-                repeats.push(presence.with_to(&left.address));
+            if !pending_leave.is_confirmed && !directed.any(|to| to.bare() == pending_leave.address.bare()) {
+                let presence = bare_presence(PresenceType::Unavailable, pending_leave.client.to_jid());
+                repeats.push(presence.with_to(&pending_leave.address));
             }
         }
         repeats.into_iter().for_each(|presence| self.route(presence, effects));
         if has_checked {
             self.record_leaving(effects);
         }
-        if self.mail.is_quiet() {
-            self.forget_left();
+        if self.delivery.is_idle() {
+            self.prune_leaves();
         }
     }
 
     /// Forgets the seats whose checks are done. Call it only if no message of the account is under way.
-    pub(super) fn forget_left(&mut self) {
-        if !self.rooms.seats.left.is_empty() {
-            self.rooms.seats.left.retain(Left::has_checks);
+    pub(super) fn prune_leaves(&mut self) {
+        if !self.rooms.remote_occupants.pending_leaves.is_empty() {
+            self.rooms.remote_occupants.pending_leaves.retain(PendingLeave::has_checks);
         }
     }
 }

@@ -1,0 +1,78 @@
+//! What needs attention in the store, which all members share. Only the member that is asked looks for it.
+
+use tokio::time::timeout;
+
+use super::alerts::{AlertSubject, HealthAlert, concern, summarize_names};
+use crate::limits::{MEMBER_REPORT_TIMEOUT, REPORTS_PAGE_SIZE};
+use crate::operations::{reports, webhooks};
+use crate::providers::ldap::LdapSyncReport;
+use crate::{AdminContext, Caller, Operation, OperationResult};
+
+/// A part that fails or is late is left out. The failure of the store is a concern of the process.
+pub(super) async fn find(context: &AdminContext) -> Vec<HealthAlert> {
+    async fn soon(part: impl Future<Output = OperationResult<Vec<HealthAlert>>>) -> Vec<HealthAlert> {
+        timeout(MEMBER_REPORT_TIMEOUT, part).await.ok().and_then(Result::ok).unwrap_or_default()
+    }
+    let (domains, webhooks, reports) =
+        tokio::join!(soon(domains(context)), soon(webhooks(context)), soon(reports(context)));
+    [domains, webhooks, reports].concat()
+}
+
+/// The certificates and directories of the first page of domains. So the cost does not grow with their number.
+async fn domains(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let (mut entries, _) = context.keystore.list_stored("").await?;
+    entries.retain(|entry| {
+        context.require_served(&entry.domain).and(context.require_open(&entry.domain)).is_ok()
+    });
+    let (mut bare, mut failing, mut unfollowed) = (Vec::new(), Vec::new(), Vec::new());
+    for entry in entries {
+        if context.providers.for_domain(&entry.domain).is_some_and(|gate| gate.ldap().is_some())
+            && LdapSyncReport::load_last(context, &entry.domain)
+                .await?
+                .is_some_and(|report| report.error.is_some())
+        {
+            unfollowed.push(entry.domain.clone());
+        }
+        if entry.source == "none" {
+            bare.push(entry.domain);
+        } else if entry.error.is_some() {
+            failing.push(entry.domain);
+        }
+    }
+    let found = [
+        (
+            AlertSubject::Certificate,
+            true,
+            "There is no certificate, so clients do not trust the server",
+            bare,
+        ),
+        (AlertSubject::Certificate, false, "The certificate cannot be renewed or read", failing),
+        (AlertSubject::Directory, false, "The last round with the LDAP directory has failed", unfollowed),
+    ];
+    let found = found.into_iter().filter(|(.., domains)| !domains.is_empty());
+    Ok(found
+        .map(|(subject, is_urgent, text, domains)| {
+            concern(subject, is_urgent, format!("{text}: {}.", summarize_names(&domains)))
+        })
+        .collect())
+}
+
+async fn webhooks(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let list = webhooks::List {}.run(context, &Caller::operator()).await?;
+    let failing = list.webhooks.into_iter().filter_map(|webhook| {
+        Some(format!("The webhook {} gets no events: {}", webhook.name, webhook.failure?))
+    });
+    Ok(failing.map(|text| concern(AlertSubject::Webhook, false, text)).collect())
+}
+
+async fn reports(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let list = reports::List { host: None, about: None, after: None, limit: Some(REPORTS_PAGE_SIZE) };
+    let page = list.run(context, &Caller::operator()).await?;
+    let text = match (page.entries.len(), page.has_more) {
+        (0, _) => return Ok(Vec::new()),
+        (1, _) => "A report of spam or abuse is open.".to_owned(),
+        (count, false) => format!("{count} reports of spam or abuse are open."),
+        (count, true) => format!("At least {count} reports of spam or abuse are open."),
+    };
+    Ok(vec![concern(AlertSubject::Report, false, text)])
+}

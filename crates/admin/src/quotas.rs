@@ -1,0 +1,185 @@
+//! The share of a member that each caller from the network gets: a rate, and places for calls under way.
+//!
+//! All tokens and accounts that are limited to one domain are one *tenant*, and have one share. The API, the console
+//! and ad-hoc commands draw from the same shares.
+
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use actix_web::web::Payload;
+use futures_util::StreamExt as _;
+
+use crate::limits::{CONCURRENT_CALLS_MAX, CONCURRENT_LARGE_CALLS_MAX, SMALL_BODY_BYTES_MAX};
+use crate::rate_limits::ApiRateLimits;
+use crate::{AdminContext, Caller, ControlError, OperationResult};
+
+/// The rates and places of one member.
+pub struct CallerQuotas {
+    pub(crate) rate_limits: ApiRateLimits,
+    calls: Arc<CallPermitPool>,
+    large_calls: Arc<CallPermitPool>,
+    /// Checks of second factors take turns, so that each wrong code counts.
+    pub(crate) totp_lock: tokio::sync::Mutex<()>,
+}
+
+impl CallerQuotas {
+    /// Shares in which each token and each tenant has this rate.
+    pub fn new(requests_per_second: u64) -> Self {
+        let (calls, large_calls) =
+            (CallPermitPool::new(CONCURRENT_CALLS_MAX), CallPermitPool::new(CONCURRENT_LARGE_CALLS_MAX));
+        Self {
+            rate_limits: ApiRateLimits::new(requests_per_second),
+            calls,
+            large_calls,
+            totp_lock: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Changes that rate.
+    pub fn set_rate(&self, requests_per_second: u64) {
+        self.rate_limits.set_rate(requests_per_second);
+    }
+}
+
+/// A number of places, and how many of them each holder has.
+#[derive(Debug)]
+struct CallPermitPool {
+    size: usize,
+    held: Mutex<HashMap<String, usize>>,
+}
+
+/// A place in a pool. It is free again when this is dropped.
+#[derive(Debug)]
+struct CallPermit {
+    pool: Arc<CallPermitPool>,
+    holder: String,
+}
+
+/// The places of one call.
+#[derive(Debug)]
+pub struct RequestPermits {
+    _permit: CallPermit,
+    large_calls: Arc<CallPermitPool>,
+    large: OnceLock<CallPermit>,
+}
+
+impl CallPermitPool {
+    fn new(size: usize) -> Arc<Self> {
+        Arc::new(Self { size, held: Mutex::default() })
+    }
+
+    /// A holder gets a place while it has fewer than are free. Tenants leave a quarter of all places to the others.
+    fn try_acquire(self: &Arc<Self>, caller: &Caller) -> Option<CallPermit> {
+        let (holder, mut held) = (caller.quota_key(), self.held.lock());
+        let reserved = if caller.domain.is_some() { self.size.div_ceil(4) } else { 0 };
+        let free = self.size.saturating_sub(reserved + held.values().sum::<usize>());
+        let own = held.get(&holder).copied().unwrap_or_default();
+        (own < free).then(|| {
+            held.insert(holder.clone(), own + 1);
+            CallPermit { pool: Arc::clone(self), holder }
+        })
+    }
+}
+
+impl Drop for CallPermit {
+    fn drop(&mut self) {
+        let mut held = self.pool.held.lock();
+        if let Some((holder, own @ 2..)) = held.remove_entry(&self.holder) {
+            held.insert(holder, own - 1);
+        }
+    }
+}
+
+impl AdminContext {
+    /// Counts a request of a caller from the network. Returns the caller with a place. That lasts as long as its copies,
+    /// and so until its operations have ended.
+    ///
+    /// # Errors
+    /// The caller has used up its share.
+    pub fn admit(&self, caller: Caller) -> OperationResult<Caller> {
+        let CallerQuotas { rate_limits, calls, large_calls, .. } = &*self.quotas;
+        caller.domain.iter().try_for_each(|domain| rate_limits.admit_tenant(domain, Instant::now()))?;
+        let busy = || ControlError::too_many_requests("too many operations are under way; try again");
+        let (permit, large_calls) = (calls.try_acquire(&caller).ok_or_else(busy)?, Arc::clone(large_calls));
+        let permits = RequestPermits { _permit: permit, large_calls, large: OnceLock::new() };
+        Ok(Caller { permits: Some(Arc::new(permits)), ..caller })
+    }
+
+    /// The holder of the token with this secret text. `None` if it is wrong or has ended, which counts against `address`.
+    ///
+    /// # Errors
+    /// The token or the address has used up its rate, or the store has not answered.
+    pub async fn authenticate_token(&self, text: &str, address: IpAddr) -> OperationResult<Option<Caller>> {
+        self.quotas
+            .rate_limits
+            .admit(text, address, Instant::now())
+            .map_err(ControlError::too_many_requests)?;
+        let caller = match self.token_with_secret(text).await? {
+            Some(token) => self.caller_for_token(token).await?,
+            None => None,
+        };
+        self.quotas.rate_limits.record_token_check(text, address, caller.is_some(), Instant::now());
+        Ok(caller)
+    }
+}
+
+/// The body of a request. `None` if it has more than `bytes_max` bytes. Only an admitted caller can send a large one.
+///
+/// # Errors
+/// It has broken off, or there is no place for a large one.
+pub async fn read_body(
+    mut body: Payload,
+    bytes_max: usize,
+    caller: Option<&Caller>,
+) -> OperationResult<Option<Vec<u8>>> {
+    let take_large = || {
+        let permits = caller?.permits.as_ref()?;
+        permits
+            .large
+            .get()
+            .map(drop)
+            .or_else(|| permits.large.set(permits.large_calls.try_acquire(caller?)?).ok())
+    };
+    let mut bytes = Vec::new();
+    while let Some(part) = body.next().await {
+        bytes.extend_from_slice(&part.map_err(ControlError::bad_request)?);
+        if bytes.len() > bytes_max {
+            return Ok(None);
+        }
+        if bytes.len() > SMALL_BODY_BYTES_MAX && take_large().is_none() {
+            return Err(ControlError::too_many_requests("too many large inputs are under way; try again"));
+        }
+    }
+    Ok(Some(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{AdminRole, CallerIdentity};
+
+    /// S184
+    #[test]
+    fn tenants_cannot_take_all_places() {
+        for (size, first, second, left) in
+            [(CONCURRENT_CALLS_MAX, 96, 48, 32), (CONCURRENT_LARGE_CALLS_MAX, 1, 1, 1)]
+        {
+            let pool = CallPermitPool::new(size);
+            // Each call comes with another token, unless it is for the whole server.
+            let all_of = |domain: Option<String>| {
+                let id = |number: usize| domain.as_ref().map_or(0, |_| number).to_string();
+                let token = |number| CallerIdentity::Token { id: id(number), name: String::new() };
+                let callers = (0..).map(|number| Caller::new(token(number), AdminRole::Read, domain.clone()));
+                callers.map_while(|caller| pool.try_acquire(&caller)).collect::<Vec<_>>()
+            };
+            let tenants: Vec<_> = (0..20).map(|number| all_of(Some(format!("{number}.example")))).collect();
+            assert_eq!((tenants[0].len(), tenants[1].len(), all_of(None).len()), (first, second, left));
+            drop(tenants);
+            assert_eq!(all_of(None).len(), size.div_ceil(2));
+            assert!(pool.held.lock().is_empty());
+        }
+    }
+}

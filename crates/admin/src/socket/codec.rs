@@ -1,0 +1,168 @@
+//! Requests and replies as lines.
+//!
+//! Each is one line of JSON. A request looks like
+//! `{"version":1,"request":{"call":{"operation":"domain.close","input":{"domain":"example.org"}}}}`. The reply is
+//! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
+//! `"progress"` may come before it. The operations of `released.rs` have other requests and responses, and no progress.
+//! The version is that of this format. An unknown one is an error with a clear message.
+//!
+//! The field `written` of an input is the bulk of an import, and JSON itself. To need no escapes, it can follow the
+//! request on the same line, behind the byte 0x1e.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::legacy::LegacyFormat;
+use crate::limits::{CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
+use crate::{ControlError, OperationResult};
+
+/// The version of the form of requests and replies.
+pub const PROTOCOL_VERSION: u16 = 1;
+
+/// The field that follows its request, and the byte before it. JSON never has that byte.
+const BULK_FIELD: &str = "written";
+const SEPARATOR: u8 = 0x1e;
+
+/// A request that was read.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct ControlRequest {
+    pub(super) operation: String,
+    pub(super) input: Value,
+    /// The released form in which it came.
+    #[serde(skip)]
+    pub(super) form: Option<&'static LegacyFormat>,
+}
+
+/// A line from the server that is no error.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ControlReply {
+    Progress(String),
+    Output(Value),
+}
+
+#[derive(Deserialize)]
+struct ControlEnvelope {
+    version: u16,
+    request: Option<Value>,
+    // An output may be null.
+    #[serde(default)]
+    response: Value,
+    progress: Option<String>,
+    error: Option<Value>,
+}
+
+pub(super) fn encode_request(operation: &str, mut input: Value) -> Vec<u8> {
+    let is_line = |text: &&mut Value| text.as_str().is_some_and(|text| !text.contains('\n'));
+    let written = input.get_mut(BULK_FIELD).filter(is_line).map(Value::take);
+    let request = match LegacyFormat::for_operation(operation) {
+        Some(legacy_format) => legacy_format.request(input),
+        // `json!` would copy the input.
+        None => {
+            let call = Value::from_iter([("operation", operation.into()), ("input", input)]);
+            Value::from_iter([("call", call)])
+        }
+    };
+    let line = line("request", &request);
+    match written.as_ref().and_then(Value::as_str) {
+        Some(written) => [line.trim_ascii_end(), &[SEPARATOR], written.as_bytes(), b"\n"].concat(),
+        None => line,
+    }
+}
+
+pub(super) fn decode_request(line: &[u8]) -> OperationResult<ControlRequest> {
+    check_length(line, CONTROL_REQUEST_BYTES_MAX)?;
+    let mut parts = line.strip_suffix(b"\n").unwrap_or(line).splitn(2, |byte| *byte == SEPARATOR);
+    let mut request = decode(parts.next().unwrap_or_default())?.request.unwrap_or_default();
+    if let Some(written) = parts.next() {
+        let field = request.pointer_mut("/call/input").and_then(|input| input.get_mut(BULK_FIELD));
+        let field = field.ok_or_else(|| ControlError::bad_request("unexpected text behind the request"))?;
+        *field = str::from_utf8(written).map_err(ControlError::bad_request)?.into();
+    }
+    if let Some(call) = request.get_mut("call") {
+        return serde_json::from_value(call.take()).map_err(ControlError::bad_request);
+    }
+    let (legacy_format, input) =
+        LegacyFormat::decode_request(request).ok_or_else(|| ControlError::bad_request("unknown request"))?;
+    Ok(ControlRequest { operation: legacy_format.operation.to_owned(), input, form: Some(legacy_format) })
+}
+
+pub(super) fn encode_progress(text: &str) -> Vec<u8> {
+    line("progress", &text.into())
+}
+
+/// A reply as a line. If it is too large, its list of mistakes is left out. If that is not enough, it becomes a
+/// `Fault`.
+pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: OperationResult<Value>) -> Vec<u8> {
+    let (encoded, error) = match (result, legacy_format) {
+        (Ok(output), Some(legacy_format)) => (line("response", &legacy_format.response(output)), None),
+        (Ok(output), None) => (line("response", &output), None),
+        (Err(error), _) => (line("error", &json!(error)), Some(error)),
+    };
+    if encoded.len() <= CONTROL_REPLY_BYTES_MAX {
+        return encoded;
+    }
+    let error = match error {
+        Some(error) if !error.diagnostics.is_empty() => ControlError { diagnostics: Vec::new(), ..error },
+        _ => ControlError::internal("the answer is too large"),
+    };
+    encode_reply(legacy_format, Err(error))
+}
+
+/// The reply to this operation in a line. The error is the server's, or `BadRequest` if the line is no reply.
+pub(super) fn decode_reply(operation: &str, envelope: &[u8]) -> OperationResult<ControlReply> {
+    check_length(envelope, CONTROL_REPLY_BYTES_MAX)?;
+    let ControlEnvelope { response, progress, error, .. } = decode(envelope)?;
+    if let Some(error) = error {
+        let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
+        // This is how a released server refuses an operation that it does not have.
+        let is_old = error.message.starts_with("unknown variant `call`");
+        let old = "the running server is older than this command, and does not know it: restart the server";
+        return Err(if is_old { ControlError::unavailable(old) } else { error });
+    }
+    match (progress, LegacyFormat::for_operation(operation)) {
+        (Some(text), _) => Ok(ControlReply::Progress(text)),
+        (None, None) => Ok(ControlReply::Output(response)),
+        (None, Some(legacy_format)) => legacy_format
+            .decode_response(response)
+            .map(ControlReply::Output)
+            .ok_or_else(|| ControlError::internal("the server answered another request")),
+    }
+}
+
+fn line(key: &str, value: &Value) -> Vec<u8> {
+    let mut line = format!("{{\"version\":{PROTOCOL_VERSION},\"{key}\":").into_bytes();
+    // Neither a `Value` nor a `Vec` can make this fail.
+    let _ = serde_json::to_writer(&mut line, value);
+    line.extend_from_slice(b"}\n");
+    line
+}
+
+fn check_length(line: &[u8], bytes_max: usize) -> OperationResult<()> {
+    if line.len() > bytes_max {
+        return Err(ControlError::bad_request(format!("longer than {bytes_max} bytes")));
+    }
+    Ok(())
+}
+
+fn decode(envelope: &[u8]) -> OperationResult<ControlEnvelope> {
+    let envelope: ControlEnvelope = serde_json::from_slice(envelope).map_err(ControlError::bad_request)?;
+    match envelope.version {
+        PROTOCOL_VERSION => Ok(envelope),
+        version => Err(ControlError::bad_request(format!(
+            "version {version}, but only {PROTOCOL_VERSION} is known here"
+        ))),
+    }
+}
+
+/// The fuzz body: every line gets an answer. A request names the same operation after it was encoded and decoded again.
+pub fn fuzz(line: &[u8]) {
+    if let Ok(ControlRequest { operation, input, .. }) = decode_request(line)
+        && let Ok(entry) = crate::OperationEntry::find(&operation)
+        && let Ok(call) = (entry.parse)(input.clone())
+    {
+        call.erased_target();
+        assert_eq!(decode_request(&encode_request(&operation, input)).map(|it| it.operation), Ok(operation));
+    }
+    // A reply is either read or an error. In both cases it is not trusted.
+    let _ = decode_reply("status", line);
+}

@@ -1,0 +1,66 @@
+//! Answers requests on the control socket, from the start of the process to its end. While the server starts, the
+//! answer is what it waits for. After that, the running server answers.
+
+use std::sync::OnceLock;
+
+use serde_json::{Value, json};
+use stentor_config::Config;
+use stentor_store::Store;
+use tokio::sync::watch;
+
+use super::{ControlFuture, ControlHandler};
+use crate::operations::server::Stop;
+use crate::{AdminContext, Caller, ControlError, Operation, OperationResult, ServerPhase};
+
+/// See the module.
+pub struct ControlService {
+    startup_task: &'static str,
+    phase: watch::Sender<ServerPhase>,
+    context: OnceLock<AdminContext>,
+}
+
+impl ControlService {
+    /// For a server that starts. A request to stop it changes `phase`.
+    pub fn new(config: &Config, phase: watch::Sender<ServerPhase>) -> Self {
+        let startup_task = match (config.store.embedded(), &config.cluster) {
+            (Some(_), _) => "the server is starting: it opens its store",
+            (None, None) => "the server is starting: it waits for its database",
+            (None, Some(_)) => {
+                "the server is starting: it waits for its database, or for the cluster to accept it"
+            }
+        };
+        Self { startup_task, phase, context: OnceLock::new() }
+    }
+
+    /// The task that the server does, or waits for, before it runs.
+    pub fn startup_task(&self) -> &'static str {
+        self.startup_task
+    }
+
+    /// From here on, the running server answers.
+    pub fn set_running(&self, context: AdminContext) {
+        // This is called once.
+        let _ = self.context.set(context);
+    }
+
+    fn handle_while_starting(&self, operation: &str) -> OperationResult<Value> {
+        if operation != Stop::METADATA.name {
+            return Err(ControlError::unavailable(self.startup_task));
+        }
+        self.phase.send_replace(ServerPhase::Ending);
+        Ok(json!({ "done": true }))
+    }
+}
+
+impl ControlHandler for ControlService {
+    fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a> {
+        match self.context.get() {
+            Some(context) => Box::pin(context.dispatch(caller, operation, input)),
+            None => Box::pin(async move { self.handle_while_starting(operation) }),
+        }
+    }
+
+    fn store(&self) -> Option<Store> {
+        Some(self.context.get()?.administration.store().clone())
+    }
+}

@@ -1,0 +1,106 @@
+//! Slots that this member has gained, and the members that must still hand over their sessions of them.
+//!
+//! A member that gains slots by a table sends its version to all others (`Version`). Each answers (`HandedOver`) once
+//! its own sessions have attached by that version or a later one. So no member needs to see every version, and one
+//! set of members is enough for all slots that were gained by the same version.
+//!
+//! A member with a link is awaited until the deadline, because it may only be busy. A member without one is awaited
+//! only until a new connection should have come. That time counts from the loss of the link, so a member that was cut
+//! off before delays no takeover.
+
+use super::awaited_members::AwaitedMembers;
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::{MemberId, Slot};
+
+#[derive(Debug)]
+struct GainedSlots {
+    slots: BTreeSet<Slot>,
+    awaited: AwaitedMembers,
+}
+
+/// The slots that are gathering.
+#[derive(Debug, Default)]
+pub(super) struct GatheringSlots {
+    /// By the version of the table.
+    gained: BTreeMap<u64, GainedSlots>,
+    /// The members without a link, each with the time until which it is awaited.
+    unlinked: BTreeMap<MemberId, u64>,
+}
+
+impl GatheringSlots {
+    /// This member has gained slots by this version. The members in `waiting` may have sessions that must attach.
+    pub(super) fn gained(
+        &mut self,
+        now: u64,
+        version: u64,
+        slots: BTreeSet<Slot>,
+        waiting: BTreeSet<MemberId>,
+    ) {
+        if !slots.is_empty() {
+            self.gained.insert(version, GainedSlots { slots, awaited: AwaitedMembers::new(now, waiting) });
+        }
+    }
+
+    /// This member has lost a slot, or has gained it again.
+    pub(super) fn on_slot_lost(&mut self, slot: Slot) {
+        for gained in self.gained.values_mut() {
+            gained.slots.remove(&slot);
+        }
+    }
+
+    /// A member has handed over everything that moved by this version or an earlier one.
+    pub(super) fn on_handed_over(&mut self, member: MemberId, version: u64) {
+        for gained in self.gained.range_mut(..=version).map(|(_, gained)| gained) {
+            gained.awaited.remove(member);
+        }
+    }
+
+    /// There is no link with a member. It is not awaited after this time, or after an earlier one that was named.
+    pub(super) fn unlinked(&mut self, member: MemberId, until: u64) {
+        let known = self.unlinked.entry(member).or_insert(until);
+        *known = until.min(*known);
+    }
+
+    /// There is a link with a member.
+    pub(super) fn on_link_up(&mut self, member: MemberId) {
+        self.unlinked.remove(&member);
+    }
+
+    /// A member was removed, and its sessions are lost.
+    pub(super) fn on_member_removed(&mut self, member: MemberId) {
+        self.unlinked.remove(&member);
+        self.on_handed_over(member, u64::MAX);
+    }
+
+    /// This process stood still for so long. The deadlines move.
+    pub(super) fn postpone(&mut self, by: u64) {
+        self.gained.values_mut().for_each(|gained| gained.awaited.postpone(by));
+        self.unlinked.values_mut().for_each(|until| *until += by);
+    }
+
+    /// The slots for which no answer is awaited any more, each group with the members that have not answered.
+    pub(super) fn take_completed(&mut self, now: u64) -> Vec<(Vec<Slot>, Vec<MemberId>)> {
+        let is_apart = |member| self.unlinked.get(&member).is_some_and(|until| now >= *until);
+        let complete = self
+            .gained
+            .extract_if(.., |_, gained| gained.awaited.is_finished(now) || gained.awaited.are_all(is_apart));
+        let complete =
+            complete.map(|(_, gained)| (gained.slots.into_iter().collect(), gained.awaited.into_members()));
+        complete.filter(|(slots, _): &(Vec<Slot>, _)| !slots.is_empty()).collect()
+    }
+
+    pub(super) fn contains(&self, slot: Slot) -> bool {
+        self.gained.values().any(|gained| gained.slots.contains(&slot))
+    }
+
+    /// The newest version for which this member's answer is awaited.
+    pub(super) fn awaited_version(&self, member: MemberId) -> Option<u64> {
+        let last = self.gained.iter().rev().find(|(_, gained)| gained.awaited.contains(member));
+        last.map(|(version, _)| *version)
+    }
+
+    /// The times at which the wait for a member may end.
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> {
+        self.gained.values().map(|gained| gained.awaited.deadline()).chain(self.unlinked.values().copied())
+    }
+}

@@ -1,0 +1,38 @@
+//! The steward before it has joined. It checks whether a live member prevents that, and asks the register to join.
+
+use super::state::{CoordinatorState, MembershipIntent};
+use super::{MembershipEnd, RegisterRequestKind};
+use stentor_engine::RegistryRequest;
+
+/// The number of observed renewals that proves a member alive. One is not enough, because it may have been under way
+/// when the process was killed.
+const LIVENESS_RENEWALS_MIN: u32 = 2;
+
+/// Does everything that is possible at `now`. Returns the reason if the attempt to join is over.
+pub(super) fn step(now: u64, state: &mut CoordinatorState) -> Option<MembershipEnd> {
+    if state.requests.is_in_flight(RegisterRequestKind::Join) {
+        return None;
+    }
+    if state.intent != MembershipIntent::Stay {
+        return Some(MembershipEnd::Left);
+    }
+    state.refresh_table(now);
+    if !state.may_decide() {
+        return None;
+    }
+    let opposed = state.incompatible_members(None);
+    if opposed.is_empty() {
+        state.send_request(now, RegistryRequest::Join(state.info.clone()));
+        return None;
+    }
+    let is_alive = |member| state.lease_monitor.renewals(member) >= LIVENESS_RENEWALS_MIN;
+    if let Some((_, membership_end)) = opposed.into_iter().find(|(member, _)| is_alive(*member)) {
+        return Some(membership_end);
+    }
+    state.send_request(now, RegistryRequest::Leases);
+    let silent = state.silent_members(None);
+    if !silent.is_empty() && state.may_change(now) {
+        state.change(now, state.fence(&silent, |member| state.lease_monitor.is_fresh(member)));
+    }
+    None
+}

@@ -1,0 +1,130 @@
+//! Observes the leases of other members. A lease has a counter that its member raises. If the counter stays unchanged
+//! for longer than a lease, the member is dead or stopped.
+
+use crate::limits::{FENCE_STAGGER_MAX, FENCE_STAGGER_MS, FENCE_TIMEOUT_MS, FRESH_MS, OBSERVATION_GAP_MS};
+use std::collections::BTreeMap;
+use stentor_engine::MemberId;
+
+#[derive(Debug)]
+struct ObservedLease {
+    counter: u64,
+    /// When this value was first read. The member had set it before that, so its lease runs out earlier than one that
+    /// begins at this time.
+    since: u64,
+    /// How many changes were observed.
+    renewals: u32,
+}
+
+/// The observed counters.
+#[derive(Debug, Default)]
+pub(super) struct LeaseMonitor {
+    leases: BTreeMap<MemberId, ObservedLease>,
+    /// When the last reading was requested. Later changes are unknown.
+    requested_at: u64,
+    /// When the last reading was answered.
+    replied_at: u64,
+}
+
+impl LeaseMonitor {
+    /// Records the counters of all members, from a question that was sent at `requested_at` and answered at `now`. Returns
+    /// false if the observation had to start again, because the store was away or this process paused.
+    pub(super) fn record(&mut self, requested_at: u64, now: u64, counters: &[(MemberId, u64)]) -> bool {
+        let goes_on = self.replied_at == 0 || now.saturating_sub(self.replied_at) <= OBSERVATION_GAP_MS;
+        if !goes_on {
+            self.restart();
+        }
+        (self.requested_at, self.replied_at) = (requested_at, now);
+        let mut before = core::mem::take(&mut self.leases);
+        for (member, counter) in counters {
+            let leases = match before.remove(member) {
+                Some(leases) if leases.counter == *counter => leases,
+                Some(leases) => ObservedLease {
+                    counter: *counter,
+                    since: now,
+                    renewals: leases.renewals.saturating_add(1),
+                },
+                None => ObservedLease { counter: *counter, since: now, renewals: 0 },
+            };
+            self.leases.insert(*member, leases);
+        }
+        goes_on
+    }
+
+    /// A reading failed, and the observation starts again.
+    pub(super) fn restart(&mut self) {
+        self.leases.clear();
+    }
+
+    /// The observation of this member starts again, because the register has refused to remove it.
+    pub(super) fn forget(&mut self, member: MemberId) {
+        self.leases.remove(&member);
+    }
+
+    /// How many renewals of this member were observed.
+    pub(super) fn renewals(&self, member: MemberId) -> u32 {
+        self.leases.get(&member).map_or(0, |leases| leases.renewals)
+    }
+
+    /// The counter of a member that was silent long enough to be fenced.
+    pub(super) fn silent(&self, member: MemberId) -> Option<u64> {
+        self.silent_for(member, FENCE_TIMEOUT_MS)
+    }
+
+    /// The same for a fencing member that comes after `before` live ones. It waits longer, so that they can act
+    /// first.
+    pub(super) fn silent_behind(&self, member: MemberId, before: usize) -> Option<u64> {
+        let before = (before as u64).min(FENCE_STAGGER_MAX);
+        self.silent_for(member, FENCE_TIMEOUT_MS + FENCE_STAGGER_MS * before)
+    }
+
+    fn silent_for(&self, member: MemberId, period: u64) -> Option<u64> {
+        let leases = self.leases.get(&member)?;
+        (self.requested_at >= leases.since + period).then_some(leases.counter)
+    }
+
+    /// True if this member was recently seen to renew its lease.
+    pub(super) fn is_fresh(&self, member: MemberId) -> bool {
+        self.leases
+            .get(&member)
+            .is_some_and(|leases| leases.renewals > 0 && self.requested_at < leases.since + FRESH_MS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OTHER: MemberId = MemberId(2);
+
+    /// True if a member may be fenced after these readings. Each reading has the times when it was sent and answered,
+    /// and the counter.
+    fn is_silent(readings: impl IntoIterator<Item = (u64, u64, Option<u64>)>) -> bool {
+        let mut lease_monitor = LeaseMonitor::default();
+        for (requested_at, answered, counter) in readings {
+            match counter {
+                Some(counter) => drop(lease_monitor.record(requested_at, answered, &[(OTHER, counter)])),
+                None => lease_monitor.restart(),
+            }
+        }
+        lease_monitor.silent(OTHER).is_some()
+    }
+
+    /// A reading every half second.
+    fn each(until: u64, counter: impl Fn(u64) -> Option<u64>) -> Vec<(u64, u64, Option<u64>)> {
+        (0..=until).step_by(500).map(|now| (now, now + 10, counter(now))).collect()
+    }
+
+    #[test]
+    fn only_a_continuously_watched_lease_counts_as_silent() {
+        assert!(is_silent(each(4_000, |_| Some(7))));
+        assert!(!is_silent(each(3_000, |_| Some(7))), "not long enough");
+        assert!(!is_silent(each(4_000, |now| Some(now / 2_000))), "it renewed");
+        assert!(!is_silent(each(4_000, |now| (now != 2_000).then_some(7))), "a reading failed");
+        assert!(is_silent(each(6_000, |now| (now != 2_000).then_some(7))), "and then none did");
+        assert!(!is_silent([(0, 10, Some(7)), (10_000, 10_010, Some(7))]), "this process stood still");
+        assert!(
+            !is_silent([(0, 10, Some(7)), (500, 10_000, Some(7)), (10_000, 10_010, Some(7))]),
+            "the store did"
+        );
+    }
+}

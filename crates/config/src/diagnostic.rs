@@ -1,0 +1,156 @@
+//! Mistakes in a configuration: what is wrong, where, and what is allowed.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+/// Where a value was written. Places are in the order of reading: the file from the top, then the environment.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SourceLocation {
+    /// The whole file, for something that is missing.
+    Whole,
+    /// A position in the file. Lines and columns count from one, and columns are characters.
+    File {
+        /// The line.
+        line: usize,
+        /// The column in that line.
+        column: usize,
+    },
+    /// The environment variable of this name.
+    Environment(String),
+}
+
+impl SourceLocation {
+    /// The line of the file.
+    pub(super) fn line(&self) -> Option<usize> {
+        match self {
+            Self::File { line, .. } => Some(*line),
+            Self::Whole | Self::Environment(_) => None,
+        }
+    }
+
+    /// True if both places are on one line of the file.
+    pub(super) fn is_on_same_line(&self, other: &Self) -> bool {
+        self.line().is_some() && self.line() == other.line()
+    }
+}
+
+/// The severity of a mistake: if it prevents a start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiagnosticSeverity {
+    /// The server does not start, and a reload is refused.
+    Error,
+    /// The server runs anyway.
+    Warning,
+    /// A section has no effect. `stentor check` fails. The server starts, because old files must keep working.
+    #[serde(rename = "warning")]
+    Unused,
+}
+
+/// One mistake.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigDiagnostic {
+    /// The severity: if the mistake prevents a start.
+    pub severity: DiagnosticSeverity,
+    /// Where it is.
+    pub location: SourceLocation,
+    /// The setting's full name, such as `limits.stanza_bytes_max`. It is empty if no setting is concerned.
+    pub setting: String,
+    /// The description of the mistake.
+    pub message: String,
+    /// The values that would be right. Empty if `what` is enough.
+    pub allowed: String,
+}
+
+/// All mistakes of one configuration, in the order of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigDiagnostics {
+    /// The file they are in.
+    pub file: PathBuf,
+    list: Vec<ConfigDiagnostic>,
+}
+
+impl ConfigDiagnostics {
+    /// Sorts `list` by place.
+    pub fn new(file: &Path, mut list: Vec<ConfigDiagnostic>) -> Self {
+        list.sort_by(|a, b| a.location.cmp(&b.location));
+        Self { file: file.to_owned(), list }
+    }
+
+    /// The mistakes, in the order of the file.
+    pub fn list(&self) -> &[ConfigDiagnostic] {
+        &self.list
+    }
+
+    /// True if one of the mistakes prevents a start.
+    pub fn is_fatal(&self) -> bool {
+        self.list.iter().any(|diagnostic| diagnostic.severity == DiagnosticSeverity::Error)
+    }
+
+    /// The mistakes as text, a line each.
+    pub fn lines(&self) -> Vec<String> {
+        self.to_string().lines().map(str::to_owned).collect()
+    }
+
+    /// Logs each as a warning.
+    pub fn log(&self) {
+        for warning in self.lines() {
+            // Log filters of operators name the program, not this crate.
+            tracing::warn!(target: "stentor_server::config::mistake", %warning, "configuration");
+        }
+    }
+
+    /// The mistakes as the objects that `--json` prints.
+    pub fn to_json(&self) -> Vec<serde_json::Value> {
+        self.list.iter().map(|diagnostic| json(&self.file, diagnostic)).collect()
+    }
+}
+
+/// One line per mistake: `file:line:column: setting: what; allowed: ...`, as compilers write them.
+impl fmt::Display for ConfigDiagnostics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, diagnostic) in self.list.iter().enumerate() {
+            if index > 0 {
+                writeln!(f)?;
+            }
+            match &diagnostic.location {
+                SourceLocation::Whole => write!(f, "{}: ", self.file.display())?,
+                SourceLocation::File { line, column } => {
+                    write!(f, "{}:{line}:{column}: ", self.file.display())?
+                }
+                SourceLocation::Environment(name) => write!(f, "environment {name}: ")?,
+            }
+            if diagnostic.severity != DiagnosticSeverity::Error {
+                write!(f, "warning: ")?;
+            }
+            if !diagnostic.setting.is_empty() {
+                write!(f, "{}: ", diagnostic.setting)?;
+            }
+            write!(f, "{}", diagnostic.message)?;
+            if !diagnostic.allowed.is_empty() {
+                write!(f, "; allowed: {}", diagnostic.allowed)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn json(file: &Path, diagnostic: &ConfigDiagnostic) -> serde_json::Value {
+    let (line, column, environment) = match &diagnostic.location {
+        SourceLocation::Whole => (None, None, None),
+        SourceLocation::File { line, column } => (Some(line), Some(column), None),
+        SourceLocation::Environment(name) => (None, None, Some(name)),
+    };
+    serde_json::json!({
+        "severity": diagnostic.severity,
+        "file": file.display().to_string(),
+        "line": line,
+        "column": column,
+        "environment": environment,
+        "setting": diagnostic.setting,
+        "message": diagnostic.message,
+        "allowed": diagnostic.allowed,
+    })
+}

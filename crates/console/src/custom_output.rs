@@ -1,0 +1,239 @@
+//! The answers that are shown in a way of their own: as sentences, as a timeline, or as a table with buttons.
+
+use askama::Template;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use stentor_admin::operations::ban::BanReport;
+use stentor_admin::operations::contacts::{self, AddressEntry, ContactEntry};
+use stentor_admin::operations::files::{self, FileEntry};
+use stentor_admin::operations::history::{self, MessageEntry};
+use stentor_admin::operations::nodes::{self, NodeEntry};
+use stentor_admin::operations::space::SpaceReport;
+use stentor_admin::operations::trace::{TraceReport, TracedMessage};
+use stentor_admin::operations::{sending, users};
+use stentor_admin::{Operation, OperationEffect, OperationEntry};
+
+use crate::generic_output::{self, at};
+use crate::humanize::{bytes, capital, count, number, sentence};
+use crate::limits::SENTENCES_MAX;
+use crate::pages::{accounts, rooms};
+use crate::request::ConsoleRequest;
+use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell, TextCard};
+
+/// Adds the answer to a page.
+pub(crate) fn add(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    entry: &OperationEntry,
+    input: &Value,
+    output: &Value,
+) {
+    if add_custom(page, request, entry.metadata.name, input, output).is_some() {
+        return;
+    }
+    let lines = entry.format_output(input, output);
+    let is_prose = lines.len() <= SENTENCES_MAX && lines.iter().all(|line| !line.contains("  "));
+    if is_prose
+        && generic_output::secret(output).is_none()
+        && matches!(entry.metadata.effect, OperationEffect::Changes | OperationEffect::Destroys)
+    {
+        page.add(TextCard { lines: lines.iter().map(|line| sentence(line)).collect() });
+    } else {
+        generic_output::add(page, entry, output);
+    }
+}
+
+fn read<T: DeserializeOwned>(value: &Value) -> Option<T> {
+    T::deserialize(value).ok()
+}
+
+/// `None` if the operation has no way of its own.
+fn add_custom(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    name: &str,
+    input: &Value,
+    output: &Value,
+) -> Option<()> {
+    let (jid, entries) = (at(input, &["jid"]).as_str().unwrap_or_default(), at(output, &["entries"]));
+    let action = |label, metadata, more: &[(&str, &str)]| {
+        request.action(label, metadata, &[&[("jid", jid)], more].concat())
+    };
+    match name {
+        "user.ban" => page.add(TextCard { lines: ban(&read(output)?) }),
+        "trace" => trace(page, read(output)?),
+        "space.files" | "space.accounts" | "space.rooms" => page.add(space(request, name, &read(output)?)),
+        "file.list" => page.add(files(request, &read::<Vec<_>>(entries)?)),
+        "room.history" | "archive.search" => {
+            page.add(messages(request, at(input, &["room"]).as_str(), read(entries)?))
+        }
+        "contact.list" => {
+            page.set_actions([action("Add a contact", &users::Befriend::METADATA, &[]).map(PageLink::main)]);
+            let mut table =
+                TableCard::new("", &["Contact", "Presence", "Headings"], "The account has no contacts.");
+            for ContactEntry { jid: contact, name, groups, subscription, .. } in read::<Vec<_>>(entries)? {
+                let presence = match subscription.as_str() {
+                    "both" => "They see each other",
+                    "to" => "The account sees the contact",
+                    "from" => "The contact sees the account",
+                    _ => "Neither sees the other",
+                };
+                let remove = action("Remove", &contacts::Remove::METADATA, &[("contact", &contact)]);
+                let cells = vec![
+                    TableCell::text(contact).with_note(name.unwrap_or_default()),
+                    TableCell::text(presence),
+                    TableCell::text(groups.join(", ")),
+                ];
+                table.add(cells, [remove]);
+            }
+            page.add(table);
+        }
+        "block.list" => {
+            page.set_actions([
+                action("Block an address", &contacts::Block::METADATA, &[]).map(PageLink::main)
+            ]);
+            let mut table = TableCard::new("", &["Address"], "The account has blocked nobody.");
+            for AddressEntry { jid } in read::<Vec<_>>(entries)? {
+                table.add(
+                    vec![TableCell::text(&jid)],
+                    [action("Unblock", &contacts::Unblock::METADATA, &[("address", &jid)])],
+                );
+            }
+            page.add(table);
+        }
+        "node.list" => {
+            page.set_actions([
+                action("Subscribe", &nodes::Subscribe::METADATA, &[]),
+                action("Create a node", &nodes::Create::METADATA, &[]).map(PageLink::main),
+            ]);
+            let mut table =
+                TableCard::new("", &["Node", "Affiliation", "Subscription"], "The account has no nodes.");
+            for NodeEntry { node, affiliation, subscription } in read::<Vec<_>>(entries)? {
+                let action = |label, about, is: bool| action(label, about, &[("node", &node)]).filter(|_| is);
+                let is_owner = affiliation.as_deref() == Some("owner");
+                let actions = [
+                    action("Publish", &sending::Publish::METADATA, is_owner),
+                    action("Unsubscribe", &nodes::Unsubscribe::METADATA, subscription.is_some()),
+                    action("Delete", &nodes::Delete::METADATA, is_owner),
+                ];
+                let states =
+                    [affiliation, subscription].map(|it| TableCell::text(capital(&it.unwrap_or_default())));
+                table.add([TableCell::text(&node)].into_iter().chain(states).collect(), actions);
+            }
+            page.add(table);
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+fn ban(it: &BanReport) -> Vec<String> {
+    let parts = [
+        (it.waiting + it.unsent, "waiting message"),
+        (it.archived, "archived message"),
+        (it.room_messages, "room message"),
+        (it.requests, "contact request"),
+        (it.files, "file"),
+        (it.invitations, "invitation"),
+        (it.reports, "report"),
+    ];
+    let parts: Vec<_> =
+        parts.into_iter().filter(|(found, _)| *found > 0).map(|(found, thing)| count(found, thing)).collect();
+    let removed = if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") };
+    let mut lines = vec![match it.is_dry_run {
+        true => format!("A ban of {} would remove {removed}.", it.jid),
+        false => format!("{} is banned. That has removed {removed}.", it.jid),
+    }];
+    lines.extend((it.owned > 0).then(|| {
+        format!("It was the only owner of {}: {}.", count(it.owned, "room"), it.own_rooms.join(", "))
+    }));
+    lines.extend(
+        (it.failed > 0)
+            .then(|| format!("Accounts and rooms that did not answer: {}. Repeat the ban.", it.failed)),
+    );
+    lines
+}
+
+#[derive(Template)]
+#[template(path = "timeline.html")]
+struct MessageTimeline {
+    message: TracedMessage,
+}
+
+fn tone(step: &str) -> StatusTone {
+    match step {
+        "refused" => StatusTone::Bad,
+        "waiting" => StatusTone::Warn,
+        _ => StatusTone::Good,
+    }
+}
+
+fn trace(page: &mut ConsolePage, TraceReport { messages, notes, .. }: TraceReport) {
+    notes.iter().for_each(|note| page.add(NoticeBox::new(StatusTone::Warn, sentence(note))));
+    if messages.is_empty() {
+        page.add(NoticeBox::new(StatusTone::Plain, "No message between them is known."));
+    }
+    messages.into_iter().rev().for_each(|message| page.add(MessageTimeline { message }));
+}
+
+pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -> TableCard {
+    let (owner, thing) = match name {
+        "space.files" => ("Account", "file"),
+        "space.rooms" => ("Room", "message"),
+        _ => ("Account", "message"),
+    };
+    let title = format!("{} in {}", bytes(space.bytes), count(space.count, thing));
+    let mut table =
+        TableCard::new(&title, &[owner, "Size", &capital(&format!("{thing}s"))], "Nothing takes space.");
+    for entry in &space.entries {
+        let link = if owner == "Room" { rooms::link(&entry.jid) } else { accounts::link(&entry.jid) };
+        let files = request
+            .action("Files", &files::List::METADATA, &[("jid", &entry.jid)])
+            .filter(|_| thing == "file");
+        table.add(
+            vec![link, TableCell::text(bytes(entry.bytes)), TableCell::text(number(entry.count))],
+            [files],
+        );
+    }
+    table
+}
+
+/// The server does not keep the names of files, so a link saves its file without one.
+fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
+    let title = format!(
+        "{} in {}",
+        bytes(files.iter().map(|file| file.bytes).sum()),
+        count(files.len() as u64, "file")
+    );
+    let mut table = TableCard::new(&title, &["Uploaded", "Size"], "The account has uploaded nothing.");
+    for FileEntry { name, account, bytes: size, time } in files {
+        let download =
+            PageLink::new("Download", format!("{}/upload/{name}/file", request.public_url(account)));
+        let delete =
+            request.action("Delete", &files::Delete::METADATA, &[("file", name), ("account", account)]);
+        table.add(vec![TableCell::time(time), TableCell::text(bytes(*size))], [Some(download), delete]);
+    }
+    table
+}
+
+fn messages(request: &ConsoleRequest, room: Option<&str>, entries: Vec<MessageEntry>) -> TableCard {
+    let mut table = TableCard::new("", &["Message", "From", "When"], "There are no such messages.");
+    for MessageEntry { id, author, message } in entries {
+        let from = message.from.unwrap_or_default();
+        let from = from.split_once('/').filter(|_| room.is_some()).map_or(&*from, |(_, nickname)| nickname);
+        let cells = vec![
+            message
+                .text
+                .map_or(TableCell::badge("No text, or encrypted", StatusTone::Plain), TableCell::text),
+            TableCell::text(from).with_note(author.unwrap_or_default()),
+            TableCell::time(&message.time),
+        ];
+        table.add(
+            cells,
+            [room.and_then(|room| {
+                request.action("Remove", &history::Retract::METADATA, &[("room", room), ("id", &id)])
+            })],
+        );
+    }
+    table
+}

@@ -1,0 +1,87 @@
+//! The frame around each page: its menu, and its headers.
+
+use actix_web::HttpResponse;
+use actix_web::http::StatusCode;
+use actix_web::http::header::{CACHE_CONTROL, LOCATION};
+use askama::Template;
+use stentor_admin::{CallerIdentity, ControlError};
+use stentor_http::browser::html;
+
+use crate::humanize::sentence;
+use crate::pages::{MENU, MenuEntry};
+use crate::request::ConsoleRequest;
+use crate::view::{ConsolePage, NoticeBox, StatusTone};
+
+/// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
+const LOG_TARGET: &str = "stentor_console::frame";
+
+/// No inline script or style, and nothing from another origin.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+    form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+#[derive(Template)]
+#[template(path = "page.html")]
+struct PageLayout<'a> {
+    page: &'a ConsolePage,
+    menu: Vec<&'static MenuEntry>,
+    name: String,
+    rights: String,
+    is_account: bool,
+    csrf_token: &'a str,
+}
+
+/// The answer with a page in its frame.
+pub(crate) fn render_in_layout(
+    request: &ConsoleRequest,
+    status: StatusCode,
+    page: &ConsolePage,
+) -> HttpResponse {
+    let caller = &request.caller;
+    let name = match &caller.identity {
+        CallerIdentity::Token { name, .. } => name.clone(),
+        identity => identity.to_string(),
+    };
+    let rights = format!("Role: {}", caller.role.describe_with_domain(caller.domain.as_deref()));
+    let is_account = matches!(caller.identity, CallerIdentity::Account(_));
+    let menu = MENU.iter().filter(|entry| entry.is_visible(request)).collect();
+    render_document(
+        status,
+        &PageLayout { page, menu, name, rights, is_account, csrf_token: &request.csrf_token },
+    )
+}
+
+/// The answer with a whole document.
+pub(crate) fn render_document(status: StatusCode, document: &impl Template) -> HttpResponse {
+    match document.render() {
+        Ok(text) => html(status, CONTENT_SECURITY_POLICY).body(text),
+        Err(error) => {
+            tracing::error!(target: LOG_TARGET, %error, "could not render a page of the console");
+            HttpResponse::InternalServerError().finish()
+        }
+    }
+}
+
+/// Sends the browser to another page.
+pub(crate) fn redirect(address: &str) -> HttpResponse {
+    HttpResponse::SeeOther()
+        .insert_header((LOCATION, address))
+        .insert_header((CACHE_CONTROL, "no-store"))
+        .finish()
+}
+
+pub(crate) fn error_status(error: &ControlError) -> StatusCode {
+    StatusCode::from_u16(error.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
+/// The page instead of one that cannot be shown.
+pub(crate) fn error_page(section: &'static str, error: &ControlError) -> ConsolePage {
+    let title = match error.http_status() {
+        403 => "Not allowed",
+        404 => "Not found",
+        500.. => "The server has a problem",
+        _ => "That did not work",
+    };
+    let mut page = ConsolePage::new(section, title);
+    page.add(NoticeBox::new(StatusTone::Bad, sentence(&error.message)));
+    page
+}

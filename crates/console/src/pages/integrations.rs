@@ -1,0 +1,95 @@
+//! The programs that the settings connect with the server: components, webhooks and directories.
+
+use stentor_admin::operations::components::{self, ComponentEntry};
+use stentor_admin::operations::ldap;
+use stentor_admin::operations::webhooks::{self, WebhookList};
+use stentor_admin::{Operation, OperationResult};
+
+use super::{COMPONENTS, LDAP, WEBHOOKS};
+use crate::humanize::{number, sentence};
+use crate::request::{ConsoleRequest, parse_required};
+use crate::view::{ConsolePage, StatusTone, TableCard, TableCell};
+
+fn page(section: &'static str, title: &str, intro: &str, table: TableCard) -> ConsolePage {
+    let mut page = ConsolePage { intro: intro.to_owned(), ..ConsolePage::new(section, title) };
+    page.add(table);
+    page
+}
+
+fn state(failure: Option<&str>) -> TableCell {
+    failure.map_or(TableCell::badge("Works", StatusTone::Good), |why| {
+        TableCell::badge("Fails", StatusTone::Bad).with_note(sentence(why))
+    })
+}
+
+pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let list = request.call(&components::List {}).await?;
+    let mut table =
+        TableCard::new("", &["Component", "State", "Stanzas that wait"], "The settings have no component.");
+    for ComponentEntry { domain, names, is_connected, waiting } in list.entries {
+        let state = if is_connected {
+            TableCell::badge("Connected", StatusTone::Good)
+        } else {
+            TableCell::badge("Away", StatusTone::Bad)
+        };
+        table.add(
+            vec![
+                TableCell::text(domain).with_note(names.join(", ")),
+                state,
+                TableCell::text(number(waiting)),
+            ],
+            [],
+        );
+    }
+    Ok(page(COMPONENTS, "Components", "Bridges and other programs that serve a domain of their own.", table))
+}
+
+pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let WebhookList { webhooks } = request.call(&webhooks::List {}).await?;
+    let columns = ["Webhook", "State", "Events that wait", "Last delivery"];
+    let mut table = TableCard::new("", &columns, "The settings have no webhook.");
+    for webhook in webhooks {
+        let cells = vec![
+            TableCell::text(&webhook.name).with_note(webhook.receiver),
+            state(webhook.failure.as_deref()),
+            TableCell::text(number(webhook.backlog_events)),
+            webhook.delivered.as_deref().map_or(TableCell::text("never"), TableCell::time),
+        ];
+        table.add(cells, [request.action("Test", &webhooks::Test::METADATA, &[("name", &webhook.name)])]);
+    }
+    Ok(page(
+        WEBHOOKS,
+        "Webhooks",
+        "Programs that are told about new accounts, messages and other events.",
+        table,
+    ))
+}
+
+pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let mut table =
+        TableCard::new("", &["Domain", "State", "People", "Last round"], "No domain has a directory.");
+    for domain in request.domains().await {
+        let values = [("domain", domain.as_str())];
+        let input = ldap::Status { domain: parse_required("domain", &domain)? };
+        let [state, people, ended] = match request.call(&input).await {
+            Ok(report) => [
+                state(report.error.as_deref()),
+                TableCell::text(number(report.people)),
+                TableCell::time(&report.ended),
+            ],
+            Err(error) if error.is_permanent || error.message.contains("not served") => continue,
+            Err(error) if error.http_status() == 404 => [
+                TableCell::badge("No round yet", StatusTone::Plain),
+                TableCell::text(""),
+                TableCell::text(""),
+            ],
+            Err(error) => return Err(error),
+        };
+        let actions = [
+            request.action("Details", &ldap::Status::METADATA, &values),
+            request.action("Follow now", &ldap::Synchronise::METADATA, &values),
+        ];
+        table.add(vec![TableCell::text(&domain), state, people, ended], actions);
+    }
+    Ok(page(LDAP, "LDAP", "The domains whose accounts and groups follow a directory.", table))
+}

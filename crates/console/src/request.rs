@@ -1,0 +1,238 @@
+//! A request of somebody who is logged in, as pages see it.
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use stentor_admin::limits::INPUT_BYTES_MAX;
+use stentor_admin::operations::domains;
+use stentor_admin::{
+    AdminContext, Caller, ControlError, Operation, OperationEffect, OperationMetadata, OperationResult,
+    PasswordOrigin,
+};
+
+use crate::limits::FIELDS_MAX;
+use crate::view::{ButtonStyle, PageLink, address};
+
+/// The names and values of a query or a form.
+#[derive(Clone, Default)]
+pub(crate) struct FormValues(pub Vec<(String, String)>);
+
+impl FormValues {
+    /// Reads them, unless they are too many, or have more than `bytes_max` bytes together.
+    pub(crate) fn parse(text: &[u8], bytes_max: usize) -> OperationResult<Self> {
+        let pairs: Vec<_> = form_urlencoded::parse(text).take(FIELDS_MAX + 1).collect();
+        if pairs.len() > FIELDS_MAX {
+            return Err(ControlError::bad_request(format!("the form has more than {FIELDS_MAX} fields")));
+        }
+        if pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > bytes_max {
+            return Err(too_large(bytes_max));
+        }
+        Ok(Self(pairs.into_iter().map(|(name, value)| (name.into_owned(), value.into_owned())).collect()))
+    }
+
+    /// The value with this name. It is empty if there is none.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.iter().rfind(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+
+    /// All values with this name, one on each line.
+    pub(crate) fn all(&self, name: &str) -> String {
+        let values = self.0.iter().filter(|(key, value)| key == name && !value.is_empty());
+        values.map(|(_, value)| value.as_str()).collect::<Vec<_>>().join("\n")
+    }
+}
+
+pub(crate) fn too_large(bytes_max: usize) -> ControlError {
+    ControlError::bad_request(format!("the form has more than {bytes_max} bytes"))
+}
+
+/// Parses the text for an optional field of an operation's input. An empty text is `None`. An invalid one gets the
+/// error that the API gives for `field`.
+///
+/// A page checks the role before it parses, as [`AdminContext::dispatch`] does.
+pub(crate) fn parse_optional<T: DeserializeOwned>(field: &str, text: &str) -> OperationResult<Option<T>> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    serde_json::from_value(Value::from(text))
+        .map_err(|error| ControlError::bad_request(format!("{field}: {error}")))
+}
+
+/// Parses the text for a required field of an operation's input. An empty or invalid text gets the error that the API
+/// gives for `field`.
+pub(crate) fn parse_required<T: DeserializeOwned>(field: &str, text: &str) -> OperationResult<T> {
+    parse_optional(field, text)?.ok_or_else(|| ControlError::bad_request(format!("missing field `{field}`")))
+}
+
+/// The fuzz body: a form that is read is within the limits, and means the same when a page sends it again.
+pub fn fuzz(bytes: &[u8]) {
+    let Ok(FormValues(pairs)) = FormValues::parse(bytes, INPUT_BYTES_MAX) else { return };
+    assert!(pairs.len() <= FIELDS_MAX);
+    let again = form_urlencoded::Serializer::new(String::new()).extend_pairs(&pairs).finish();
+    assert_eq!(FormValues::parse(again.as_bytes(), INPUT_BYTES_MAX).map(|values| values.0), Ok(pairs));
+}
+
+#[derive(Clone)]
+pub(crate) struct ConsoleRequest {
+    context: AdminContext,
+    pub caller: Caller,
+    /// The value by which a form shows that it comes from a page of this login.
+    pub csrf_token: String,
+    pub path: String,
+    pub query: FormValues,
+}
+
+impl ConsoleRequest {
+    /// The context stays private, so that pages can only call operations.
+    pub(crate) fn new(
+        context: AdminContext,
+        caller: Caller,
+        csrf_token: String,
+        path: &str,
+        query: &str,
+    ) -> OperationResult<Self> {
+        let query = FormValues::parse(query.as_bytes(), INPUT_BYTES_MAX)?;
+        Ok(Self { context, caller, csrf_token, path: path.to_owned(), query })
+    }
+
+    /// Calls an operation by its name, with the rights of the person. Pages use [`Self::call`].
+    pub(crate) async fn dispatch(&self, name: &str, input: Value) -> OperationResult<Value> {
+        self.context.dispatch(&self.caller, name, input).await
+    }
+
+    /// Calls an operation by its type, with the rights of the person.
+    pub(crate) async fn call<O: Operation>(&self, operation: &O) -> OperationResult<O::Output> {
+        let input = serde_json::to_value(operation).map_err(ControlError::internal)?;
+        let output = self.dispatch(O::METADATA.name, input).await?;
+        serde_json::from_value(output).map_err(ControlError::internal)
+    }
+
+    /// The first page of the domains that the person may see, the first host first.
+    pub(crate) async fn domains(&self) -> Vec<String> {
+        let list = self.call(&domains::List { after: None }).await;
+        let mut domains: Vec<_> =
+            list.into_iter().flat_map(|list| list.entries).map(|it| it.domain).collect();
+        let first = self.context.first_host();
+        domains.sort_by_key(|domain| *domain != first);
+        // A page can be about a domain that the first page lacks.
+        let own = self.caller.domain.as_deref();
+        let named = ["domain", "host"].map(|name| self.parameter(name)).into_iter().find(|it| !it.is_empty());
+        domains.extend(
+            named
+                .filter(|it| own.is_none() && !domains.iter().any(|known| known == it))
+                .and_then(|it| self.context.host_of(it)),
+        );
+        domains
+    }
+
+    /// The domain in the page's address, or else the first of these.
+    pub(crate) fn selected_domain<'a>(&'a self, domains: &'a [String]) -> &'a str {
+        Some(self.parameter("domain"))
+            .filter(|it| !it.is_empty())
+            .or(domains.first().map(String::as_str))
+            .unwrap_or_default()
+    }
+
+    /// The domain of a domain's rooms.
+    pub(crate) fn rooms_domain(&self, domain: &str) -> String {
+        self.context.hosts().muc_domain(domain).unwrap_or(domain).to_owned()
+    }
+
+    /// The host to which the domain of an address belongs.
+    pub(crate) fn host_of(&self, address: &str) -> Option<String> {
+        self.context.host_of(address.split('/').next()?.split_once('@')?.1)
+    }
+
+    /// The beginning of the public addresses of an account's domain.
+    pub(crate) fn public_url(&self, account: &str) -> String {
+        self.context.config().web.url(&self.host_of(account).unwrap_or_default())
+    }
+
+    /// The characters that a new password needs.
+    pub(crate) fn password_length_min(&self) -> usize {
+        self.context.administration.password_length_min(PasswordOrigin::Page)
+    }
+
+    /// Refuses a new password that is too short.
+    pub(crate) fn check_password_length(&self, password: &str) -> OperationResult<()> {
+        self.context
+            .administration
+            .check_password_length(password, PasswordOrigin::Page)
+            .map_err(ControlError::refused)
+    }
+
+    /// A parameter of the page's address, without spaces around it.
+    pub(crate) fn parameter(&self, name: &str) -> &str {
+        self.query.get(name).trim()
+    }
+
+    /// True if the person's role allows the operation.
+    pub(crate) fn may_call(&self, metadata: &OperationMetadata) -> bool {
+        self.caller.may_call(metadata)
+    }
+
+    /// A button for the form of an operation, with these values filled in. The form leads back to this page. `None` if
+    /// the person may not use it.
+    pub(crate) fn action(
+        &self,
+        label: &str,
+        metadata: &OperationMetadata,
+        values: &[(&str, &str)],
+    ) -> Option<PageLink> {
+        if !self.may_call(metadata) {
+            return None;
+        }
+        let here = self.url_with(&[]);
+        let href =
+            address(&format!("/console/do/{}", metadata.name), &[values, &[("_back", &here)]].concat());
+        let is_dangerous = matches!(metadata.effect, OperationEffect::Destroys | OperationEffect::Stops);
+        Some(PageLink {
+            weight: if is_dangerous { ButtonStyle::Dangerous } else { ButtonStyle::Normal },
+            ..PageLink::new(label, href)
+        })
+    }
+
+    /// The address of this page, with some parameters changed.
+    pub(crate) fn url_with(&self, changes: &[(&str, &str)]) -> String {
+        let kept = self.query.0.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+        let query: Vec<_> =
+            kept.map(|(name, value)| (&**name, &**value)).chain(changes.iter().copied()).collect();
+        address(&self.path, &query)
+    }
+
+    /// The links below a page of a list. `next` is the start of the next page, if there is one.
+    pub(crate) fn paging_links(&self, next: Option<&str>) -> Vec<PageLink> {
+        let first = (!self.parameter("after").is_empty()).then_some(("First page", ""));
+        let links = first.into_iter().chain(next.map(|next| ("Next page", next)));
+        links.map(|(label, after)| PageLink::new(label, self.url_with(&[("after", after)]))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stentor_admin::inputs::AccountJid;
+
+    use super::*;
+
+    #[test]
+    fn empty_text_is_a_missing_field() {
+        assert_eq!(parse_optional::<AccountJid>("after", ""), Ok(None));
+        let expected = ControlError::bad_request("missing field `jid`");
+        assert_eq!(parse_required::<AccountJid>("jid", ""), Err(expected));
+    }
+
+    #[test]
+    fn invalid_text_is_refused_with_the_name_of_its_field() {
+        let expected = ControlError::bad_request("after: \"example.org\": an account is written name@domain");
+        assert_eq!(parse_optional::<AccountJid>("after", "example.org"), Err(expected));
+    }
+
+    #[test]
+    fn form_is_read_up_to_each_limit() {
+        let is_read = |form: &str, bytes_max| FormValues::parse(form.as_bytes(), bytes_max).is_ok();
+        assert!(
+            is_read(&"a&".repeat(FIELDS_MAX), usize::MAX)
+                && !is_read(&"a&".repeat(FIELDS_MAX + 1), usize::MAX)
+        );
+        assert!(is_read("a=%22%22", 3) && !is_read("a=\"\"\"", 3));
+    }
+}

@@ -1,0 +1,71 @@
+//! Questions of members to the shared store, about leases and the routing table. The store decides. Gossip only makes
+//! this faster.
+
+use crate::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff};
+
+/// A question to the register.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegistryRequest {
+    /// Adds a member, with a lane, and a lease whose counter is 1. Answered by [`RegistryResponse::Joined`] or
+    /// [`RegistryResponse::NameInUse`].
+    Join(MemberInfo),
+    /// Adds one to the counter of a lease. Answered by [`RegistryResponse::Renewed`] or [`RegistryResponse::Fenced`].
+    Renew(MemberId),
+    /// The counters of all leases: [`RegistryResponse::Leases`].
+    Leases,
+    /// The whole table: [`RegistryResponse::Table`].
+    Table,
+    /// The changes of the table after this version: [`RegistryResponse::Difference`], or else the whole table.
+    Difference(u64),
+    /// Changes the table. [`RegistryResponse::Changed`] or [`RegistryResponse::Stale`].
+    Change(RoutingTableChange),
+}
+
+/// The answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegistryResponse {
+    /// It is a member, with an id that no member had before. The table has it from this version on.
+    Joined {
+        /// Its id, until its lease is fenced.
+        member: MemberId,
+        /// The table's version.
+        version: u64,
+    },
+    /// The table has a member with this name. The member may be dead. Then it must be fenced before the name is free.
+    NameInUse {
+        /// The id of that member.
+        member: MemberId,
+        /// The counter of its lease.
+        counter: u64,
+    },
+    /// The lease was renewed.
+    Renewed {
+        /// The table's version.
+        version: u64,
+    },
+    /// There is no such lease, since the member was removed.
+    Fenced,
+    /// All leases.
+    Leases {
+        /// The table's version.
+        version: u64,
+        /// Members and the counters of their leases.
+        counters: Vec<(MemberId, u64)>,
+    },
+    /// The table.
+    Table(RoutingTable),
+    /// The table, without the slots that have not moved since the version in the question.
+    Difference(RoutingTableDiff),
+    /// The change is the table's next version.
+    Changed {
+        /// The table's new version.
+        version: u64,
+    },
+    /// Another change came first, or a lease was renewed that should be unchanged. Nothing was changed.
+    Stale {
+        /// The table's version.
+        version: u64,
+    },
+    /// The store did not answer. A change may have been made or not.
+    Failed(String),
+}

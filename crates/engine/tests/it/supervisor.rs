@@ -1,0 +1,126 @@
+//! Tests entities that panic, become idle or retire.
+
+use bytes::Bytes;
+use std::sync::Arc;
+use stentor_engine::limits::PANICS_MAX;
+use stentor_engine::{
+    Collection, CommitError, Effects, Entity, EntityEvent, EntityFailure, EntityKey, EntitySupervisor, Epoch,
+    FromSession, MailboxGate, MemberId, Now, OutgoingEffect, QueryResult, RetireReason, SessionKey,
+    ShellOutput, StoreQuery, SupervisorAction, SupervisorMessage, ToSession,
+};
+use stentor_xmpp::BareJid;
+
+/// An entity that writes on a timer, and panics on any message from a session.
+struct PanickingEntity;
+
+impl Entity for PanickingEntity {
+    type Context = ();
+
+    fn new(_: EntityKey, _: Epoch, (): &()) -> (Self, Vec<StoreQuery>) {
+        (Self, vec![StoreQuery::Tail])
+    }
+
+    fn on_loaded(&mut self, _: Now, _: Vec<QueryResult>, _: &mut Effects) {}
+
+    fn handle(&mut self, _: Now, event: EntityEvent, effects: &mut Effects) {
+        assert!(event.session().is_none(), "it breaks, as this test wants");
+        effects.put(Collection("c"), "k", Bytes::new());
+    }
+
+    fn reconfigure(&mut self, (): &()) {}
+
+    fn abandon(self, _: &mut Effects) {}
+
+    fn hand_over(self, _: &mut Effects) -> Vec<EntityEvent> {
+        Vec::new()
+    }
+
+    fn retire(&mut self, _: Now, _: RetireReason, _: &mut Effects) {}
+
+    fn is_idle(&self) -> bool {
+        true
+    }
+}
+
+const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 7 };
+
+fn supervisor() -> EntitySupervisor<PanickingEntity> {
+    let key = EntityKey::User(BareJid::parse("a@example.org").expect("an address"));
+    let mut supervisor = EntitySupervisor::new(key, Epoch(1), Arc::new(MailboxGate::new(9)));
+    supervisor.load(&(), &mut Vec::new());
+    assert!(handle(&mut supervisor, SupervisorMessage::Loaded(Vec::new())).0.is_none());
+    supervisor
+}
+
+fn handle(
+    supervisor: &mut EntitySupervisor<PanickingEntity>,
+    message: SupervisorMessage,
+) -> (Option<EntityFailure>, Vec<ShellOutput>) {
+    let mut outputs = Vec::new();
+    let failure = supervisor.handle(message, Now::default, || (), &mut outputs);
+    (failure, outputs)
+}
+
+fn write() -> SupervisorMessage {
+    SupervisorMessage::Event(EntityEvent::Timer(1), false)
+}
+
+fn panic_trigger() -> SupervisorMessage {
+    SupervisorMessage::Event(EntityEvent::Session(SESSION, FromSession::AckRequest { attachment: 1 }), false)
+}
+
+#[test]
+fn broken_entity_is_loaded_again_and_its_session_attaches() {
+    let mut keeper = supervisor();
+    handle(&mut keeper, write());
+    let (failure, outputs) = handle(&mut keeper, panic_trigger());
+    assert!(matches!(failure, Some(EntityFailure::Panicked(1))), "{failure:?}");
+    let is_told = |output: &ShellOutput| matches!(output, ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) if *session == SESSION);
+    assert!(outputs.iter().any(is_told), "{outputs:?}");
+    assert!(outputs.iter().any(|output| matches!(output, ShellOutput::Load(_))), "{outputs:?}");
+
+    // This result belongs to a write of the lost entity.
+    assert!(handle(&mut keeper, SupervisorMessage::Committed(1, Err(CommitError::Conflict))).0.is_none());
+    handle(&mut keeper, SupervisorMessage::Loaded(Vec::new()));
+    handle(&mut keeper, write());
+    let (failure, _) = handle(&mut keeper, SupervisorMessage::Committed(1, Err(CommitError::Conflict)));
+    assert!(matches!(failure, Some(EntityFailure::CommitRejected(CommitError::Conflict))), "{failure:?}");
+}
+
+#[test]
+fn entity_that_breaks_again_and_again_is_given_up() {
+    let mut keeper = supervisor();
+    for _ in 0..=PANICS_MAX {
+        assert!(matches!(handle(&mut keeper, panic_trigger()).0, Some(EntityFailure::Panicked(_))));
+        handle(&mut keeper, SupervisorMessage::Loaded(Vec::new()));
+    }
+    assert!(matches!(
+        handle(&mut keeper, panic_trigger()).0,
+        Some(EntityFailure::TooManyPanics(EntityEvent::Session(..)))
+    ));
+}
+
+#[test]
+fn entity_ends_after_a_rest_that_nothing_disturbed() {
+    let mut keeper = supervisor();
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Idle { is_vacant: false }));
+    handle(&mut keeper, write());
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut keeper, SupervisorMessage::Committed(1, Ok(())));
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut keeper, SupervisorMessage::StopIfIdle);
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Idle { .. }), "something came meanwhile");
+    handle(&mut keeper, SupervisorMessage::StopIfIdle);
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Stop(_)));
+    assert!(keeper.gate().enter().is_err(), "nothing more comes in");
+}
+
+#[test]
+fn entity_retires_once_its_writes_are_durable() {
+    let mut keeper = supervisor();
+    handle(&mut keeper, write());
+    handle(&mut keeper, SupervisorMessage::Retire);
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Continue));
+    handle(&mut keeper, SupervisorMessage::Committed(1, Ok(())));
+    assert!(matches!(keeper.next_action(|| true), SupervisorAction::Stop(_)));
+}

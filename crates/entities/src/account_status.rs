@@ -1,0 +1,92 @@
+//! May an account act now? Its entity and every entrance that bypasses it ask here.
+//!
+//! A *permit* lets somebody act in the account's name without its password: a login to the console, an upload slot, an
+//! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
+//! *generation*, and with it all earlier permits. So enabling revives nothing.
+
+use crate::stored;
+use crate::user::collection::{ACCOUNT, STATE};
+use crate::user::{CREDENTIALS, DISABLED};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{QueryResult, StoreQuery};
+
+/// The record of [`AccountGeneration`] in the collection `state`.
+pub(crate) const GENERATION: &str = "generation";
+
+/// When the account's generation began, in milliseconds since 1970 UTC. It is a time, and no counter, because permits
+/// have their time already.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AccountGeneration {
+    pub v: u8,
+    pub since: u64,
+}
+
+/// Whether an account can be used.
+#[derive(Clone, Copy, Debug)]
+pub struct AccountStatus {
+    /// False if it was removed, or never made.
+    pub exists: bool,
+    /// By an operator, a ban or a provider.
+    pub is_disabled: bool,
+    /// True if its domain is closed.
+    pub is_closed: bool,
+}
+
+/// Why an account may not act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InactiveAccountError {
+    /// It does not exist.
+    #[error("there is no such account")]
+    Removed,
+    /// It is disabled, or its domain is closed.
+    #[error("the sender is disabled, or its domain is closed")]
+    Disabled,
+}
+
+impl AccountStatus {
+    /// Checks that the account may log in, send and be woken.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn check_active(self) -> Result<(), InactiveAccountError> {
+        match self {
+            Self { exists: false, .. } => Err(InactiveAccountError::Removed),
+            Self { is_disabled: false, is_closed: false, .. } => Ok(()),
+            _ => Err(InactiveAccountError::Disabled),
+        }
+    }
+}
+
+/// An account's standing and generation, as the store has them.
+#[derive(Clone, Copy, Debug)]
+pub struct GrantValidity {
+    /// The standing.
+    pub status: AccountStatus,
+    since: u64,
+}
+
+impl GrantValidity {
+    /// The questions to the account's store.
+    pub fn queries() -> Vec<StoreQuery> {
+        let records = [(ACCOUNT, CREDENTIALS), (STATE, DISABLED), (STATE, GENERATION)];
+        records.map(|(collection, key)| StoreQuery::Record { collection, key: key.into() }).to_vec()
+    }
+
+    /// Reads the answers. `None` if the store has failed.
+    pub fn read(query_result: &[QueryResult], is_closed: bool) -> Option<Self> {
+        let [QueryResult::Record(account), QueryResult::Record(disabled), QueryResult::Record(generation)] =
+            query_result
+        else {
+            return None;
+        };
+        let generation =
+            generation.as_ref().and_then(|record| stored::decode::<AccountGeneration>(&record.value));
+        let status = AccountStatus { exists: account.is_some(), is_disabled: disabled.is_some(), is_closed };
+        Some(Self { status, since: generation.map_or(0, |generation| generation.since) })
+    }
+
+    /// True if a permit holds that was given at this time.
+    pub fn is_valid(self, granted_at: u64) -> bool {
+        self.status.check_active().is_ok() && granted_at >= self.since
+    }
+}

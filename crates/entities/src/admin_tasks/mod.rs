@@ -1,0 +1,145 @@
+//! The daily chores of operators, as far as entities do them: the orders, their answers, and how the store is read for
+//! them. `docs/decisions/0034-chores.md` gives the reasons.
+//!
+//! An [`AdminCommand`] travels as JSON in a request. Each does a bounded portion of work, and can be repeated.
+
+pub mod purge;
+pub mod reports;
+pub mod storage_usage;
+pub mod trace;
+
+use crate::protocol::{InternalElement, json, operators::AdminTaskResponse};
+use crate::stanza::xep_0203_delay;
+use crate::stored;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use stentor_engine::EntityCommand;
+use stentor_xml::Element;
+use stentor_xmpp::{IqType, Stanza};
+
+pub use crate::room::room_defaults;
+pub use crate::user::{invitation_id, invitation_probe};
+
+/// An order of an operator to an account, a host or a room.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AdminCommand {
+    /// To an account: take a message from the server. The answer is [`AnnouncementOutcome`].
+    Announce(Announcement),
+    /// To an account or a room: remove a portion of what somebody has sent. The answer is [`purge::PurgeResult`].
+    /// To another server's entity: refuse his messages that wait in line.
+    Purge(purge::PurgeCommand),
+    /// To an account: drop its messages that wait for other servers. The answer is [`purge::WithholdResult`].
+    Withhold {
+        /// Only messages since this time, in milliseconds since 1970 UTC.
+        since: u64,
+        /// True if they are only counted.
+        is_dry: bool,
+    },
+    /// To an account or a room: describe the messages with another address. The answer is [`trace::TraceView`].
+    Trace(trace::TraceCommand),
+    /// To a host: forget the reports with these ids. The answer is the number of those that it had.
+    Dismiss(Vec<String>),
+    /// To a host: list its invitations. To an account: list its tokens for new contacts. The answer is [`InvitationPage`].
+    #[serde(rename = "invitations")]
+    InvitationPage {
+        /// Only those in the name of this account.
+        contact: Option<String>,
+        /// [`InvitationPage::next`] of the page before.
+        after: Option<String>,
+        /// The most entries of a host's page.
+        limit: u32,
+    },
+    /// To a host or an account: revoke the invitations with these ids. The answer lists those that it had, as
+    /// [`InvitationPage`].
+    Revoke(Vec<String>),
+}
+
+/// A message from the server to an account.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Announcement {
+    /// Identifies it. An account takes one announcement with this key in a day.
+    pub key: String,
+    /// The text.
+    pub text: String,
+    /// True if an account without a session skips it.
+    pub is_for_online: bool,
+}
+
+impl Announcement {
+    /// An announcement whose key comes from its text and the operator's word.
+    pub fn new(text: String, word: &str, is_for_online: bool) -> Self {
+        let hash = Sha256::new().chain_update(&text).chain_update([0]).chain_update(word).finalize();
+        Self { key: format!("{:.16}", data_encoding::HEXLOWER.encode(&hash)), text, is_for_online }
+    }
+}
+
+/// What an account has done with an announcement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AnnouncementOutcome {
+    /// It has accepted the message.
+    Sent,
+    /// It had accepted the message before.
+    Repeated,
+    /// It has no session.
+    Offline,
+    /// Its inbox is full.
+    Refused,
+}
+
+/// A page of invitations that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InvitationPage {
+    /// The invitations.
+    pub entries: Vec<InvitationSummary>,
+    /// The position of the next page, if there is one.
+    pub next: Option<String>,
+}
+
+/// An invitation, without its token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InvitationSummary {
+    /// See [`invitation_id`].
+    pub id: String,
+    /// The localpart that it reserves.
+    pub name: Option<String>,
+    /// The account that becomes the guest's contact.
+    pub contact: Option<String>,
+    /// When it ends, in milliseconds since 1970 UTC.
+    pub ends: u64,
+}
+
+impl AdminCommand {
+    /// The command that carries it.
+    pub fn to_command(&self) -> EntityCommand {
+        EntityCommand::Request(Stanza::iq(IqType::Set, "chore").with(&self.to_element()))
+    }
+}
+
+/// Milliseconds since 1970 UTC as a time of RFC 3339.
+pub fn format_timestamp(unix: u64) -> String {
+    xep_0203_delay::timestamp(unix)
+}
+
+/// Reads such a time.
+pub fn parse_timestamp(text: &str) -> Option<u64> {
+    xep_0203_delay::parse_timestamp(text).map(|(unix, _)| unix)
+}
+
+/// The content of the result with which an entity has answered an order.
+pub fn parse_response<T: DeserializeOwned>(result: &Stanza) -> Option<T> {
+    stored::decode(AdminTaskResponse::from_stanza(result)?.json.as_bytes())
+}
+
+/// The payload of the result for an order.
+pub(crate) fn response_payload(value: &impl Serialize) -> Element {
+    AdminTaskResponse { json: json(value) }.to_element()
+}
+
+/// The beginning of a text, with a note if it is not the whole.
+pub(crate) fn truncate_text(text: &str, bytes_max: usize) -> String {
+    let start = text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default();
+    if start.len() == text.len() { text.to_owned() } else { format!("{start} [cut after {bytes_max} bytes]") }
+}

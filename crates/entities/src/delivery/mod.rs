@@ -1,0 +1,72 @@
+//! Reliable mail between entities. A message stays in the sender's log until the recipient has confirmed it. Until
+//! then it is forwarded again. The recipient accepts it only once.
+//!
+//! An entity has one [`ReliableDelivery`]. It passes events to it, and gets back what it has to decide. The mail never calls the
+//! entity. It manages:
+//!
+//! - the ids of the entity's log ([`ids`])
+//! - which entries are not settled ([`unsettled`])
+//! - sent messages that are not confirmed ([`outbox`])
+//! - the last message that was decided for each sender ([`forward_history`])
+//! - the last stanza that was handled from each stream of another server ([`inbound_streams`])
+//! - marks, which identify messages that clients send again ([`dedup`])
+
+mod dedup;
+pub(crate) mod entry;
+mod forward_history;
+mod ids;
+mod inbound_streams;
+mod outbox;
+mod unsettled;
+
+pub(crate) use dedup::{DedupKey, SENT, exchange_key};
+pub(crate) use forward_history::{SEEN, eviction_threshold};
+pub(crate) use ids::{first_id_at, id_timestamp};
+pub(crate) use outbox::{OutgoingMessage, RETRY_TIMER, SettledEntry};
+
+use crate::lazy_box::LazyBox;
+use dedup::DedupCache;
+use forward_history::ForwardHistory;
+use ids::LogIdAllocator;
+use inbound_streams::InboundStreams;
+use outbox::Outbox;
+use stentor_engine::{EntityKey, InjectedBugs};
+use unsettled::UnsettledEntries;
+
+#[derive(Debug)]
+pub(crate) struct ReliableDelivery {
+    key: EntityKey,
+    injected_bugs: InjectedBugs,
+    ids: LogIdAllocator,
+    unsettled: UnsettledEntries,
+    outbox: Outbox,
+    dedup_cache: LazyBox<DedupCache>,
+    forward_history: ForwardHistory,
+    inbound_streams: LazyBox<InboundStreams>,
+}
+
+impl ReliableDelivery {
+    /// The mail of the entity with this key, before its first message.
+    pub(crate) fn new(key: EntityKey, injected_bugs: InjectedBugs) -> Self {
+        let (outbox, dedup_cache, forward_history) =
+            (Outbox::default(), LazyBox::default(), ForwardHistory::default());
+        let (allocator, unsettled, inbound_streams) =
+            (LogIdAllocator::default(), UnsettledEntries::default(), LazyBox::default());
+        Self {
+            key,
+            injected_bugs,
+            ids: allocator,
+            unsettled,
+            outbox,
+            dedup_cache,
+            forward_history,
+            inbound_streams,
+        }
+    }
+
+    /// Empty mail for an entity that starts again after its end. Its log is empty, but new messages must not reuse
+    /// the ids of old ones: their receivers remember those ids, and the clock may stand still or go back.
+    pub(crate) fn reset(&self) -> Self {
+        Self { ids: self.ids.reset(), ..Self::new(self.key.clone(), self.injected_bugs) }
+    }
+}

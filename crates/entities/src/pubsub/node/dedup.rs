@@ -1,0 +1,46 @@
+//! Recognises repeated publications. A publisher gets no answer if a server dies, and then sends its request again.
+//!
+//! The node reads no clock for this. The publisher's account stamps each publication with its current round, and with the
+//! first round from which an answer can be missing ([`crate::user::User::amend_node_request`]). A request is a repeat if an
+//! equal one from these rounds has published an item that the node still has. Items are stored with the mark and the
+//! round of their request, so this also works if the node itself was lost.
+//!
+//! Requests from other servers have no stamp, so each is a new publication. An item that comes twice is better than a
+//! lost one.
+
+use super::ServiceNode;
+use crate::delivery::DedupKey;
+use crate::protocol::nodes::PublishRound;
+use std::collections::VecDeque;
+
+/// Publications without an item that are remembered. They are only in memory.
+const ITEMLESS_MAX: usize = 256;
+
+/// The marks and rounds of the last publications without an item, the oldest first.
+#[derive(Debug, Default)]
+pub(super) struct ItemlessPublications(VecDeque<(DedupKey, u64)>);
+
+impl ItemlessPublications {
+    /// Remembers a publication.
+    pub(super) fn push(&mut self, dedup_key: DedupKey, round: u64) {
+        if self.0.len() >= ITEMLESS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((dedup_key, round));
+    }
+}
+
+impl ServiceNode {
+    /// The result of the publication that a request repeats: the id of its item, if it had one.
+    pub(super) fn find_duplicate(
+        &self,
+        dedup_key: DedupKey,
+        publish_round: PublishRound,
+    ) -> Option<Option<&str>> {
+        let is_it = |(known, round): &(DedupKey, u64)| *known == dedup_key && *round >= publish_round.since;
+        match self.items.published_by(dedup_key) {
+            Some(head) => head.request.as_ref().is_some_and(is_it).then_some(Some(&*head.id)),
+            None => self.itemless_publications.0.iter().any(is_it).then_some(None),
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The addresses of subscribers, for all nodes of a process. A person who has subscribed to many nodes has one address
+//! in memory, and not one for each node. A lock protects the table. It is held for one look-up, when somebody
+//! subscribes or a node is loaded.
+
+use std::collections::HashSet;
+use std::sync::{Mutex, PoisonError};
+use stentor_xmpp::Jid;
+
+/// Addresses in the table. If there are more, it starts again, and the nodes that have older addresses keep them.
+const ADDRESSES_MAX: usize = 16_384;
+
+#[derive(Debug, Default)]
+pub(crate) struct JidInterner(Mutex<HashSet<Jid>>);
+
+impl JidInterner {
+    /// The same address, in the memory that all nodes share.
+    pub(super) fn intern(&self, jid: &Jid) -> Jid {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = known.get(jid) {
+            return known.clone();
+        }
+        if known.len() >= ADDRESSES_MAX {
+            known.clear();
+        }
+        known.insert(jid.clone());
+        jid.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_addresses_share_memory() {
+        let users = JidInterner::default();
+        let place = |text: &str| users.intern(&Jid::parse(text).unwrap()).as_str().as_ptr();
+        let first = place("sensor@a.example");
+        assert_eq!(place("sensor@a.example"), first);
+        assert_ne!(place("sensor@a.example/1"), first);
+        (0..2 * ADDRESSES_MAX).for_each(|number| {
+            place(&format!("{number}@a.example"));
+        });
+        assert!(users.0.lock().unwrap().len() <= ADDRESSES_MAX);
+    }
+}

@@ -1,0 +1,34 @@
+//! Sends the last item to subscribers when they come online (XEP-0060 8.2, `on_sub_and_presence`). The node asks the
+//! accounts of its subscribers to report this. They then send it the presence of each client that becomes available
+//! ([`followed`](crate::user::User::send_presence_to_nodes)).
+
+use super::ServiceNode;
+use crate::protocol::{InternalElement, nodes::PresenceInterest};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
+
+impl ServiceNode {
+    /// Tells the accounts of these people whether the node wants to know when they come online. Skips people of other
+    /// servers.
+    pub(super) fn notify_presence_interest(&mut self, now: Now, users: Vec<BareJid>, effects: &mut Effects) {
+        for who in users {
+            let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&who.to_jid()) else { continue };
+            let is_followed = self.creation.is_some()
+                && self.node.config.sends_last_on_presence()
+                && self.is_subscribed(&who);
+            let report = PresenceInterest { is: is_followed }.to_message(self.key.jid(), &who);
+            self.delivery.post(now, account, report, effects);
+        }
+    }
+
+    /// A client has become available. Sends it the last item if its address or its account is subscribed.
+    pub(super) fn on_subscriber_available(&mut self, stanza: &Stanza, effects: &mut Effects) {
+        let Some(from) = stanza.from().filter(|_| stanza.presence_type() == PresenceType::Available) else {
+            return;
+        };
+        let takes = |jid: &Jid| self.subscribers.get(jid).is_some_and(|it| it.is_notified());
+        if self.node.config.sends_last_on_presence() && (takes(from) || takes(&from.to_bare().to_jid())) {
+            self.send_last(from, effects);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The affiliations and subscriptions of one person at all nodes of a service (XEP-0060 5.6, 5.7). They are read from
+//! the store for each request, by the person's [part](super::shards).
+
+use super::reports::RelationRecord;
+use super::requests::NodeServiceRequest;
+use super::{NodeService, pending, shards};
+use crate::directory::query_between;
+use crate::protocol::{InternalElement, nodes::LegacyRelations};
+use crate::pubsub::model::action_element;
+use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0059_paging::{self as paging, RsmRequest};
+use crate::stored;
+use std::collections::BTreeMap;
+use stentor_engine::{Collection, Effects, EntityEvent, StoreQuery, StoredRecord as Row};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition, ns};
+
+/// One record for each pair of a person and a node.
+pub(crate) const USER_RELATIONS: Collection = Collection("people");
+/// Nodes in one answer.
+const PAGE_MAX: usize = 1_000;
+/// Separates person and node in a key. XML cannot contain this character, so no name does. It sorts before all
+/// others.
+const SEPARATOR: char = '\u{1}';
+
+/// A person's records, by the names of the nodes. `None` for a damaged one.
+pub(super) type UserRelations = BTreeMap<Box<str>, Option<RelationRecord>>;
+
+/// A request for a page of a person's records.
+#[derive(Debug)]
+pub(super) struct RelationLookup {
+    pub stanza: Stanza,
+    who: BareJid,
+    page: RsmRequest<Box<str>>,
+}
+
+impl RelationLookup {
+    /// One more than fits shows whether there are others.
+    pub(super) fn query(&self) -> StoreQuery {
+        query(&self.who, self.page.after.as_deref().unwrap_or_default(), self.page.max + 1)
+    }
+}
+
+/// The question for a person's records after the one of this node.
+pub(super) fn query(user: &BareJid, after: &str, limit: usize) -> StoreQuery {
+    // This is the character after the separator.
+    query_between(USER_RELATIONS, &key(user, after), &format!("{user}\u{2}"), limit)
+}
+
+/// The key of a person's record.
+pub(super) fn key(user: &BareJid, node: &str) -> Box<str> {
+    format!("{user}{SEPARATOR}{node}").into()
+}
+
+/// The person and the node in a key.
+pub(super) fn split(key: &str) -> Option<(&str, &str)> {
+    key.split_once(SEPARATOR)
+}
+
+impl NodeService {
+    /// Answers `<subscriptions/>` and `<affiliations/>` without a node.
+    pub(super) fn look_up(&mut self, stanza: &Stanza, payload: &Element, effects: &mut Effects) -> IqResult {
+        let who = stanza.from().ok_or(StanzaCondition::BadRequest)?.to_bare();
+        let rsm_request =
+            RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| Ok(node.into()))?;
+        if rsm_request.is_backward {
+            return Err(StanzaCondition::FeatureNotImplemented.into());
+        }
+        if self.shard.is_none() && !self.has_users {
+            self.forward_to_shard(&who, EntityEvent::Relay(stanza.clone()), effects);
+            return Ok(IqResponse::Deferred);
+        }
+        self.enqueue(NodeServiceRequest::UserRelations(RelationLookup {
+            stanza: stanza.clone(),
+            who,
+            page: rsm_request,
+        }))
+    }
+
+    /// Sends an event to the part that stores a person's relations.
+    pub(super) fn forward_to_shard(&self, who: &BareJid, event: EntityEvent, effects: &mut Effects) {
+        effects.send(shards::key(&self.service, Some(shards::for_user(who))), event);
+    }
+
+    /// Goes on with the records that the store has read. The service adds its own to the request, and the part answers.
+    pub(super) fn finish_lookup(&self, lookup: RelationLookup, records: &[Row], effects: &mut Effects) {
+        let RelationLookup { mut stanza, who, page } = lookup;
+        let relations = LegacyRelations::from_stanza(&stanza);
+        let mut own: UserRelations = relations
+            .and_then(|relations| stored::decode(relations.relations.as_bytes()))
+            .unwrap_or_default();
+        own.extend(
+            records.iter().filter_map(|it| Some((split(&it.key)?.1.into(), stored::decode(&it.value)))),
+        );
+        if self.shard.is_none() {
+            stanza.push(&LegacyRelations { relations: serde_json::json!(own).to_string() }.to_element());
+            return self.forward_to_shard(&who, EntityEvent::Relay(stanza), effects);
+        }
+        let payload = stanza.payload();
+        let iq_response = match payload
+            .as_ref()
+            .filter(|payload| payload.namespace() == ns::PUBSUB)
+            .and_then(action_element)
+        {
+            Some(verb) => Ok(relations_element(verb.name(), &own, page.max)),
+            None => pending::form(&self.hosts.command_session_id(payload.as_ref()), &own),
+        };
+        self.hosts.respond(&stanza, iq_response.map(IqResponse::Payload), effects);
+    }
+}
+
+/// The names of the nodes that the person owns, out of all nodes with which he has a relation.
+pub(super) fn owned_nodes(own: &UserRelations) -> impl Iterator<Item = &str> {
+    let is_owned = |record: &RelationRecord| record.affiliation.as_deref() == Some("owner");
+    own.iter().filter(move |(_, record)| record.as_ref().is_some_and(is_owned)).map(|(node, _)| &**node)
+}
+
+fn relations_element(verb: &str, own: &UserRelations, max: usize) -> Element {
+    let shown = || own.iter().take(max);
+    let is_subscriptions = verb == "subscriptions";
+    let name = if is_subscriptions { "subscriptions" } else { "affiliations" };
+    let mut list = ElementBuilder::new("pubsub", ns::PUBSUB).open(name, ns::PUBSUB);
+    for (node, record) in shown().filter_map(|(node, record)| Some((node, record.as_ref()?))) {
+        let affiliation = record.affiliation.as_deref().filter(|_| !is_subscriptions);
+        if let Some(affiliation) = affiliation {
+            let one = list.open("affiliation", ns::PUBSUB).attr("node", node);
+            list = one.attr("affiliation", affiliation).close();
+        }
+        for (jid, state) in record.subscriptions.iter().filter(|_| is_subscriptions) {
+            let one = list.open("subscription", ns::PUBSUB).attr("node", node);
+            list = one.attr("jid", jid).attr("subscription", state).close();
+        }
+    }
+    let list = list.close();
+    if own.len() <= max {
+        return list.build();
+    }
+    let edges = shown().next().zip(shown().next_back());
+    let edges = edges.map(|((first, _), (last, _))| (first.to_string(), last.to_string()));
+    list.child(paging::set(edges, None).root()).build()
+}

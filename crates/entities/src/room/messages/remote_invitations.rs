@@ -1,0 +1,32 @@
+//! The last invitations to other servers. Such a server accepts a message first, and may refuse it later by an error.
+//! They are not stored, so an error that arrives after a takeover reaches nobody.
+
+use std::collections::VecDeque;
+use stentor_xmpp::{BareJid, FullJid, MessageType, Stanza, StanzaError, ns};
+
+/// Invitations that are remembered.
+const INVITATIONS_MAX: usize = 64;
+
+/// Each invited person, with the header of the inviter's message.
+#[derive(Debug, Default)]
+pub(crate) struct RemoteInvitations(VecDeque<(BareJid, Stanza)>);
+
+impl RemoteInvitations {
+    pub(super) fn record(&mut self, user: BareJid, inviter: &FullJid, request: &Stanza) {
+        let mut header = Stanza::message(MessageType::Normal);
+        header.set_from(Some(inviter.to_jid()));
+        header.set_to(request.to().cloned());
+        header.set_id(request.id());
+        self.0.truncate(INVITATIONS_MAX - 1);
+        self.0.push_front((user, header));
+    }
+
+    /// Removes and returns the invitation that this error refuses, with the reason.
+    pub(super) fn take_rejected(&mut self, error: &Stanza) -> Option<((BareJid, Stanza), StanzaError)> {
+        let from = error.from().filter(|_| error.to().is_some_and(|to| to.is_bare()))?;
+        let place =
+            self.0.iter().position(|(user, it)| user.as_str() == from.bare() && it.id() == error.id())?;
+        let why = StanzaError::parse(error.child("error", ns::CLIENT)?.root())?;
+        Some((self.0.remove(place)?, why))
+    }
+}

@@ -1,0 +1,486 @@
+//! Entering a room, changing the nickname, and changing what others see (XEP-0045 7.2, 7.6, 7.7).
+
+use super::lists::{AfterListAction, OccupantListTransfer};
+use super::presence::PresenceDetails;
+use super::table::{OccupantClient, OccupantSession};
+use super::xep_0317_hats as hats;
+use super::xep_0421_occupant_ids::stamp;
+use crate::protocol::occupant_session::{OccupantSignal, without_signals};
+use crate::protocol::scripts::LoginClaims;
+use crate::protocol::{InternalElement, is_internal};
+use crate::room::lifecycle::{RoomLifecycle, apply_changes};
+use crate::room::messages::HistoryRequest;
+use crate::room::rights::{OccupantRole, RoomAffiliation};
+use crate::room::{JoinTerms, Room, RoomFact};
+use crate::stanza::xep_0045_status::{self_presence_codes, with_codes};
+use crate::stanza::xep_0203_delay;
+use crate::{RoomCreators, limit};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{
+    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns,
+};
+
+/// Bytes of one client's presence, which every occupant gets.
+const PRESENCE_BYTES_MAX: usize = 8 * 1024;
+/// If a nickname is taken, the room tries it with a number behind it, up to this one.
+const NICK_SUFFIX_MAX: u32 = 100;
+/// Nicknames above the room's limit that are reserved for owners and admins (7.2.9).
+const ADMIN_RESERVE: usize = 20;
+
+impl Room {
+    /// Handles presence that was sent to the room.
+    pub(crate) fn handle_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.on_probe_response(now, stanza, effects) {
+            return;
+        }
+        let Some(from) = stanza.from().and_then(Jid::to_full) else { return };
+        match stanza.presence_type() {
+            PresenceType::Available => self.handle_available(now, &from, stanza, effects),
+            PresenceType::Unavailable => self.handle_leave(now, &from, stanza, effects),
+            PresenceType::Error => self.handle_bounce(now, stanza, effects),
+            // 17.3: a probe is neither a request to enter nor one to leave.
+            _ => {}
+        }
+    }
+
+    fn handle_available(&mut self, now: Now, from: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+        let join = stanza.child("x", ns::MUC);
+        let Some(address) = stanza.to().and_then(Jid::to_full) else {
+            // 7.2.1: the address has no nickname.
+            return self.reject_join(stanza, StanzaCondition::JidMalformed.into(), effects);
+        };
+        let claims = stanza.child_in(LoginClaims::NAMESPACE).map_or(0, |(_, claims)| claims.bytes.len());
+        if without_signals(stanza).size() > PRESENCE_BYTES_MAX + claims {
+            let error = limit::reached(
+                StanzaCondition::PolicyViolation,
+                "bytes of presence in a room",
+                PRESENCE_BYTES_MAX,
+            );
+            return self.reject_join(stanza, error, effects);
+        }
+        let current = self.occupants.by_client(from).map(|occupant| occupant.address.clone());
+        match (current, join) {
+            (None, None) => match self.occupant_lists.join_request(from) {
+                // The client is still entering. This presence replaces the one with which it will be shown.
+                Some(request) => {
+                    let join = request.child("x", ns::MUC);
+                    *request = stanza.clone();
+                    join.iter().for_each(|join| request.push(join));
+                }
+                // The client waits to enter. Its presence waits behind its request.
+                None if self.probes.has_deferred(from) && self.probes.defer(stanza) => {}
+                None => self.send_not_in_room(from, &address, stanza, effects),
+            },
+            (_, Some(_)) if self.probes.defer(stanza) => {}
+            // 7.1: a client that asks to enter first gets the list of occupants.
+            (None, Some(join)) => {
+                let address = self.free_address(from, &address);
+                let list = OccupantListTransfer::new(from, &address, AfterListAction::Enter(stanza.clone()));
+                let enter = |room: &mut Self, effects: &mut Effects| room.begin_list(now, list, effects);
+                if let Err(error) =
+                    self.authorize_join(now, (from, &address), (stanza, &join), enter, effects)
+                {
+                    self.reject_join(stanza, error, effects);
+                }
+            }
+            (Some(current), join) => {
+                if current == address {
+                    self.update_presence(from, &address, stanza, effects);
+                } else if !self.change_nick(from, &address, stanza, effects) {
+                    return;
+                }
+                if join.is_some() {
+                    self.record_session_end(now, from);
+                    self.probes.remove(from);
+                    // 17.3: the client has lost its state, so it gets everything that it would get on entering.
+                    self.begin_list(
+                        now,
+                        OccupantListTransfer::new(from, &address, AfterListAction::Welcome(stanza.clone())),
+                        effects,
+                    );
+                }
+            }
+        }
+    }
+
+    /// Calls `then` if the listeners and the room allow a client to enter. The affiliation that a listener gives can be
+    /// the reason why the room does. Returns false if the request waits.
+    pub(crate) fn authorize_join(
+        &mut self,
+        now: Now,
+        (from, address): (&FullJid, &FullJid),
+        (request, join): (&Stanza, &Element),
+        then: impl FnOnce(&mut Self, &mut Effects),
+        effects: &mut Effects,
+    ) -> Result<bool, StanzaError> {
+        let (user, exists) = (from.to_bare(), self.lifecycle.exists());
+        let had = self.affiliations.effective(&user);
+        if !matches!(self.lifecycle, RoomLifecycle::Open) || had == RoomAffiliation::Outcast {
+            self.check_join(now, from, address, join)?;
+        }
+        let Some(JoinTerms { affiliation, settings }) = self.filter_join(now, request, effects)? else {
+            return Ok(false);
+        };
+        if let Some(given) =
+            affiliation.filter(|given| exists && *given != had && had != RoomAffiliation::Owner)
+        {
+            self.affiliations.check_capacity_for(&user)?;
+            self.affiliate(now, &user, self.affiliations.with_affiliation(&user, given), None, effects);
+        }
+        self.check_join(now, from, address, join)?;
+        then(self, effects);
+        if let Some(Ok(config)) = settings.map(|settings| apply_changes(self.config.clone(), &settings, &[]))
+        {
+            self.apply_config(now, config, effects);
+            self.unlock(now, effects);
+        }
+        Ok(true)
+    }
+
+    /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that
+    /// it is not.
+    fn send_not_in_room(&self, from: &FullJid, address: &FullJid, presence: &Stanza, effects: &mut Effects) {
+        let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        x = x.attr("affiliation", "none").attr("role", "none");
+        x = x.open("reason", ns::MUC_USER).text("You are not in the room.").close().close();
+        let x = with_codes(x, &[110, 307, 333]);
+        let mut stanza = Stanza::presence(PresenceType::Unavailable).with_from(address);
+        stanza.push(&x.build());
+        stamp(&mut stanza, &self.occupant_id_key.occupant_id(&from.to_bare()));
+        OccupantSession::from_presence(presence, self.last_message).add_to(&mut stanza);
+        self.send_to(&stanza, from, effects);
+    }
+
+    fn reject_join(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
+        if let Some(mut reply) = stanza.error_reply(error) {
+            reply.push(&ElementBuilder::new("x", ns::MUC).build());
+            if let Some(OccupantSignal::Session(session_id)) = OccupantSignal::parse(stanza) {
+                let retained = stanza.from().and_then(|from| self.occupants.session_of(&from.to_full()?));
+                OccupantSignal::Rejection { session_id, retained: retained.map(|retained| retained.id) }
+                    .add_to(&mut reply);
+            }
+            self.hosts.send(reply, effects);
+        }
+    }
+
+    /// Sends the first portion of a list, and finishes the list if that is all.
+    fn begin_list(&mut self, now: Now, list: OccupantListTransfer, effects: &mut Effects) {
+        if let Some(list) = self.send_list(list, effects) {
+            self.finish_list(now, list, effects);
+        }
+    }
+
+    /// True if the client may still get the rest of the list. A client that is entering and no longer may gets an
+    /// error.
+    pub(crate) fn may_continue_list(
+        &self,
+        now: Now,
+        list: &OccupantListTransfer,
+        effects: &mut Effects,
+    ) -> bool {
+        let AfterListAction::Enter(request) = &list.then else {
+            return self.occupants.by_client(&list.client).is_some();
+        };
+        let Some(join) = request.child("x", ns::MUC) else { return false };
+        let admitted = self.check_join(now, &list.client, &list.address, &join);
+        admitted.map_err(|error| self.reject_join(request, error, effects)).is_ok()
+    }
+
+    /// A client has received the whole list of occupants.
+    pub(crate) fn finish_list(&mut self, now: Now, list: OccupantListTransfer, effects: &mut Effects) {
+        let OccupantListTransfer { client, address, then: action, .. } = list;
+        match action {
+            AfterListAction::Enter(request) => self.add_occupant(now, &client, &address, &request, effects),
+            AfterListAction::Welcome(request) => {
+                let session = OccupantSession::from_presence(&request, self.last_message);
+                let renewed = self.occupants.renew_session(&client, session, effects);
+                let Some((renewed, occupant)) = renewed.zip(self.occupants.by_client(&client)) else {
+                    return;
+                };
+                let own_codes =
+                    &self_presence_codes(&request, &address, &[(100, self.config.is_non_anonymous)]);
+                let details = PresenceDetails {
+                    own_codes,
+                    id: request.id(),
+                    joining_client: Some(&client),
+                    ..PresenceDetails::default()
+                };
+                self.send_self_presence_to(
+                    &self.presence_of(occupant, &details, true, true),
+                    &renewed,
+                    &details,
+                    effects,
+                );
+                self.send_history(now, &client, &request, effects);
+            }
+            AfterListAction::Nothing => {}
+        }
+    }
+
+    /// Makes the client an occupant.
+    fn add_occupant(
+        &mut self,
+        now: Now,
+        from: &FullJid,
+        address: &FullJid,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let user = from.to_bare();
+        let is_new = !self.lifecycle.exists();
+        if is_new {
+            self.create(now, Some(&user), effects);
+        }
+        self.accept_invitation(now, &user, effects);
+        let role = self.role_of(from, address);
+        let is_visible = self.should_be_visible(role, false);
+        let client = OccupantClient::new(
+            from.clone(),
+            OccupantSession::from_presence(stanza, self.last_message),
+            &sanitize(stanza),
+        );
+        self.occupants.put(
+            address,
+            (role, is_visible),
+            client,
+            self.occupant_id_key.occupant_id(&user),
+            effects,
+        );
+        self.record_activity(stanza.from(), effects);
+        let codes =
+            self_presence_codes(stanza, address, &[(100, self.config.is_non_anonymous), (201, is_new)]);
+        let details = PresenceDetails {
+            own_codes: &codes,
+            id: stanza.id(),
+            joining_client: Some(from),
+            ..PresenceDetails::default()
+        };
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            self.broadcast_presence(occupant, &details, effects);
+        }
+        self.send_history(now, from, stanza, effects);
+        if is_new && self.hosts.room_service_host(self.jid.domain()).is_some_and(|host| !host.locks_new_rooms)
+        {
+            self.unlock(now, effects);
+        }
+    }
+
+    /// The address with which a client enters. Usually this is the one that it asks for. If another person has that
+    /// nickname and the room is configured so, it is a similar one (7.2.2).
+    fn free_address(&self, from: &FullJid, wanted: &FullJid) -> FullJid {
+        let is_taken = |address: &FullJid| {
+            self.check_nick(from, address).is_err_and(|error| error.condition == StanzaCondition::Conflict)
+        };
+        if !self.config.finds_nicknames || !is_taken(wanted) {
+            return wanted.clone();
+        }
+        let like = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
+        let free = (2..=NICK_SUFFIX_MAX).filter_map(like).find(|address| !is_taken(address));
+        free.unwrap_or_else(|| wanted.clone())
+    }
+
+    /// The role that a client has with this nickname, or would have.
+    pub(crate) fn role_of(&self, client: &FullJid, address: &FullJid) -> OccupantRole {
+        let occupant = self.occupants.get(address.resource());
+        occupant.map_or_else(|| self.initial_role(&client.to_bare()), |occupant| occupant.role)
+    }
+
+    /// Checks that a client may enter, and may have this nickname.
+    fn check_join(
+        &self,
+        now: Now,
+        from: &FullJid,
+        address: &FullJid,
+        join: &Element,
+    ) -> Result<(), StanzaError> {
+        let admitted = if self.lifecycle.exists() {
+            self.check_can_enter(from, address, join)
+        } else {
+            self.check_can_create(now, from)
+        };
+        admitted.and_then(|()| self.check_nick(from, address))
+    }
+
+    /// Checks that somebody may create this room. The configuration of the host says who may. If a room of this name
+    /// was destroyed lately, only its owners may (10.9).
+    fn check_can_create(&self, now: Now, from: &FullJid) -> Result<(), StanzaError> {
+        let user = from.to_bare();
+        match &self.lifecycle {
+            RoomLifecycle::Destroyed(tombstone) if !tombstone.allows_recreation(now, &user) => {
+                let mut error = StanzaError::new(StanzaCondition::Gone);
+                if let Some(alternate) = &tombstone.alternate {
+                    error = error.with_uri(format!("xmpp:{alternate}?join"));
+                }
+                Err(match &tombstone.reason {
+                    Some(reason) => error.with_text(reason),
+                    None => error,
+                })
+            }
+            // A guest's account ends soon, and would leave the room without an owner.
+            _ if stentor_xmpp::is_guest(&user) => Err(StanzaCondition::NotAllowed.into()),
+            _ => {
+                let creators = self.hosts.room_service_host(self.jid.domain()).map(|host| host.room_creators);
+                match (creators.unwrap_or_default(), self.hosts.entity_of(&user.to_jid())) {
+                    (RoomCreators::Anybody, _) => Ok(()),
+                    (RoomCreators::Accounts, Some(EntityKey::User(_)))
+                        if !self.hosts.are_different_tenants(user.domain(), self.jid.domain()) =>
+                    {
+                        Ok(())
+                    }
+                    _ => Err(StanzaCondition::NotAllowed.into()),
+                }
+            }
+        }
+    }
+
+    /// Checks that somebody may enter an existing room (7.2.6 to 7.2.11).
+    fn check_can_enter(&self, from: &FullJid, address: &FullJid, join: &Element) -> Result<(), StanzaError> {
+        let affiliation = self.affiliations.effective(&from.to_bare());
+        let password = join.child("password", ns::MUC).map(|password| password.text());
+        let most = self.config.occupants_max()
+            + if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+        if affiliation == RoomAffiliation::Outcast {
+            Err(StanzaCondition::Forbidden.into())
+        } else if matches!(self.lifecycle, RoomLifecycle::Locked) && affiliation != RoomAffiliation::Owner {
+            Err(StanzaCondition::ItemNotFound.into())
+        } else if self.config.is_members_only && affiliation < RoomAffiliation::Member {
+            Err(StanzaCondition::RegistrationRequired.into())
+        } else if !self.config.accepts_password(password.as_deref()) {
+            Err(StanzaCondition::NotAuthorized.into())
+        } else if self.occupants.len() >= most && self.occupants.get(address.resource()).is_none() {
+            // A further client of a person who is in the room already needs no place of its own.
+            Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.
+    fn check_nick(&self, from: &FullJid, address: &FullJid) -> Result<(), StanzaError> {
+        let (nick, user) = (address.resource(), from.to_bare());
+        if nick.chars().all(char::is_whitespace) {
+            // 17.1: a nickname of spaces would be invisible.
+            Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
+        } else if self.is_nick_taken(nick, &user) {
+            Err(StanzaCondition::Conflict.into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// True if somebody else has this nickname: an occupant, a subscriber, or a member who has reserved it.
+    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        self.occupants.is_nick_taken(nick, user)
+            || self.affiliations.is_reserved(nick, user)
+            || self.subscribers().find_by_nick(nick).is_some_and(|holder| holder != user)
+    }
+
+    /// Shows a client the history and the subject. Live messages follow (7.2.13, 7.2.15).
+    fn send_history(&mut self, now: Now, client: &FullJid, request: &Stanza, effects: &mut Effects) {
+        let wanted = request.child("x", ns::MUC).map(|join| HistoryRequest::parse(join.root(), now.unix));
+        let has_stay = self.occupants.session_of(client).is_some_and(|session| session.id != 0);
+        let start = has_stay.then(|| self.ids.encode(self.last_message));
+        for (id, mut said) in
+            self.history.select(wanted.unwrap_or_default(), self.config.history_max, &self.jid)
+        {
+            start.iter().for_each(|after| OccupantSignal::Message { after, id: None }.add_to(&mut said));
+            self.mark_if_in_flight(client, id, &mut said);
+            self.send_to(&said, client, effects);
+        }
+        let set = self.subject.as_ref().and_then(|subject| {
+            let mut stanza = Stanza::parse(&subject.stanza).ok()?;
+            xep_0203_delay::stamp(&mut stanza, self.jid.as_str(), subject.at);
+            Some(stanza)
+        });
+        let none = || self.empty_message().with(&ElementBuilder::new("subject", ns::CLIENT).build());
+        self.send_to(&set.unwrap_or_else(none), client, effects);
+        self.emit_fact(now, RoomFact::Entered(client), effects);
+        self.send_voice_requests(client, effects);
+    }
+
+    /// An occupant changes their presence (7.7).
+    fn update_presence(&mut self, from: &FullJid, address: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+        let is_join = stanza.has_child("x", ns::MUC);
+        let Some(occupant) = self.occupants.get(address.resource()) else { return };
+        let session = self.occupants.session_of(from).unwrap_or_default();
+        let client = OccupantClient::new(from.clone(), session, &sanitize(stanza));
+        // 17.3: a repeated request to enter is shown to others only if the presence has changed.
+        if is_join && occupant.primary_client() == Some(&client) {
+            return;
+        }
+        let (role, id) = ((occupant.role, occupant.is_visible), occupant.id.clone());
+        self.occupants.put(address, role, client, id, effects);
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            let own_codes = &self_presence_codes(stanza, address, &[]);
+            let details = PresenceDetails { own_codes, id: stanza.id(), ..PresenceDetails::default() };
+            self.send_presence_to_others(occupant, &details, effects);
+            if !is_join {
+                self.send_self_presence(occupant, &details, effects);
+            }
+        }
+    }
+
+    /// A client changes its nickname (7.6). Returns whether it may.
+    fn change_nick(
+        &mut self,
+        from: &FullJid,
+        address: &FullJid,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) -> bool {
+        if let Err(error) = self.check_nick(from, address) {
+            self.reject_join(stanza, error, effects);
+            return false;
+        }
+        let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
+        let (role, id) = (before.role, before.id.clone());
+        let session = before.primary_client().map(|client| client.session).unwrap_or_default();
+        let details = PresenceDetails {
+            is_unavailable: true,
+            new_nick: Some(address.resource()),
+            codes: &[303],
+            ..PresenceDetails::default()
+        };
+        // Other clients of the same person may keep the old nickname. Then it does not disappear.
+        if !others_stay {
+            self.send_presence_to_others(&before, &details, effects);
+        }
+        self.send_self_presence(&before, &details, effects);
+        let role = self.occupants.get(address.resource()).map_or(role, |occupant| occupant.role);
+        let client = OccupantClient::new(from.clone(), session, &sanitize(stanza));
+        self.occupants.put(
+            address,
+            (role, self.should_be_visible(role, before.is_visible)),
+            client,
+            id,
+            effects,
+        );
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            let own_codes = &self_presence_codes(stanza, address, &[]);
+            self.broadcast_presence(
+                occupant,
+                &PresenceDetails { own_codes, id: stanza.id(), ..PresenceDetails::default() },
+                effects,
+            );
+        }
+        if let Some(occupant) = self.occupants.get(before.nick()) {
+            self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
+        }
+        true
+    }
+}
+
+/// A client's stanza without addresses and id, and without elements that only the room may add (17.3, XEP-0421 4).
+pub(crate) fn sanitize(stanza: &Stanza) -> Stanza {
+    let mut stanza = stanza.clone();
+    stanza.set_to(None);
+    stanza.set_from(None);
+    stanza.set_id(None);
+    stanza.remove(|child| {
+        let is_claim =
+            matches!(child.namespace, ns::MUC | ns::MUC_USER | ns::OCCUPANT_ID | ns::STANZA_IDS | ns::DELAY);
+        is_claim || is_internal(child.namespace) || child.is("hats", hats::NS)
+    });
+    stanza
+}

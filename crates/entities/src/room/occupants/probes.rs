@@ -1,0 +1,176 @@
+//! Occupants of a room that was loaded again. The room asks each of them by a presence probe from the occupant's own
+//! address in the room. The user entity answers it (RFC 6121 4.3.2). Clients that want to enter wait for the answers, at
+//! most for a moment, so they see nobody who has left.
+//!
+//! The room then tells the account where its log ends, since the client may have missed messages
+//! ([`catch_up`](crate::room::readers::catch_up)).
+//!
+//! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
+//! After a planned restart, clients that resume their streams are still in the room, and so are those of other servers.
+//! Nobody can write in the meantime, so they miss nothing. A client that does not resume its stream knows that it has
+//! lost its rooms. If other servers were told that their users are out, each restart would make all of them enter again.
+
+use crate::room::{Room, RoomTimer};
+use std::collections::{BTreeMap, HashMap};
+use stentor_engine::{Effects, Now};
+use stentor_xmpp::{FullJid, PresenceType, Stanza};
+
+/// The prefix of the ids of these probes.
+const ID_PREFIX: &str = "still-here-";
+/// Milliseconds for which clients that want to enter wait for the answers.
+const PROBE_WAIT_TIMEOUT: u64 = 1_000;
+/// Milliseconds after which a client that has not answered is asked again.
+const RETRY_INTERVAL: u64 = 30_000;
+/// The same in a cluster, where the question can be lost with a member.
+const CLUSTER_RETRY_INTERVAL: u64 = 5_000;
+/// Clients that are asked at first. Each answer lets one more be asked, so the answers fit into the room's mailbox.
+const PROBE_WINDOW: u32 = 1_000;
+/// Stanzas of clients that wait to enter. Further ones do not wait.
+const DEFERRED_MAX: usize = 1_000;
+
+/// Clients that have not answered, by the number in the id of the probe.
+#[derive(Debug, Default)]
+pub(crate) struct OccupantProbes {
+    clients: BTreeMap<u32, FullJid>,
+    /// The number of each.
+    numbers: HashMap<FullJid, u32>,
+    /// The lowest number that was not asked in this round.
+    next: u32,
+    /// True while clients that want to enter wait for the answers.
+    is_awaited: bool,
+    /// Presence of clients that wait to enter.
+    deferred: Option<Vec<Stanza>>,
+}
+
+impl OccupantProbes {
+    /// True if answers are missing, or clients wait to enter.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.clients.is_empty() || self.deferred.is_some()
+    }
+
+    /// A client need not answer any more.
+    pub(crate) fn remove(&mut self, client: &FullJid) {
+        if let Some(number) = self.numbers.remove(client) {
+            self.clients.remove(&number);
+        }
+    }
+
+    /// From now on, clients that want to enter wait.
+    pub(crate) fn start_deferring(&mut self) {
+        self.deferred.get_or_insert_default();
+    }
+
+    /// Keeps a stanza until the occupants are known. Returns false if there is no need to wait, or no room.
+    pub(crate) fn defer(&mut self, stanza: &Stanza) -> bool {
+        let Some(deferred) = self.deferred.as_mut().filter(|deferred| deferred.len() < DEFERRED_MAX) else {
+            return false;
+        };
+        deferred.push(stanza.clone());
+        true
+    }
+
+    /// True if a stanza of this client is waiting.
+    pub(crate) fn has_deferred(&self, client: &FullJid) -> bool {
+        let is_its = |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
+        self.deferred.iter().flatten().any(is_its)
+    }
+
+    /// Drops the stanzas of a client that no longer wants to enter.
+    pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
+        let is_its = |stanza: &Stanza| stanza.from().is_some_and(|from| from.as_str() == client.as_str());
+        self.deferred.iter_mut().for_each(|deferred| deferred.retain(|stanza| !is_its(stanza)));
+    }
+
+    /// Returns the stanzas that waited. Later ones do not wait.
+    pub(crate) fn take_deferred(&mut self) -> Vec<Stanza> {
+        self.deferred.take().unwrap_or_default()
+    }
+}
+
+impl Room {
+    /// Asks the occupants that were stored.
+    pub(crate) fn probe_occupants(&mut self, restored: Vec<FullJid>, effects: &mut Effects) {
+        let (foreign, restored): (Vec<_>, Vec<_>) =
+            restored.into_iter().partition(|client| self.is_remote(client));
+        if !foreign.is_empty() {
+            // Other servers do not answer a room's probe. They only report that a client does not exist, so the
+            // clients get a message instead.
+            foreign.iter().for_each(|client| self.probe_remote_client(client, effects));
+            self.schedule_remote_check(effects);
+        }
+        if restored.is_empty() {
+            return;
+        }
+        self.probes.numbers = restored.iter().cloned().zip(0..).collect();
+        self.probes.clients = (0..).zip(restored).collect();
+        self.probes.is_awaited = true;
+        self.probes.start_deferring();
+        RoomTimer::ProbeWait.set(PROBE_WAIT_TIMEOUT, effects);
+        self.retry_probes(effects);
+    }
+
+    /// Asks clients that have not answered, and sets the timer to ask again.
+    pub(crate) fn retry_probes(&mut self, effects: &mut Effects) {
+        self.probes.next = 0;
+        (0..PROBE_WINDOW).for_each(|_| self.probe_next(effects));
+        if !self.probes.clients.is_empty() {
+            let after = if self.hosts.is_clustered { CLUSTER_RETRY_INTERVAL } else { RETRY_INTERVAL };
+            RoomTimer::ProbeRetry.set(after, effects);
+        }
+    }
+
+    fn probe_next(&mut self, effects: &mut Effects) {
+        let Some((number, client)) = self.probes.clients.range(self.probes.next..).next() else { return };
+        self.probes.next = number + 1;
+        let Some(occupant) = self.occupants.by_client(client) else { return };
+        let mut probe = Stanza::presence(PresenceType::Probe).with_from(&occupant.address);
+        probe.set_id(Some(&format!("{ID_PREFIX}{number}")));
+        self.send_to(&probe, client, effects);
+    }
+
+    /// Handles the answer to such a probe. Returns false if this presence is none. A client that is offline leaves
+    /// the room.
+    pub(crate) fn on_probe_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let number = stanza.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse::<u32>().ok());
+        let Some(number) = number else { return false };
+        let client = self.probes.clients.get(&number);
+        let is_his = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
+        let Some(client) = client.filter(is_his).cloned() else { return true };
+        self.probe_next(effects);
+        // After an error, the client is asked again later.
+        if stanza.presence_type() == PresenceType::Error {
+            return true;
+        }
+        self.probes.remove(&client);
+        if stanza.presence_type() != PresenceType::Available {
+            self.drop_client(now, &client, &[333], effects);
+        } else {
+            self.send_changes(&client, effects);
+            self.send_log_end(&client, effects);
+        }
+        if self.probes.clients.is_empty() {
+            self.end_probe_wait(now, effects);
+        }
+        true
+    }
+
+    /// The occupants are known, or the time is over.
+    pub(crate) fn end_probe_wait(&mut self, now: Now, effects: &mut Effects) {
+        self.probes.is_awaited = false;
+        self.admit_deferred_if_ready(now, effects);
+    }
+
+    /// Lets clients in, unless the room still waits for its occupants or its history.
+    pub(crate) fn admit_deferred_if_ready(&mut self, now: Now, effects: &mut Effects) {
+        if !self.probes.is_awaited && !self.log.is_loading() {
+            self.admit_deferred(now, effects);
+        }
+    }
+
+    /// Handles the requests of clients that waited to enter.
+    pub(crate) fn admit_deferred(&mut self, now: Now, effects: &mut Effects) {
+        for stanza in self.probes.take_deferred() {
+            self.handle_presence(now, &stanza, effects);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Large rooms do not show all occupants to everybody. Otherwise, each arrival and departure would cost a stanza for
+//! each occupant, and a phone that enters would get thousands. Moderators are always shown. The configuration says
+//! how many of the others are shown (the field `presencemax`). When one of them leaves, the next one is shown.
+//! So all occupants see the same list at any time.
+
+use super::presence::PresenceDetails;
+use crate::room::lifecycle::VISIBLE_LIMIT;
+use crate::room::rights::OccupantRole;
+use crate::room::{Room, RoomTimer};
+use stentor_engine::Effects;
+
+/// The number of stanzas that are sent at once if many occupants have to be shown or hidden, for example after a
+/// change of the configuration.
+const BATCH_SIZE: usize = 20_000;
+/// The milliseconds until the next ones are sent.
+const BATCH_INTERVAL: u64 = 200;
+
+/// The work that is left.
+#[derive(Debug, Default)]
+pub(crate) struct VisibilityUpdate {
+    /// There may be occupants who have to be shown or hidden, or to whom the room has to give voice.
+    is_dirty: bool,
+    /// The timer for the rest of the work is set.
+    is_timer_set: bool,
+}
+
+impl Room {
+    /// True if an occupant with this role is to be shown to the others. `is_visible` says whether he is shown now.
+    pub(crate) fn should_be_visible(&self, role: OccupantRole, is_visible: bool) -> bool {
+        self.is_eligible_for_visibility(role, is_visible || self.has_visible_capacity())
+    }
+
+    fn is_eligible_for_visibility(&self, role: OccupantRole, has_visible_capacity: bool) -> bool {
+        self.config.shown_roles.contains(&role) && (has_visible_capacity || role == OccupantRole::Moderator)
+    }
+
+    /// True if the room can show one more occupant who is not a moderator.
+    fn has_visible_capacity(&self) -> bool {
+        let most = if self.config.shown_max == 0 { VISIBLE_LIMIT } else { self.config.shown_max };
+        self.occupants.len() < most || self.occupants.visible_count() < most
+    }
+
+    /// The configuration has changed who is shown, or who has voice.
+    pub(crate) fn invalidate_visibility(&mut self) {
+        self.visibility.is_dirty = true;
+    }
+
+    /// The timer has expired: continues the work.
+    pub(crate) fn on_visibility_timer(&mut self, effects: &mut Effects) {
+        self.visibility.is_timer_set = false;
+        self.update_visibility(effects);
+    }
+
+    /// Called after each event. Gives voice to visitors if the room is no longer moderated. Shows occupants for whom there is room now, and hides those who are no longer to be
+    /// shown.
+    pub(crate) fn update_visibility(&mut self, effects: &mut Effects) {
+        self.visibility.is_dirty |= self.occupants.take_left();
+        if !self.visibility.is_dirty || self.visibility.is_timer_set {
+            return;
+        }
+        if !self.grant_pending_voice(BATCH_SIZE, effects) {
+            self.visibility.is_timer_set = true;
+            return RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
+        }
+        for _ in 0..(BATCH_SIZE / self.occupants.len().max(1)).max(1) {
+            let has_visible_capacity = self.has_visible_capacity();
+            let wrong = self.occupants.iter().find_map(|occupant| {
+                let is_visible = self
+                    .is_eligible_for_visibility(occupant.role, has_visible_capacity || occupant.is_visible);
+                (is_visible != occupant.is_visible).then(|| (occupant.clone(), is_visible))
+            });
+            let Some((before, is_visible)) = wrong else {
+                return self.visibility.is_dirty = false;
+            };
+            self.occupants.change(before.nick(), before.role, is_visible, effects);
+            if !is_visible {
+                self.send_presence_to_others(
+                    &before,
+                    &PresenceDetails { is_unavailable: true, ..PresenceDetails::default() },
+                    effects,
+                );
+            } else if let Some(occupant) = self.occupants.get(before.nick()) {
+                self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
+            }
+        }
+        self.visibility.is_timer_set = true;
+        RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
+    }
+}

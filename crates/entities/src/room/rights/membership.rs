@@ -1,0 +1,60 @@
+//! An account of this server knows the rooms that store something about it, so that they forget it after its removal.
+
+use super::{AffiliationRecord, RoomAffiliation};
+use crate::protocol::{InternalElement, rooms::RoomMembershipNotice};
+use crate::room::{Room, RoomFact};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xmpp::{BareJid, Jid, Stanza};
+
+impl Room {
+    /// Sets somebody's affiliation.
+    pub(crate) fn set_affiliation(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        to: AffiliationRecord,
+        effects: &mut Effects,
+    ) {
+        let (did_belong, before) = (self.has_data_about(user), self.affiliations.accepted(user));
+        self.affiliations.set(user, to, effects);
+        self.notify_membership(now, user, did_belong, effects);
+        self.emit_fact(now, RoomFact::Affiliated { user, before }, effects);
+    }
+
+    /// True if something is stored about this person.
+    pub(crate) fn has_data_about(&self, user: &BareJid) -> bool {
+        self.affiliations.get(user).is_some() || self.hats.has_hats(user) || self.voices.has_decision(user)
+    }
+
+    /// Tells an account of this server whether something is stored about it, if that has changed. `did_belong` says
+    /// whether something was stored before.
+    pub(crate) fn notify_membership(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        did_belong: bool,
+        effects: &mut Effects,
+    ) {
+        let notice = self.has_data_about(user);
+        let account = self.hosts.entity_of(&user.to_jid());
+        if let Some(account @ EntityKey::User(_)) = account.filter(|_| did_belong != notice) {
+            self.mail.post(
+                now,
+                account,
+                RoomMembershipNotice { is: notice }.to_message(&self.jid, user),
+                effects,
+            );
+        }
+    }
+
+    /// Forgets an account that was removed. Only an account of this server reports this, from its bare address.
+    pub(crate) fn on_account_removed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        let is_account = |from: &&Jid| from.is_bare() && self.hosts.get(from.domain()).is_some();
+        let Some(user) = stanza.from().filter(is_account).map(Jid::to_bare) else { return };
+        self.remove_hats(&user, effects);
+        self.clear_voice(now, &user, effects);
+        if self.affiliations.get(&user).is_some() {
+            self.change_affiliation(now, &user, AffiliationRecord::new(RoomAffiliation::None), None, effects);
+        }
+    }
+}

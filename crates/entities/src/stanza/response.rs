@@ -1,0 +1,43 @@
+//! How a room, a node or a service answers an IQ request.
+
+use crate::Hosts;
+use stentor_engine::Effects;
+use stentor_xml::Element;
+use stentor_xmpp::{Stanza, StanzaError};
+
+/// The result of a request that succeeded.
+pub(crate) enum IqResponse {
+    /// An empty result.
+    Empty,
+    /// A result with this payload.
+    Payload(Element),
+    /// The handler has sent the answer itself, or it is sent later.
+    Deferred,
+}
+
+pub(crate) type IqResult = Result<IqResponse, StanzaError>;
+
+/// A stanza was accepted, or is refused with an error.
+pub(crate) type StanzaResult = Result<(), StanzaError>;
+
+/// The stanza that answers a request now, if there is one.
+pub(crate) fn reply_to(request: &Stanza, response: IqResult) -> Option<Stanza> {
+    match response {
+        Ok(IqResponse::Empty) => Some(request.result_reply(None)),
+        Ok(IqResponse::Payload(payload)) => Some(request.result_reply(Some(&payload))),
+        Ok(IqResponse::Deferred) => None,
+        Err(error) => request.error_reply(error),
+    }
+}
+
+impl Hosts {
+    /// Sends the answer to a request.
+    pub(crate) fn respond(&self, request: &Stanza, response: IqResult, effects: &mut Effects) {
+        reply_to(request, response).into_iter().for_each(|reply| self.send(reply, effects));
+    }
+
+    /// Answers a stanza with an error, unless it must not be answered.
+    pub(crate) fn reject(&self, stanza: &Stanza, error: impl Into<StanzaError>, effects: &mut Effects) {
+        self.respond(stanza, Err(error.into()), effects);
+    }
+}

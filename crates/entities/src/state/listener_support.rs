@@ -1,0 +1,120 @@
+//! What accounts and rooms have in common towards their [listeners](crate::listeners).
+
+use bytes::Bytes;
+use std::any::Any;
+use std::fmt;
+use stentor_engine::{AbuseReport, Collection, Effects, EntityEvent, EntityKey};
+use stentor_xmpp::{Stanza, StanzaError};
+
+/// The bits of a timer's token that are the listener's own. Those above them name the listener.
+const TIMER_BITS: u32 = 40;
+/// Questions of one listener that may wait for the store, besides those of requests.
+pub(crate) const READS_MAX: usize = 1_000;
+
+/// At most one value of each type. A value takes memory from its first change on.
+#[derive(Default)]
+pub(crate) struct ListenerStates(Option<Box<StateNode<dyn Any + Send>>>);
+
+struct StateNode<T: ?Sized> {
+    next: ListenerStates,
+    state: T,
+}
+
+impl fmt::Debug for ListenerStates {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("States")
+    }
+}
+
+impl ListenerStates {
+    pub(crate) fn get<T: Any>(&self) -> Option<&T> {
+        let link = self.0.as_deref()?;
+        link.state.downcast_ref().or_else(|| link.next.get())
+    }
+
+    pub(crate) fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
+        let link = self.0.as_deref_mut()?;
+        link.state.downcast_mut().or_else(|| link.next.get_mut())
+    }
+
+    /// The value of this type. It begins as the default.
+    pub(crate) fn entry<T: Any + Default + Send>(&mut self) -> &mut T {
+        if self.get::<T>().is_none() {
+            self.0 = Some(Box::new(StateNode { next: std::mem::take(self), state: T::default() }));
+        }
+        self.get_mut().expect("it was just added")
+    }
+
+    pub(crate) fn remove<T: Any>(&mut self) {
+        match &mut self.0 {
+            Some(link) if link.state.is::<T>() => *self = std::mem::take(&mut link.next),
+            Some(link) => link.next.remove::<T>(),
+            None => {}
+        }
+    }
+}
+
+/// A listener's word on a stanza that is about to be accepted.
+#[derive(Debug, Default)]
+pub(crate) enum FilterVerdict {
+    #[default]
+    Pass,
+    /// It passes, and differs from what its client would send again.
+    Changed,
+    Reject(StanzaError),
+    /// It waits, as long as the listener says so, and is then decided from the beginning.
+    Wait,
+}
+
+/// The effects that a listener has without its entity. Its writes join those of the event.
+pub(crate) struct ListenerEffects<'a> {
+    /// Only for the entity.
+    pub effects: &'a mut Effects,
+    /// The listener's place in its list, from 1.
+    pub listener_index: u64,
+}
+
+impl ListenerEffects<'_> {
+    pub(crate) fn put(&mut self, collection: Collection, key: impl Into<Box<str>>, value: impl Into<Bytes>) {
+        self.effects.put(collection, key, value);
+    }
+
+    pub(crate) fn delete(&mut self, collection: Collection, key: impl Into<Box<str>>) {
+        self.effects.delete(collection, key);
+    }
+
+    /// After so many milliseconds, the listener goes on with this number. A timer cannot be cancelled.
+    pub(crate) fn set_timer(&mut self, after: u64, number: u64) {
+        self.effects.set_timer(after, self.listener_index << TIMER_BITS | number);
+    }
+
+    /// Sends a stanza to an entity, whatever the sender has blocked. It may be lost.
+    pub(crate) fn relay(&mut self, to: EntityKey, stanza: Stanza) {
+        self.effects.send(to, EntityEvent::Relay(stanza));
+    }
+
+    /// Passes a stanza to the server outside the entities. It may be lost, and so may an answer.
+    pub(crate) fn call(&mut self, request: Stanza) {
+        self.effects.call(request);
+    }
+
+    /// Tells the operator of a limit.
+    pub(crate) fn limit_reached(&mut self, text: impl Into<String>) {
+        self.effects.limit_reached(text);
+    }
+
+    /// Logs and counts a user's report.
+    pub(crate) fn report(&mut self, report: AbuseReport) {
+        self.effects.report_abuse(report);
+    }
+}
+
+/// True if a record has the name that a listener declares. A name with a blank at its end is the beginning of many.
+pub(crate) fn matches_record_name(record: &str, name: &str) -> bool {
+    record == name || name.ends_with(' ') && record.starts_with(name)
+}
+
+/// The place of the listener that has set a timer, and its number. The entity's own timers have no listener's place.
+pub(crate) fn split_timer_token(token: u64) -> (u64, u64) {
+    (token >> TIMER_BITS, token % (1 << TIMER_BITS))
+}

@@ -1,0 +1,81 @@
+//! The questions of an entity that wait for the store, or for another call outside.
+
+use crate::limit;
+use std::fmt;
+use stentor_engine::{Effects, StoreQuery};
+use stentor_xmpp::StanzaError;
+
+/// Open questions, the oldest first, each with what continues when its answer comes. A token only has to differ from
+/// the other open ones: the shell keeps the answers for a lost entity from the one that replaces it.
+pub(crate) struct PendingQueries<T>(Vec<(u64, T)>);
+
+impl<T> Default for PendingQueries<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T> fmt::Debug for PendingQueries<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} questions", self.0.len())
+    }
+}
+
+impl<T> PendingQueries<T> {
+    fn add(&mut self, continuation: T) -> u64 {
+        let token = self.0.last().map_or(0, |(token, _)| token + 1);
+        self.0.push((token, continuation));
+        token
+    }
+
+    /// Asks the store.
+    pub(crate) fn query(&mut self, continuation: T, queries: Vec<StoreQuery>, effects: &mut Effects) {
+        effects.query(self.add(continuation), queries);
+    }
+
+    /// Asks for the keys of a password.
+    pub(crate) fn derive_keys(&mut self, continuation: T, password: String, effects: &mut Effects) {
+        effects.derive_keys(self.add(continuation), password);
+    }
+
+    /// Ends the question with this token. An entity without questions keeps no memory for them.
+    pub(crate) fn complete(&mut self, token: u64) -> Option<T> {
+        let (_, continuation) = self.0.remove(self.0.binary_search_by_key(&token, |(token, _)| *token).ok()?);
+        if self.0.is_empty() {
+            self.0 = Vec::new();
+        }
+        Some(continuation)
+    }
+
+    /// The number of open questions of one kind.
+    pub(crate) fn count(&self, predicate: impl Fn(&T) -> bool) -> usize {
+        self.iter().filter(|continuation| predicate(continuation)).count()
+    }
+
+    /// Checks that fewer than `max` questions of one kind are open. The error calls them `what`.
+    pub(crate) fn check_limit(
+        &self,
+        predicate: impl Fn(&T) -> bool,
+        what: &str,
+        max: usize,
+    ) -> Result<(), StanzaError> {
+        if self.count(predicate) < max { Ok(()) } else { Err(limit::full(what, max)) }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().map(|(_, continuation)| continuation)
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.0.iter_mut().map(|(_, continuation)| continuation)
+    }
+
+    /// All of them, when the entity ends.
+    pub(crate) fn into_all(self) -> impl Iterator<Item = T> {
+        self.0.into_iter().map(|(_, continuation)| continuation)
+    }
+}

@@ -1,0 +1,147 @@
+//! The account's side of stanzas from users of other servers.
+
+use super::User;
+use super::contacts::{RosterItem, named_author};
+use super::received::{FilterStep, ReceivedStanza, rejected};
+use crate::delivery::entry::LogEntry;
+use stentor_engine::{
+    Effects, EntityCommand, EntityEvent, EntityKey, ForwardOutcome, InboundDelivery, Now, RequestId,
+};
+use stentor_xmpp::{Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind};
+
+/// The same error without its text, and without the message that it may quote.
+fn truncate_error(error: &Stanza) -> Option<Stanza> {
+    let mut message = Stanza::message(MessageType::Normal);
+    message.set_from(error.to().cloned());
+    message.set_to(error.from().cloned());
+    message.set_id(error.id());
+    message.error_reply(error.error().map_or(StanzaCondition::UndefinedCondition, |why| why.condition).into())
+}
+
+/// True for presence that asks for a subscription, or grants or ends one.
+pub(crate) fn changes_subscription(kind: PresenceType) -> bool {
+    use PresenceType::{Subscribe, Subscribed, Unsubscribe, Unsubscribed};
+    matches!(kind, Subscribe | Subscribed | Unsubscribe | Unsubscribed)
+}
+
+impl User {
+    /// Handles a stanza from another server or a component, once. The answer leaves after the writes. A refusal is sent
+    /// as an error stanza.
+    pub(crate) fn deliver_from_remote(
+        &mut self,
+        now: Now,
+        request_id: RequestId,
+        delivery: InboundDelivery,
+        effects: &mut Effects,
+    ) {
+        if let Some(reply) = self.delivery.check_inbound(&delivery) {
+            return effects.reply(request_id, reply);
+        }
+        let stanza = &delivery.stanza;
+        let is_reliable = match stanza.kind() {
+            StanzaKind::Message => self.should_store(stanza),
+            StanzaKind::Presence => self.stores_messages() && changes_subscription(stanza.presence_type()),
+            StanzaKind::Iq => false,
+        };
+        self.replay_journal(now, effects);
+        match self.receive(now, stanza.clone(), is_reliable, effects) {
+            ForwardOutcome::Rejected(error) if is_reliable => {
+                if let Some(reply) = stanza.error_reply(error) {
+                    self.send_remote_error(now, reply, effects);
+                }
+            }
+            ForwardOutcome::Accepted => self.add_to_journal(now, stanza, effects),
+            ForwardOutcome::Deferred => {
+                return self
+                    .parked
+                    .wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
+            }
+            ForwardOutcome::Rejected(_) | ForwardOutcome::Gap => {}
+        }
+        let reply = self.delivery.record_inbound(&delivery, effects);
+        effects.reply(request_id, reply);
+    }
+
+    /// Sends an error to another server. That server forgets its message as soon as this one has handled it. So the
+    /// error of a message is stored until it has arrived. Addresses without an account store nothing.
+    fn send_remote_error(&mut self, now: Now, error: Stanza, effects: &mut Effects) {
+        let keeps = self.stores_outgoing() && error.kind() == StanzaKind::Message;
+        let target = error.to().filter(|_| keeps).and_then(|to| self.hosts.entity_of(to));
+        match target.filter(|target| self.delivery.has_capacity_for_bounce(target, error.size())) {
+            Some(target) => self.delivery.post(now, target, error, effects),
+            None => self.route(error, effects),
+        }
+    }
+
+    /// Stores an error for a message that another server had already accepted. It stays like the errors that this
+    /// server makes, until a client has received it. This can be another client than the sender. The same holds for a
+    /// message that a removed account returns. Any other error goes on like other stanzas.
+    ///
+    /// The other server cannot be asked to wait for room. So the error is stored even without room, but then only with
+    /// its condition. Such errors are few: each answers one message, and the sender is held back meanwhile.
+    pub(crate) fn store_late_error(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza: error, is_reliable } = received;
+        if !error.is_error() {
+            return FilterStep::Continue;
+        }
+        self.delivery.on_late_error(error);
+        // Errors of clients do not come by mail.
+        let is_account = |from| matches!(self.hosts.entity_of(from), Some(EntityKey::User(_)));
+        let is_returned = is_reliable && error.from().is_some_and(is_account);
+        if !self.stores_outgoing() || !(is_returned || self.delivery.match_error(error)) {
+            return FilterStep::Continue;
+        }
+        self.delivery.record_rejection(now, error, effects);
+        let short = (!self.has_capacity_for_error(error.size())).then(|| truncate_error(error)).flatten();
+        self.store_and_deliver(
+            now,
+            LogEntry::error_reply(now, short.unwrap_or_else(|| error.clone()), None),
+            effects,
+        );
+        FilterStep::CONSUMED
+    }
+
+    /// Refuses a message from an unwanted stranger. A room that sends for a contact is none.
+    pub(crate) fn reject_non_contact(&mut self, received: ReceivedStanza<'_>, _: &mut Effects) -> FilterStep {
+        let stanza = received.stanza;
+        let is_unwanted = |from: &Jid| {
+            // A room can name anybody, so only one at the author's own domain or below it is believed.
+            let is_at = |author: &Jid| {
+                from.domain()
+                    .strip_suffix(author.domain())
+                    .is_some_and(|it| it.is_empty() || it.ends_with('.'))
+            };
+            self.is_unwanted_non_contact(from)
+                && named_author(stanza)
+                    .filter(is_at)
+                    .is_none_or(|author| self.is_unwanted_non_contact(&author))
+        };
+        if !stanza.is_error() && stanza.from().is_some_and(is_unwanted) {
+            return FilterStep::Done(rejected(StanzaCondition::ServiceUnavailable));
+        }
+        FilterStep::Continue
+    }
+
+    /// True for a stranger on another server or of another tenant, if this server does not accept their messages. Contacts are no strangers.
+    /// The same holds for addresses to which a client has sent presence, such as rooms.
+    pub(crate) fn is_unwanted_non_contact(&self, from: &Jid) -> bool {
+        let accepts_non_contacts =
+            self.hosts.federation.as_ref().is_none_or(|federation| federation.accepts_non_contacts);
+        let is_local = || match self.hosts.serves(from.domain()) {
+            true => !self.hosts.are_different_tenants(from.domain(), self.jid.domain()),
+            false => self.hosts.components.contains_key(from.domain()),
+        };
+        if accepts_non_contacts || is_local() {
+            return false;
+        }
+        let account = from.to_bare();
+        let is_shown = |resource: &super::Resource| {
+            resource.directed.iter().flat_map(|directed| directed.iter()).any(|to| to.to_bare() == account)
+        };
+        !self.roster.get(&account).is_some_and(RosterItem::is_visible) && !self.resources.iter().any(is_shown)
+    }
+}

@@ -1,0 +1,325 @@
+//! The stays of clients in rooms of this server. Each request to enter begins a stay with a new id. The room names that
+//! id in the client's own presence, so the end of an earlier stay is never taken for the end of the current one.
+//!
+//! A stay is *entering* while its request is kept in a switch of the resource. It is *leaving* once the client has no
+//! directed presence in the room. In both states the account repeats itself until the room has answered
+//! ([`catch_up`](super::catch_up)).
+
+use crate::protocol::occupant_session::{OccupantSignal, without_signals};
+use crate::stanza::xep_0045_status as status;
+use crate::user::User;
+use crate::user::contacts::bare_presence;
+use crate::user::received::{FilterStep, ReceivedStanza};
+use crate::user::sessions::Resource;
+use std::sync::Arc;
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now, OccupantSession};
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
+
+/// The prefix of the switches with requests to enter. The room's address follows.
+const JOIN_PROPERTY_PREFIX: &str = "enters ";
+/// Bytes of a request that is kept. The room refuses smaller ones already.
+const REQUEST_BYTES_MAX: usize = 16 * 1024;
+
+impl Resource {
+    /// Its stay in this room.
+    pub(super) fn occupant_session(&self, room: &str) -> Option<OccupantSession<'_>> {
+        self.room_cursors.as_ref()?.get(room)
+    }
+
+    /// Moves its stay in this room from one position to the next. Returns false if it is not at `after`.
+    pub(super) fn advance_room_cursor(&mut self, room: &str, after: &str, to: &str) -> bool {
+        self.room_cursors.as_mut().is_some_and(|room_cursors| room_cursors.advance(room, after, to))
+    }
+
+    fn set_room_cursor(&mut self, room: &str, last: Option<&str>) {
+        self.room_cursors.iter_mut().for_each(|room_cursors| room_cursors.set_last(room, last));
+    }
+
+    /// Its address in this room. `None` if it has left.
+    pub(crate) fn occupant_jid(&self, room: &str) -> Option<&Jid> {
+        self.directed.as_ref()?.iter().find(|to| to.bare() == room)
+    }
+
+    /// Its request to enter this room, if that has no answer yet.
+    pub(super) fn pending_join(&self, room: &str) -> Option<Stanza> {
+        Stanza::parse(self.properties.get(&format!("{JOIN_PROPERTY_PREFIX}{room}"))?).ok()
+    }
+
+    fn set_pending_join(&mut self, room: &str, request: Option<&Stanza>) {
+        let text = request.map(|request| String::from_utf8_lossy(&request.to_bytes()).into_owned());
+        self.properties.set(&format!("{JOIN_PROPERTY_PREFIX}{room}"), text.as_deref());
+    }
+
+    /// Makes this its only address in the room. Returns whether that is a change.
+    fn set_occupant_jid(&mut self, room: &str, address: Option<&Jid>) -> bool {
+        let known = self.directed.iter().flat_map(|directed| directed.iter());
+        if known.filter(|to| to.bare() == room).eq(address) {
+            return false;
+        }
+        let directed = Arc::make_mut(self.directed.get_or_insert_default());
+        directed.retain(|to| to.bare() != room);
+        directed.extend(address.cloned());
+        true
+    }
+}
+
+impl User {
+    /// True for a room of this server, and for an address in it.
+    fn is_room(&self, address: &Jid) -> bool {
+        address.local().is_some() && self.hosts.is_room_service(address.domain())
+    }
+
+    /// The client at `index` sends directed presence. If that goes to a room, it begins, changes or ends a stay, and gets
+    /// the id of the stay.
+    pub(crate) fn tag_occupant_session(
+        &mut self,
+        now: Now,
+        index: usize,
+        stanza: &mut Stanza,
+        effects: &mut Effects,
+    ) {
+        let Some(to) = stanza.to().filter(|to| self.is_room(to)).cloned() else {
+            // The parser's note is only for the rooms of this server.
+            if status::codes(stanza) == [status::NICKNAME_ASSIGNED] {
+                stanza.remove(|child| child.is("x", ns::MUC_USER));
+            }
+            return;
+        };
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let (room, client) = (to.bare(), resource.jid.clone());
+        if stanza.presence_type() == PresenceType::Unavailable {
+            if resource.occupant_session(room).is_some() {
+                resource.set_pending_join(room, None);
+                let is_moved = resource.set_occupant_jid(room, None);
+                self.sync_room_cursors(now, index, is_moved, effects);
+                self.rooms.sync_requests.await_response(&client, room);
+            }
+        } else if to.is_bare() || stanza.size() > REQUEST_BYTES_MAX {
+            // The room refuses it.
+        } else if stanza.has_child("x", ns::MUC) {
+            self.begin_occupant_session(index, stanza, effects);
+        } else if let Some(id) = resource.occupant_session(room).map(|stay| stay.id) {
+            if let Some(join) = resource.pending_join(room).and_then(|request| request.child("x", ns::MUC)) {
+                // If the request has to be repeated, it shows the client as it is now.
+                let mut request = stanza.clone();
+                request.push(&join);
+                resource.set_pending_join(room, Some(&request));
+                resource.send_snapshot(effects);
+            }
+            OccupantSignal::Session(id).add_to(stanza);
+        }
+    }
+
+    fn begin_occupant_session(&mut self, index: usize, request: &mut Stanza, effects: &mut Effects) {
+        let id = self.next_attachment();
+        let Some((resource, to)) = self.resources.get_mut(index).zip(request.to().cloned()) else { return };
+        if !resource.room_cursors.get_or_insert_default().begin(to.bare(), id) {
+            return;
+        }
+        if resource.occupant_jid(to.bare()).is_none() {
+            resource.set_occupant_jid(to.bare(), Some(&to));
+        }
+        resource.set_pending_join(to.bare(), Some(request));
+        resource.send_snapshot(effects);
+        self.rooms.sync_requests.await_response(&resource.jid, to.bare());
+        OccupantSignal::Session(id).add_to(request);
+    }
+
+    /// The request of the client at `index` was lost, or the room's answer was. Repeats it, for a new stay.
+    pub(super) fn rejoin(&mut self, index: usize, mut request: Stanza, effects: &mut Effects) {
+        self.begin_occupant_session(index, &mut request, effects);
+        self.relay_or_reject(index, request, effects);
+    }
+
+    /// The client at `index` becomes unavailable, and so leaves all its rooms.
+    pub(crate) fn leave_local_rooms(&mut self, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let stays = resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter());
+        for room in stays.map(|stay| stay.room.to_owned()).collect::<Vec<_>>() {
+            resource.set_pending_join(&room, None);
+            self.rooms.sync_requests.await_response(&resource.jid, &room);
+        }
+    }
+
+    /// Tells a room once more that a client has left.
+    pub(super) fn resend_leave(client: &FullJid, room: EntityKey, effects: &mut Effects) {
+        let leave = bare_presence(PresenceType::Unavailable, client.to_jid()).with_to(room.jid());
+        effects.send(room, EntityEvent::Relay(leave));
+    }
+
+    /// Forgets the stay of the client at `index` in this room.
+    pub(super) fn end_occupant_session(&mut self, now: Now, index: usize, room: &str, effects: &mut Effects) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        resource.room_cursors.iter_mut().for_each(|room_cursors| room_cursors.end(room));
+        resource.set_pending_join(room, None);
+        let is_moved = resource.set_occupant_jid(room, None);
+        self.rooms.sync_requests.forget(resource.jid.as_str(), room);
+        self.sync_room_cursors(now, index, is_moved, effects);
+    }
+
+    /// Hands changed stays to the session. `is_moved`: an address in a room has changed too.
+    fn sync_room_cursors(&mut self, now: Now, index: usize, is_moved: bool, effects: &mut Effects) {
+        self.resources.get(index).into_iter().for_each(|resource| resource.send_snapshot(effects));
+        if is_moved {
+            self.record_online(now, index, true, effects);
+        }
+    }
+
+    /// True if this address is in a room in which the client at `index` has a stay.
+    fn has_occupant_session(&self, index: usize, address: &Jid) -> bool {
+        self.resources.get(index).is_some_and(|resource| resource.occupant_session(address.bare()).is_some())
+    }
+
+    /// Takes the stanzas of a room that concern a client's stay. Those that the client is to get pass through all steps
+    /// again, without their [`OccupantSignal`].
+    pub(crate) fn handle_occupant_signal(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza, .. } = received;
+        let from = stanza.from().filter(|from| self.is_room(from));
+        let Some((from, to)) = from.zip(stanza.to()).filter(|(_, to)| !to.is_bare()) else {
+            return FilterStep::Continue;
+        };
+        let signal = match stanza.kind() {
+            StanzaKind::Iq => return FilterStep::Continue,
+            StanzaKind::Message => return self.handle_room_message(now, stanza, effects),
+            StanzaKind::Presence => OccupantSignal::parse(stanza),
+        };
+        let Some(signal) = signal else {
+            return self.handle_room_presence(now, stanza, from.bare(), effects);
+        };
+        match self.addressed_resource(stanza).filter(|index| self.has_occupant_session(*index, from)) {
+            Some(index) => self.handle_self_presence(now, index, stanza, signal, effects),
+            // It is about an earlier client with this address.
+            None if stanza.presence_type() == PresenceType::Unavailable && !is_nick_change(stanza) => {
+                self.rooms.sync_requests.forget(to.as_str(), from.bare());
+                self.pass_to_client(now, stanza, effects);
+            }
+            None => {}
+        }
+        FilterStep::CONSUMED
+    }
+
+    /// Takes a room's probe, and an error that does not come from the room itself.
+    fn handle_room_presence(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        room: &str,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        if !matches!(stanza.presence_type(), PresenceType::Probe | PresenceType::Error) {
+            return FilterStep::Continue;
+        }
+        let index = self.addressed_resource(stanza);
+        let resource = index.and_then(|index| self.resources.get(index));
+        let Some((index, resource)) = index.zip(resource.filter(|it| it.occupant_session(room).is_some()))
+        else {
+            return FilterStep::Continue;
+        };
+        let is_leaving = resource.occupant_jid(room).is_none();
+        match stanza.presence_type() {
+            PresenceType::Probe if !is_leaving => {
+                let mut answer = bare_presence(PresenceType::Available, resource.jid.to_jid());
+                answer.set_to(stanza.from().cloned());
+                answer.set_id(stanza.id());
+                self.route(answer, effects);
+                FilterStep::CONSUMED
+            }
+            PresenceType::Error if is_leaving || resource.pending_join(room).is_some() => {
+                let has_no_room = is_overload_error(stanza);
+                if has_no_room {
+                    self.rooms.sync_requests.retry_soon(&resource.jid, room);
+                } else if is_leaving
+                    || resource.occupant_session(room).is_some_and(|stay| stay.last.is_none())
+                {
+                    self.end_occupant_session(now, index, room, effects);
+                }
+                FilterStep::consumed_if(has_no_room)
+            }
+            // One of several attempts was refused, and another one has succeeded.
+            _ => FilterStep::consumed_if(is_overload_error(stanza) && stanza.has_child("x", ns::MUC)),
+        }
+    }
+
+    /// Handles the room's presence about the client at `index` itself.
+    fn handle_self_presence(
+        &mut self,
+        now: Now,
+        index: usize,
+        stanza: &Stanza,
+        signal: OccupantSignal<'_>,
+        effects: &mut Effects,
+    ) {
+        let Some((resource, from)) = self.resources.get_mut(index).zip(stanza.from()) else { return };
+        let room = from.bare();
+        let (is_leaving, is_entering) =
+            (resource.occupant_jid(room).is_none(), resource.pending_join(room).is_some());
+        let Some(session_id) = resource.occupant_session(room) else { return };
+        let (current, has_begun) = (session_id.id, session_id.last.is_some());
+        let is_gone = stanza.presence_type() == PresenceType::Unavailable;
+        let mut is_moved = false;
+        match signal {
+            OccupantSignal::Welcome { session_id: id, position } => {
+                resource.set_room_cursor(room, Some(position));
+                if id == current && !is_leaving {
+                    resource.set_pending_join(room, None);
+                    is_moved = resource.set_occupant_jid(room, Some(from));
+                    self.rooms.sync_requests.forget(resource.jid.as_str(), room);
+                }
+            }
+            OccupantSignal::Rejection { session_id: id, retained } if id == current && is_entering => {
+                let Some(retained) = retained.filter(|_| has_begun) else {
+                    let client = resource.jid.clone();
+                    self.end_occupant_session(now, index, room, effects);
+                    if retained.is_some() {
+                        // The room has missed the end of an earlier stay.
+                        self.rooms.sync_requests.await_response(&client, room);
+                    }
+                    return self.pass_to_client(now, stanza, effects);
+                };
+                resource.room_cursors.get_or_insert_default().begin(room, retained);
+                resource.set_pending_join(room, None);
+            }
+            // The client has missed the beginning of its stay, and enters again.
+            OccupantSignal::Session(id) if !has_begun && id == current && is_entering => return,
+            OccupantSignal::Session(id) if is_gone && !is_nick_change(stanza) => {
+                if id == current || is_leaving {
+                    self.pass_to_client(now, stanza, effects);
+                    return self.end_occupant_session(now, index, room, effects);
+                }
+                // The stay before the one that the client has asked for is over.
+                if is_entering {
+                    resource.set_room_cursor(room, None);
+                }
+            }
+            OccupantSignal::Session(id) if id == current && !is_gone && !is_leaving => {
+                is_moved = resource.set_occupant_jid(room, Some(from));
+                if !is_moved {
+                    return self.pass_to_client(now, stanza, effects);
+                }
+            }
+            _ => return self.pass_to_client(now, stanza, effects),
+        }
+        // The session must not take the client for an occupant before it has this presence.
+        self.pass_to_client(now, stanza, effects);
+        self.sync_room_cursors(now, index, is_moved, effects);
+    }
+
+    /// Handles a room's stanza like any other.
+    pub(super) fn pass_to_client(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        self.receive(now, without_signals(stanza), false, effects);
+    }
+}
+
+/// True for the `unavailable` of a nickname that an occupant changes (XEP-0045 7.6).
+fn is_nick_change(presence: &Stanza) -> bool {
+    crate::stanza::xep_0045_status::codes(presence).contains(&303)
+}
+
+/// True for the error with which the server refuses a stanza while a queue is full, or a room moves.
+pub(super) fn is_overload_error(error: &Stanza) -> bool {
+    error.error().is_some_and(|error| error.condition == StanzaCondition::ResourceConstraint)
+}

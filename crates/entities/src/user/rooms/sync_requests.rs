@@ -1,0 +1,137 @@
+//! The questions that an account has for rooms, and when each is sent. A question is repeated until it has an answer.
+
+use crate::lazy_box::{ConstEmpty, LazyBox};
+use stentor_xmpp::FullJid;
+
+/// Ticks for which the answer to a request or a question is awaited at first. The pause doubles with each repeat.
+const RETRY_TICKS_INITIAL: u8 = 3;
+const RETRY_TICKS_MAX: u8 = 12;
+/// Questions of one account. Without room, a client finds its gap at the room's next message.
+const REQUESTS_MAX: usize = 10_000;
+
+/// A question about the stay of one client in one room.
+#[derive(Debug)]
+pub(super) struct RoomSyncRequest {
+    pub client: FullJid,
+    pub room: Box<str>,
+    /// The client may have missed presence too.
+    pub wants_changes: bool,
+    /// A message that did not fit has arrived since the question was sent. It may have overtaken the answer.
+    is_outdated: bool,
+    /// Ticks until it is sent. At zero, it is sent as soon as the client can take the answer.
+    ticks: u8,
+    retry_ticks: u8,
+}
+
+#[derive(Debug, Default)]
+struct RoomSyncState {
+    requests: Vec<RoomSyncRequest>,
+    is_timer_set: bool,
+}
+
+impl ConstEmpty for RoomSyncState {
+    const EMPTY: &'static Self = &Self { requests: Vec::new(), is_timer_set: false };
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RoomSyncRequests(LazyBox<RoomSyncState>);
+
+impl RoomSyncRequests {
+    /// True if no question is open.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.requests.is_empty()
+    }
+
+    fn find(&self, client: &str, room: &str) -> Option<usize> {
+        self.0.requests.iter().position(|request| *request.room == *room && request.client.as_str() == client)
+    }
+
+    /// The open question. A new one is sent after so many ticks.
+    fn get_or_insert(&mut self, client: &FullJid, room: &str, ticks: u8) -> Option<&mut RoomSyncRequest> {
+        let index = self.find(client.as_str(), room).unwrap_or(self.0.requests.len());
+        if index == self.0.requests.len() && index < REQUESTS_MAX {
+            let (client, room, retry_ticks) = (client.clone(), room.into(), RETRY_TICKS_INITIAL);
+            self.0.requests.push(RoomSyncRequest {
+                client,
+                room,
+                wants_changes: false,
+                is_outdated: false,
+                ticks,
+                retry_ticks,
+            });
+        }
+        self.0.requests.get_mut(index)
+    }
+
+    /// The client has asked to enter or to leave. The room is asked if its answer does not come.
+    pub(super) fn await_response(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) {
+            (request.ticks, request.retry_ticks) = (RETRY_TICKS_INITIAL, RETRY_TICKS_INITIAL);
+        }
+    }
+
+    /// A request or a question was refused, so it is repeated at the next tick.
+    pub(super) fn retry_soon(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, 1) {
+            request.ticks = request.ticks.min(1);
+        }
+    }
+
+    /// The client has missed a message, or got one twice.
+    pub(super) fn on_gap(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, 0) {
+            request.is_outdated = true;
+        }
+    }
+
+    /// The client may have missed anything. The room is asked after at most so many ticks.
+    pub(super) fn schedule_check(&mut self, client: &FullJid, room: &str, ticks: u8, wants_changes: bool) {
+        if let Some(request) = self.get_or_insert(client, room, ticks) {
+            (request.ticks, request.is_outdated) = (request.ticks.min(ticks), true);
+            request.wants_changes |= wants_changes;
+        }
+    }
+
+    /// The room has answered. Unless the client has everything now, the next question is due.
+    pub(super) fn on_response(&mut self, client: &FullJid, room: &str, has_all: bool) {
+        match self.get_or_insert(client, room, 0) {
+            Some(request) if !has_all || request.is_outdated => {
+                (request.ticks, request.retry_ticks) = (0, RETRY_TICKS_INITIAL);
+                request.wants_changes &= request.is_outdated;
+            }
+            _ => self.forget(client.as_str(), room),
+        }
+    }
+
+    /// Nothing is left to ask.
+    pub(super) fn forget(&mut self, client: &str, room: &str) {
+        if let Some(index) = self.find(client, room) {
+            self.0.requests.swap_remove(index);
+        }
+    }
+
+    /// Calls `send` for each question that is due. It returns whether it has sent the question.
+    pub(super) fn send_due(&mut self, mut send: impl FnMut(&RoomSyncRequest) -> bool) {
+        for request in self.0.requests.iter_mut().filter(|request| request.ticks == 0) {
+            if send(request) {
+                (request.ticks, request.retry_ticks, request.is_outdated) =
+                    (request.retry_ticks, RETRY_TICKS_MAX.min(request.retry_ticks * 2), false);
+            }
+        }
+    }
+
+    /// Returns true if the timer for the next tick has to be set.
+    pub(super) fn start_tick(&mut self) -> bool {
+        self.0.requests.iter().any(|request| request.ticks > 0)
+            && !std::mem::replace(&mut self.0.is_timer_set, true)
+    }
+
+    /// The timer has run out.
+    pub(super) fn tick(&mut self) {
+        if self.is_empty() {
+            return *self = Self::default();
+        }
+        self.0.is_timer_set = false;
+        self.0.requests.iter_mut().for_each(|request| request.ticks = request.ticks.saturating_sub(1));
+    }
+}

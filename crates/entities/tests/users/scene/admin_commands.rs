@@ -1,0 +1,46 @@
+//! Orders of operators.
+
+use super::{Scenario, bare};
+use serde::de::DeserializeOwned;
+use stentor_engine::{CommandReply, EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
+use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge};
+
+impl Scenario {
+    /// The key of an account, a host or a room.
+    pub(crate) fn key_of(&self, jid: &str) -> EntityKey {
+        let jid = bare(jid);
+        self.hosts.entity_of(&jid.to_jid()).unwrap_or(EntityKey::User(jid))
+    }
+
+    /// The answer to an order. `None` if nothing exists at the address.
+    pub(crate) fn admin_command<T: DeserializeOwned>(
+        &mut self,
+        jid: &str,
+        admin_command: AdminCommand,
+    ) -> Option<T> {
+        self.dispatch(self.key_of(jid), EntityEvent::Command(RequestId(1), admin_command.to_command()));
+        match self.replies.pop() {
+            Some(CommandReply::Response(answer)) => {
+                Some(parse_response(&answer).unwrap_or_else(|| panic!("{answer:?}")))
+            }
+            Some(CommandReply::NotFound) => None,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// The store's answers about an account, a host or a room.
+    pub(crate) fn read(&self, jid: &str, queries: &[StoreQuery]) -> Vec<QueryResult> {
+        queries.iter().map(|query| self.memory.query(&self.key_of(jid), query)).collect()
+    }
+
+    /// True if a ban of the sender would ask this account or room.
+    pub(crate) fn is_probed_for(&self, jid: &str, sender: &str) -> bool {
+        let (key, sender) = (self.key_of(jid), bare(sender));
+        purge::is_sender_known(
+            &key,
+            &sender,
+            &self.hosts,
+            &self.read(jid, &purge::probe_queries(&key, &sender, &self.hosts)),
+        )
+    }
+}

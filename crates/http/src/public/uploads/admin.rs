@@ -1,0 +1,276 @@
+//! What operators do with uploaded files: list those of an account, rank the accounts, delete, import and export. The
+//! work runs on the thread of the files, beside the requests of users.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::time::Duration;
+
+use actix_web::web::Data;
+use futures_util::future::LocalBoxFuture;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use stentor_transfer::{FileRequest, FileResponse};
+use tokio::sync::{mpsc, oneshot};
+
+use super::storage::StorageFuture;
+use super::{UploadError, UploadManager, UploadedFile, expiry_index, transfer};
+use crate::limits::{FILE_JOBS_MAX, OWNER_DOMAINS_MAX};
+
+/// A piece of work for the thread of the files.
+pub(in crate::public) type UploadAdminJob =
+    Box<dyn FnOnce(Data<UploadManager>) -> LocalBoxFuture<'static, ()> + Send>;
+
+/// The uploaded files, for any thread.
+#[derive(Clone, Debug)]
+pub struct UploadAdmin(pub(in crate::public) mpsc::Sender<UploadAdminJob>);
+
+/// Why the files could not be read or deleted. The work can be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum UploadAdminError {
+    /// No domain has uploads.
+    #[error("no domain of this server has uploads")]
+    Disabled,
+    /// Nothing was done.
+    #[error("too much work with the uploaded files is under way; try again")]
+    Busy,
+    /// The disk or the S3 server failed. A part of the work may be done.
+    #[error("could not use the uploaded files: {0}")]
+    Storage(String),
+}
+
+/// The files of one account, or of many.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccountFileUsage {
+    /// The account. It is empty for a sum.
+    pub account: String,
+    /// The number of files.
+    pub files: u64,
+    /// Their size.
+    pub bytes: u64,
+}
+
+/// The accounts with the largest files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UsageRanking {
+    /// The largest first.
+    pub largest: Vec<AccountFileUsage>,
+    /// The number of accounts that have files.
+    pub accounts: u64,
+    /// The files of all of them.
+    pub all: AccountFileUsage,
+}
+
+impl UploadAdmin {
+    /// The files of an account, the newest first.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn list(&self, account: String) -> Result<Vec<UploadedFile>, UploadAdminError> {
+        self.run(move |uploads| {
+            Box::pin(async move {
+                let mut files = distinct(uploads.storage.account_files(&account).await?);
+                files.sort_by_key(|file| Reverse(file.time));
+                Ok(files)
+            })
+        })
+        .await
+    }
+
+    /// Ranks the accounts of a domain, or all. This lists all files.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn ranking(
+        &self,
+        domain: Option<String>,
+        limit: usize,
+    ) -> Result<UsageRanking, UploadAdminError> {
+        self.run(move |uploads| Box::pin(async move { uploads.rank(domain.as_deref(), limit).await })).await
+    }
+
+    /// Deletes the file with this name, and returns it. `None` if it does not exist, or does not belong to `account` or
+    /// to an account of `domain`.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn delete(
+        &self,
+        name: String,
+        account: Option<String>,
+        domain: Option<String>,
+    ) -> Result<Option<UploadedFile>, UploadAdminError> {
+        self.run(move |uploads| {
+            Box::pin(async move {
+                let mut found = match account {
+                    Some(account) => uploads.upload_attempts(&name, &account).await?,
+                    None => uploads.find(&name, domain.as_deref()).await?,
+                };
+                found.retain(|file| is_in_domain(domain.as_deref(), file));
+                Ok(uploads.delete(found).await?.pop())
+            })
+        })
+        .await
+    }
+
+    /// Deletes the files that an account has uploaded since a time, and returns them.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn delete_since(
+        &self,
+        account: String,
+        since: Duration,
+    ) -> Result<Vec<UploadedFile>, UploadAdminError> {
+        self.run(move |uploads| {
+            Box::pin(async move {
+                let mut files = uploads.storage.account_files(&account).await?;
+                files.retain(|file| file.time >= since);
+                uploads.delete(files).await
+            })
+        })
+        .await
+    }
+
+    /// Lists, reads or stores files for an export or an import.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn transfer(&self, request: FileRequest) -> Result<FileResponse, UploadAdminError> {
+        self.run(move |uploads| {
+            Box::pin(async move {
+                transfer::handle_request(&uploads, &mut *uploads.current_import.lock().await, request).await
+            })
+        })
+        .await
+    }
+
+    /// Notes what this process has stored, and reads what the other members have.
+    pub async fn sync_usage(&self) -> Result<(), UploadAdminError> {
+        self.run(|uploads| {
+            Box::pin(async move {
+                let used = uploads.usage.sync(&*uploads.storage).await?;
+                used.into_iter().for_each(|used| uploads.space.set_used(used));
+                Ok(())
+            })
+        })
+        .await
+    }
+
+    /// Deletes the files that are due. One member does this for all, after [`Self::sync_usage`].
+    pub async fn clean(&self) -> Result<(), UploadAdminError> {
+        self.run(|uploads| Box::pin(async move { uploads.clean().await })).await
+    }
+
+    /// Runs work on the thread of the files. It ends when this future is dropped.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(Data<UploadManager>) -> StorageFuture<'static, T> + Send + 'static,
+    ) -> Result<T, UploadAdminError> {
+        let (mut answer, answered) = oneshot::channel();
+        let job: UploadAdminJob = Box::new(move |upload_manager| {
+            Box::pin(async move {
+                tokio::select! {
+                    result = work(upload_manager) => drop(answer.send(result.map_err(|error| error.to_string()))),
+                    () = answer.closed() => {}
+                }
+            })
+        });
+        self.0.try_send(job).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => UploadAdminError::Busy,
+            mpsc::error::TrySendError::Closed(_) => UploadAdminError::Disabled,
+        })?;
+        answered.await.map_err(|_| UploadAdminError::Disabled)?.map_err(UploadAdminError::Storage)
+    }
+}
+
+/// Does the jobs, several at a time.
+pub(super) async fn work(upload_manager: Data<UploadManager>, mut jobs: mpsc::Receiver<UploadAdminJob>) {
+    let jobs = stream::poll_fn(|context| jobs.poll_recv(context));
+    jobs.for_each_concurrent(FILE_JOBS_MAX, |job| job(upload_manager.clone())).await;
+}
+
+fn is_in_domain(domain: Option<&str>, file: &UploadedFile) -> bool {
+    domain.is_none_or(|domain| expiry_index::domain(&file.account) == domain)
+}
+
+/// The files without further attempts to upload them.
+fn distinct(mut files: Vec<UploadedFile>) -> Vec<UploadedFile> {
+    let mut names = HashSet::new();
+    files.retain(|file| names.insert(file.name.clone()));
+    files
+}
+
+impl AccountFileUsage {
+    fn add(&mut self, file: &UploadedFile) {
+        (self.files, self.bytes) = (self.files + 1, self.bytes.saturating_add(file.bytes));
+    }
+}
+
+impl UploadManager {
+    async fn rank(&self, domain: Option<&str>, limit: usize) -> Result<UsageRanking, UploadError> {
+        let mut ranking = UsageRanking::default();
+        let keep_largest = |largest: &mut Vec<AccountFileUsage>| {
+            largest.sort_by(|one, other| (other.bytes, &one.account).cmp(&(one.bytes, &other.account)));
+            largest.truncate(limit);
+        };
+        let mut batches = self.storage.all_files();
+        while let Some(files) = batches.try_next().await? {
+            for file in distinct(files).iter().filter(|file| is_in_domain(domain, file)) {
+                // The files of an account follow each other, also across portions. So only the last one is incomplete.
+                if ranking.largest.last().is_none_or(|last| last.account != file.account) {
+                    keep_largest(&mut ranking.largest);
+                    ranking.largest.push(AccountFileUsage {
+                        account: file.account.clone(),
+                        ..AccountFileUsage::default()
+                    });
+                    ranking.accounts += 1;
+                }
+                ranking.largest.last_mut().into_iter().chain([&mut ranking.all]).for_each(|it| it.add(file));
+            }
+        }
+        keep_largest(&mut ranking.largest);
+        Ok(ranking)
+    }
+
+    /// The attempts of an account to upload the file with this name.
+    async fn upload_attempts(&self, name: &str, account: &str) -> Result<Vec<UploadedFile>, UploadError> {
+        let mut files = self.storage.account_files(account).await?;
+        files.retain(|file| file.name == name);
+        Ok(files)
+    }
+
+    /// The same for an unknown account. A name does not show its owner, but the notes say who has uploaded something in
+    /// the file's hour. Only if that fails are all files listed.
+    async fn find(&self, name: &str, domain: Option<&str>) -> Result<Vec<UploadedFile>, UploadError> {
+        let Some(hour) = self.storage.upload_time(name).await?.map(expiry_index::hour) else {
+            return Ok(Vec::new());
+        };
+        let domains = domain.map_or_else(|| self.quotas.domains(), |domain| vec![domain.to_owned()]);
+        for domain in domains.iter().take(OWNER_DOMAINS_MAX) {
+            for hour in [hour, hour + 1] {
+                for note in
+                    self.storage.list_notes(expiry_index::subfolder(domain, hour)).try_concat().await?
+                {
+                    let Some(account) = expiry_index::account(&note) else { continue };
+                    let found = self.upload_attempts(name, &account).await?;
+                    if !found.is_empty() {
+                        return Ok(found);
+                    }
+                }
+            }
+        }
+        let mut batches = self.storage.all_files();
+        while let Some(files) = batches.try_next().await? {
+            if let Some(file) = files.iter().find(|file| file.name == name) {
+                return self.upload_attempts(name, &file.account).await;
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    async fn delete(&self, files: Vec<UploadedFile>) -> Result<Vec<UploadedFile>, UploadError> {
+        for file in &files {
+            self.try_remove(file, "an operator has deleted it").await?;
+        }
+        Ok(distinct(files))
+    }
+}

@@ -1,0 +1,108 @@
+//! What earlier runs have brought. A second run skips those messages, and finds the owners that the sources have removed.
+
+use crate::error::Result;
+use crate::spool::{ImportSpool, owner_key, rank, to_json};
+use rusqlite::{OptionalExtension, params};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use stentor_transfer::{ImportedOwner, TransferOwner};
+
+/// The server, as it answers a second run.
+pub trait ImportHistory {
+    /// Calls `take` with each imported owner of the host that has this domain.
+    ///
+    /// # Errors
+    /// The server or `take` has failed.
+    fn owners(&self, domain: &str, take: &mut dyn FnMut(ImportedOwner) -> Result) -> Result;
+}
+
+/// Asks the server once for each host that the sources name, and keeps the answers in the spool.
+#[derive(Default)]
+pub(crate) struct ImportHistoryCache<'a> {
+    server: Option<&'a dyn ImportHistory>,
+    domains: RefCell<BTreeSet<String>>,
+    /// True if some owner is known.
+    pub has_owners: Cell<bool>,
+    /// The owner that was looked up last, and its time.
+    last: RefCell<Option<(TransferOwner, u64)>>,
+}
+
+impl<'a> ImportHistoryCache<'a> {
+    pub(crate) fn new(server: Option<&'a dyn ImportHistory>) -> Self {
+        Self { server, ..Self::default() }
+    }
+
+    /// Learns the owners of this owner's host, unless they are known.
+    pub(crate) fn load_host(&self, owner: &TransferOwner, spool: &ImportSpool) -> Result {
+        let Some(server) = self.server.filter(|_| !self.domains.borrow().contains(owner.domain())) else {
+            return Ok(());
+        };
+        self.domains.borrow_mut().insert(owner.domain().to_owned());
+        let mut insert = spool.database.prepare("INSERT OR REPLACE INTO known VALUES (?, ?, ?, ?, ?)")?;
+        server.owners(owner.domain(), &mut |known| {
+            let it = &known.contents;
+            insert.execute(params![
+                owner_key(&it.owner),
+                it.origin.cast_signed(),
+                it.since.cast_signed(),
+                it.fingerprint.map(u64::cast_signed),
+                to_json(&known)
+            ])?;
+            self.domains.borrow_mut().insert(it.owner.domain().to_owned());
+            self.has_owners.set(true);
+            Ok(())
+        })
+    }
+
+    /// The time before which the server has all archived messages of an owner. Zero for a new owner.
+    pub(crate) fn since(&self, owner: &TransferOwner, spool: &ImportSpool) -> Result<u64> {
+        self.load_host(owner, spool)?;
+        match &*self.last.borrow() {
+            _ if !self.has_owners.get() => return Ok(0),
+            Some((last, since)) if last == owner => return Ok(*since),
+            _ => {}
+        }
+        let mut select = spool.database.prepare_cached("SELECT since FROM known WHERE owner = ?")?;
+        let since =
+            select.query_row([owner_key(owner)], |row| row.get(0)).optional()?.map_or(0, i64::cast_unsigned);
+        self.last.replace(Some((owner.clone(), since)));
+        Ok(since)
+    }
+
+    /// Notes the fingerprint of an account's files. Returns true if an earlier run had the same, so that they need no reading.
+    pub(crate) fn is_unchanged(
+        &self,
+        owner: &TransferOwner,
+        fingerprint: u64,
+        spool: &ImportSpool,
+    ) -> Result<bool> {
+        self.load_host(owner, spool)?;
+        let (key, fingerprint) = (owner_key(owner), fingerprint.cast_signed());
+        let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
+                   WHERE owner = ? AND fingerprint = ?";
+        if spool.database.prepare_cached(sql)?.execute(params![rank::UNCHANGED, key, fingerprint])? == 1 {
+            spool.added.set(spool.added.get() + 1);
+            return Ok(true);
+        }
+        let sql = "INSERT OR REPLACE INTO fingerprints VALUES (?, ?)";
+        spool.database.prepare_cached(sql)?.execute(params![key, fingerprint])?;
+        Ok(false)
+    }
+}
+
+impl ImportSpool {
+    /// Gives a row to each owner that came from these sources, and is no longer in them.
+    pub(crate) fn record_absent(&self) -> Result {
+        let sql = "INSERT INTO pieces (owner, rank, hash) SELECT owner, ?, 0 FROM known \
+                   WHERE origin = ? AND NOT EXISTS (SELECT 1 FROM pieces WHERE owner = known.owner)";
+        self.database.execute(sql, params![rank::ABSENT, self.origin.cast_signed()])?;
+        Ok(())
+    }
+
+    /// What the server knows of an owner.
+    pub(crate) fn imported_owner(&self, owner: &TransferOwner) -> Result<Option<ImportedOwner>> {
+        let mut select = self.database.prepare_cached("SELECT json FROM known WHERE owner = ?")?;
+        let json = select.query_row([owner_key(owner)], |row| row.get(0)).optional()?;
+        Ok(json.and_then(|json: String| serde_json::from_str(&json).ok()))
+    }
+}

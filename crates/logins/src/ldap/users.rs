@@ -1,0 +1,230 @@
+//! Finds people, and turns their entries into localparts. A login and a listing do that alike, so they never disagree.
+
+use std::collections::btree_map::Entry as Slot;
+use std::collections::{BTreeMap, HashSet};
+
+use stentor_xmpp::prepare_localpart;
+
+use super::connection::{LdapCallError, LdapConnection, LdapSearch, NO_ATTRIBUTES, SearchSize};
+use super::entry::LdapEntry;
+use super::schema::LdapSchema;
+use crate::ProviderIdentity;
+
+/// The time of the last change of a password, by OpenLDAP's password policy and by Active Directory.
+const PASSWORD_CHANGED: [&str; 2] = ["pwdChangedTime", "pwdLastSet"];
+
+/// What a directory has under one localpart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LdapUserStatus {
+    /// One person who may log in.
+    Enabled {
+        /// The person.
+        identity: ProviderIdentity,
+        /// The DN of the entry.
+        dn: String,
+        /// The number of the person's primary group.
+        primary_group: Option<u32>,
+    },
+    /// Only entries that are disabled.
+    Disabled,
+    /// It is not clear who has the name, for this reason. Nobody logs in with it, and its account stays as it is.
+    Ambiguous(String),
+}
+
+/// The people that a search has found.
+#[derive(Debug, Default)]
+pub struct LdapUsers {
+    /// By their prepared localparts.
+    pub by_name: BTreeMap<String, LdapUserStatus>,
+    /// A line for each name that is no valid localpart.
+    pub invalid: Vec<String>,
+}
+
+impl LdapUsers {
+    /// The person with this localpart, or all people. A directory compares names loosely, so there may be others too.
+    pub(super) async fn find(
+        connection: &mut LdapConnection,
+        schema: &LdapSchema,
+        localpart: Option<&str>,
+    ) -> Result<Self, LdapCallError> {
+        let (base, size) =
+            (&*schema.base, if localpart.is_some() { SearchSize::Few } else { SearchSize::Many });
+        let mut disabled = HashSet::new();
+        if let Some(filter) = &schema.disabled_users_filter(localpart) {
+            let search = LdapSearch { base, filter, attributes: NO_ATTRIBUTES };
+            connection.search(search, size, |entry| disabled.extend([entry.dn])).await?;
+        }
+        let (primary_group, _) = schema.primary_group();
+        let attributes = &[
+            &*schema.name_attribute,
+            &schema.id_attribute,
+            &schema.display_name_attribute,
+            "cn",
+            primary_group,
+            PASSWORD_CHANGED[0],
+            PASSWORD_CHANGED[1],
+        ];
+        let (search, mut people) =
+            (LdapSearch { base, filter: &schema.users_filter(localpart), attributes }, Self::default());
+        connection
+            .search(search, size, |entry| people.add(schema, &entry, disabled.contains(&entry.dn)))
+            .await?;
+        Ok(people)
+    }
+
+    /// An entry with several names counts under each.
+    fn add(&mut self, schema: &LdapSchema, entry: &LdapEntry, is_disabled: bool) {
+        let attribute = &schema.name_attribute;
+        if entry.texts(attribute).next().is_none() {
+            self.invalid.push(format!("{}: its {attribute} cannot be read", entry.dn));
+        }
+        for name in entry.texts(attribute).filter_map(|value| without_suffix(value, &schema.name_suffix)) {
+            match prepare_localpart(name) {
+                Ok(user) if is_disabled => self.insert(&user, LdapUserStatus::Disabled),
+                Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
+                Err(_) if is_disabled => {}
+                Err(_) => {
+                    self.invalid.push(format!("{}: {name:?} cannot be the name of an account", entry.dn))
+                }
+            }
+        }
+    }
+
+    fn insert(&mut self, user: &str, status: LdapUserStatus) {
+        let mut slot = match self.by_name.entry(user.to_owned()) {
+            Slot::Vacant(slot) => {
+                slot.insert(status);
+                return;
+            }
+            Slot::Occupied(slot) => slot,
+        };
+        let merged = match (slot.get(), status) {
+            (_, LdapUserStatus::Disabled) => return,
+            (LdapUserStatus::Disabled, status) => status,
+            // An entry that changes during a listing can come twice.
+            (LdapUserStatus::Enabled { dn: one, .. }, LdapUserStatus::Enabled { dn: other, .. })
+                if *one == other =>
+            {
+                return;
+            }
+            (LdapUserStatus::Enabled { dn: one, .. }, LdapUserStatus::Enabled { dn: other, .. }) => {
+                LdapUserStatus::Ambiguous(format!("both {one} and {other} have the name {user}"))
+            }
+            _ => LdapUserStatus::Ambiguous(format!("several entries have the name {user}")),
+        };
+        slot.insert(merged);
+    }
+}
+
+fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
+    let (name, end) = value.split_at_checked(value.len().checked_sub(suffix.len())?)?;
+    (end.to_lowercase() == suffix.to_lowercase()).then_some(name)
+}
+
+fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus {
+    let (dn, attribute) = (entry.dn.clone(), &schema.id_attribute);
+    let id = entry_id(schema, entry);
+    if id.is_none() && !attribute.is_empty() {
+        return LdapUserStatus::Ambiguous(format!("{dn} shows no {attribute} (id_attribute)"));
+    }
+    let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
+    let primary_group = entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok());
+    let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
+    let password_changed = Some(changed.unwrap_or_default().to_owned());
+    LdapUserStatus::Enabled {
+        identity: ProviderIdentity {
+            user: user.to_owned(),
+            name,
+            id,
+            issuer: "ldap".to_owned(),
+            password_changed,
+            claims: None,
+        },
+        dn,
+        primary_group,
+    }
+}
+
+/// The id of a person or a group.
+pub(super) fn entry_id(schema: &LdapSchema, entry: &LdapEntry) -> Option<String> {
+    entry.values(&schema.id_attribute).next().map(|value| id_text(&schema.id_attribute, value))
+}
+
+/// An id as text. `objectGUID` has the form that the tools of Active Directory show. Other bytes are hexadecimal.
+fn id_text(attribute: &str, value: &[u8]) -> String {
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    match value {
+        [a, b, c, d, e, f, g, h, i, j, rest @ ..] if attribute.eq_ignore_ascii_case("objectGUID") => {
+            [&[*d, *c, *b, *a][..], &[*f, *e], &[*h, *g], &[*i, *j], rest].map(hex).join("-")
+        }
+        _ if value.iter().all(u8::is_ascii_graphic) => String::from_utf8_lossy(value).into_owned(),
+        _ => hex(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::LdapPreset;
+    use super::*;
+
+    /// Each entry is a name, with `!` before it if it is disabled.
+    fn check(suffix: &str, entries: &[&str], expected: &str) {
+        let schema = LdapSchema {
+            name_suffix: suffix.to_owned(),
+            ..LdapSchema::from_preset(LdapPreset::GroupOfNames)
+        };
+        let mut ldap_users = LdapUsers::default();
+        for (number, name) in entries.iter().enumerate() {
+            let values = [("UID", name.trim_start_matches('!').as_bytes()), ("entryUUID", b"1")];
+            ldap_users.add(
+                &schema,
+                &LdapEntry::with_values(&format!("cn={number}"), &values),
+                name.starts_with('!'),
+            );
+        }
+        let shown = ldap_users.by_name.iter().map(|(name, status)| match status {
+            LdapUserStatus::Enabled { dn, .. } => format!("{name} is {dn}"),
+            LdapUserStatus::Disabled => format!("{name} is disabled"),
+            LdapUserStatus::Ambiguous(why) => why.clone(),
+        });
+        assert_eq!(shown.chain(ldap_users.invalid).collect::<Vec<_>>().join("; "), expected);
+    }
+
+    #[test]
+    fn each_localpart_has_one_owner() {
+        check("", &["Juliet", "!romeo"], "juliet is cn=0; romeo is disabled");
+        check("", &["!juliet", "juliet", "!JULIET"], "juliet is cn=1");
+        check("", &["juliet", "JULIET"], "both cn=0 and cn=1 have the name juliet");
+        check("", &["o'brien", "!a b"], "cn=0: \"o'brien\" cannot be the name of an account");
+        check("@example.org", &["juliet@Example.ORG", "romeo@example.net", "é"], "juliet is cn=0");
+    }
+
+    #[test]
+    fn entry_without_an_id_is_unclear() {
+        let (schema, entry) =
+            (LdapSchema::from_preset(LdapPreset::GroupOfNames), LdapEntry::with_values("cn=a", &[]));
+        assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Ambiguous(_)));
+        let schema = LdapSchema { id_attribute: String::new(), ..schema };
+        assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Enabled { .. }));
+    }
+
+    #[test]
+    fn both_directories_name_the_change_of_a_password() {
+        for (attribute, time) in [("pwdChangedTime", "20261227101500Z"), ("pwdLastSet", "134432757000000000")]
+        {
+            let entry = LdapEntry::with_values("cn=a", &[("entryUUID", b"1"), (attribute, time.as_bytes())]);
+            let status = enabled(&LdapSchema::from_preset(LdapPreset::GroupOfNames), &entry, "a");
+            assert!(
+                matches!(status, LdapUserStatus::Enabled { identity, .. } if identity.password_changed.as_deref() == Some(time))
+            );
+        }
+    }
+
+    #[test]
+    fn ids_become_text() {
+        let bytes: Vec<u8> = (0..16).collect();
+        assert_eq!(id_text("objectGUID", &bytes), "03020100-0504-0706-0809-0a0b0c0d0e0f");
+        assert_eq!(id_text("guid", &bytes[..3]), "000102");
+        assert_eq!(id_text("entryUUID", b"a-1"), "a-1");
+    }
+}

@@ -1,0 +1,141 @@
+//! Stanzas that a peer or a component sends: they are passed on in order, and acknowledged when they are handled
+//! (XEP-0198 4). [`Incoming`] decides, and this module carries out.
+
+use super::incoming::entropy;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use std::time::Duration;
+use stentor_engine::CommandReply;
+use stentor_runtime::{InboundQueue, LogThrottle, RuntimeHandle};
+use stentor_xmpp::Stanza;
+use tokio::time::{Instant, sleep_until};
+
+/// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
+const LOG_TARGET: &str = "stentor_net::federation::arriving";
+
+pub(super) struct InboundStanzas {
+    administration: RuntimeHandle,
+    incoming: InboundQueue,
+    /// The start of the clock of `incoming`.
+    started_at: Instant,
+    replies: FuturesUnordered<BoxFuture<'static, (u64, Option<CommandReply>)>>,
+    /// The peer only counts the stanzas after this number.
+    counted_from: u64,
+    /// True if the peer counts its stanzas.
+    is_counted: bool,
+    /// True if the peer has asked for an acknowledgement, and the last one did not include all its stanzas.
+    is_ack_requested: bool,
+    /// Malformed stanzas that cannot be answered.
+    dropped_log: LogThrottle,
+}
+
+impl InboundStanzas {
+    pub(super) fn new(runtime_handle: &RuntimeHandle) -> Self {
+        let mut name = [0; 8];
+        entropy()(&mut name);
+        Self {
+            administration: runtime_handle.clone(),
+            incoming: InboundQueue::new(u64::from_le_bytes(name)),
+            started_at: Instant::now(),
+            replies: FuturesUnordered::new(),
+            counted_from: 0,
+            is_counted: false,
+            is_ack_requested: false,
+            dropped_log: LogThrottle::default(),
+        }
+    }
+
+    pub(super) fn push(&mut self, stanza: Stanza) {
+        self.administration.receive_remote_stanza(&mut self.incoming, stanza);
+        self.dispatch();
+    }
+
+    fn now(&self) -> u64 {
+        u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn dispatch(&mut self) {
+        if self.incoming.is_empty() {
+            // Earlier attempts may never get an answer.
+            self.replies.clear();
+        }
+        for dispatch in self.incoming.dispatch(self.now()) {
+            self.replies.extend(self.administration.dispatch(dispatch).map(FutureExt::boxed));
+        }
+    }
+
+    /// Counts a malformed stanza. The error for it goes to the peer on a stream that we opened.
+    pub(super) fn on_malformed(&mut self, response: Option<Box<Stanza>>) {
+        if let Some(response) = response {
+            self.administration.send_remote(*response);
+        } else if let Some(more) = self.dropped_log.check(std::time::Instant::now()) {
+            tracing::warn!(
+                target: LOG_TARGET, more,
+                "dropped a stanza of another server or a component: its address or form is invalid"
+            );
+        }
+        self.incoming.skip();
+    }
+
+    /// The peer starts to count its stanzas here. Earlier stanzas are not counted, even if they are handled later.
+    pub(super) fn on_sm_enabled(&mut self) {
+        self.counted_from = self.incoming.received();
+        self.is_counted = true;
+    }
+
+    /// True if the peer counts its stanzas, and sends those again that are not acknowledged.
+    pub(super) fn is_counted(&self) -> bool {
+        self.is_counted
+    }
+
+    /// The peer asks for an acknowledgement. Returns the count at once, because some servers close a stream on which
+    /// they have to wait.
+    pub(super) fn on_ack_request(&mut self) -> u32 {
+        self.is_ack_requested = !self.is_empty();
+        self.handled().saturating_sub(self.counted_from) as u32
+    }
+
+    /// Waits for the next answer of a recipient, or the next repeat. If the peer has asked for an acknowledgement,
+    /// returns the new count as soon as all stanzas are handled. So the peer need not ask again. Dropping the future
+    /// loses nothing.
+    pub(super) async fn next_ack(&mut self) -> Option<u32> {
+        let Some(due) = self.incoming.next_deadline() else { return std::future::pending().await };
+        tokio::select! {
+            biased;
+            Some((number, reply)) = self.replies.next() => {
+                self.incoming.on_reply(self.now(), number, reply.as_ref());
+            }
+            () = sleep_until(self.started_at + Duration::from_millis(due)) => {}
+        }
+        self.dispatch();
+        (self.is_ack_requested && self.is_empty()).then(|| self.on_ack_request())
+    }
+
+    /// Waits until all stanzas are handled.
+    pub(super) async fn drain(&mut self) {
+        while !self.is_empty() {
+            self.next_ack().await;
+        }
+    }
+
+    /// The connection has ended. Stanzas that arrived on it are still handled.
+    pub(super) fn drain_in_background(mut self) {
+        if !self.is_empty() {
+            tokio::task::spawn_local(async move { self.drain().await });
+        }
+    }
+
+    pub(super) fn handled(&self) -> u64 {
+        self.incoming.handled()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.incoming.is_empty()
+    }
+
+    /// True if too many stanzas wait, so that nothing more should be read.
+    pub(super) fn is_full(&self) -> bool {
+        self.incoming.is_full()
+    }
+}

@@ -1,0 +1,215 @@
+//! Connections with other servers, as administrators see them.
+
+use super::connect::EstablishedStream;
+use super::limits::COMMAND_QUEUE_MAX;
+use super::outgoing::OutgoingS2sCommand;
+use super::targets::S2sTarget;
+use super::{FederationManager, FederationSettings};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+use stentor_stream::server::{PeerRule, StreamPurpose};
+use stentor_xmpp::BareJid;
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::sync::oneshot;
+
+/// A connection with another server.
+#[derive(Clone, Debug)]
+pub struct S2sConnectionInfo {
+    /// The other server's domains: those that it has proved, or the one to which this server connects.
+    pub domains: Vec<Box<str>>,
+    /// True if this server opened the connection, to send over it. The other server sends over the rest.
+    pub is_outgoing: bool,
+    /// The other server's address, once it is reached.
+    pub address: Option<IpAddr>,
+    /// True if a certificate proved the domain. `None` until the domain is proved.
+    pub by_certificate: Option<bool>,
+    /// The stanzas that the connection has carried.
+    pub stanzas: u64,
+    /// When it began.
+    pub since: Instant,
+}
+
+/// A server of a domain, and why it was not reached, if so.
+#[derive(Clone, Debug)]
+pub struct TargetAttempt {
+    /// The server.
+    pub target: S2sTarget,
+    /// The reason in plain English.
+    pub failure: Option<String>,
+}
+
+/// The result of an attempt to reach a domain.
+#[derive(Clone, Debug)]
+pub struct S2sProbeResult {
+    /// Its servers, up to the first that was reached.
+    pub tried: Vec<TargetAttempt>,
+    /// True if a certificate proved the domain. The error is the reason why there is no stream.
+    pub outcome: Result<bool, String>,
+}
+
+/// A command for a connection on which another server sends.
+pub(super) enum IncomingS2sCommand {
+    /// Close the connection: an operator wants it.
+    Close,
+    /// End the stream at once: the settings do not allow it any more.
+    Forbid,
+    /// Answer when nothing more is to be read here. A newer connection of the same domain waits for that.
+    Drain(oneshot::Sender<()>),
+}
+
+/// The open connections, by their numbers. A newer connection has a greater number.
+#[derive(Default)]
+pub(super) struct S2sRegistry {
+    next_id: AtomicU64,
+    entries: Mutex<BTreeMap<u64, (S2sConnectionInfo, Sender<IncomingS2sCommand>)>>,
+}
+
+impl S2sRegistry {}
+
+/// Keeps a connection in the list until this is dropped.
+pub(super) struct S2sRegistration {
+    federation: Arc<FederationManager>,
+    number: u64,
+}
+
+impl S2sRegistration {
+    /// Registers a connection. Commands for it come by the receiver.
+    pub(super) fn new(
+        federation: &Arc<FederationManager>,
+        domain: Option<&str>,
+        address: Option<IpAddr>,
+    ) -> (Self, Receiver<IncomingS2sCommand>) {
+        let connections = &federation.connections;
+        let number = connections.next_id.fetch_add(1, Ordering::Relaxed);
+        let connection = S2sConnectionInfo {
+            domains: domain.into_iter().map(Into::into).collect(),
+            is_outgoing: domain.is_some(),
+            address,
+            by_certificate: None,
+            stanzas: 0,
+            since: Instant::now(),
+        };
+        let (sender, command) = channel(COMMAND_QUEUE_MAX);
+        connections.entries.lock().insert(number, (connection, sender));
+        (Self { federation: Arc::clone(federation), number }, command)
+    }
+
+    /// Asks the older connections of a domain to this process to be read to their ends. Each answers when nothing is
+    /// left to read, or when it ends. This keeps the order: stanzas on the new connection must not overtake those on
+    /// the old ones.
+    pub(super) fn drain_older(&self, domain: &str) -> Vec<oneshot::Receiver<()>> {
+        let registration = self.federation.connections.entries.lock();
+        let older = registration.range(..self.number).map(|(_, older)| older);
+        let older = older.filter(|(it, _)| !it.is_outgoing && it.domains.iter().any(|of| **of == *domain));
+        let ask = |(_, sender): &(S2sConnectionInfo, Sender<IncomingS2sCommand>)| {
+            let (answer, answered) = oneshot::channel();
+            sender.try_send(IncomingS2sCommand::Drain(answer)).ok().map(|()| answered)
+        };
+        older.filter_map(ask).collect()
+    }
+
+    pub(super) fn update(&self, change: impl FnOnce(&mut S2sConnectionInfo)) {
+        if let Some((connection, _)) = self.federation.connections.entries.lock().get_mut(&self.number) {
+            change(connection);
+        }
+    }
+}
+
+impl Drop for S2sRegistration {
+    fn drop(&mut self) {
+        self.federation.connections.entries.lock().remove(&self.number);
+    }
+}
+
+impl FederationManager {
+    /// The connections of this process, the oldest first.
+    pub fn connections(&self) -> Vec<S2sConnectionInfo> {
+        self.connections.entries.lock().values().map(|(connection, _)| connection.clone()).collect()
+    }
+
+    /// The domains whose last attempt from this process has failed, within an hour. Each has the reason.
+    pub fn unreachable(&self) -> Vec<(String, String)> {
+        self.unreachable.list(Instant::now())
+    }
+
+    /// Closes the connections over which a domain sends to this process. The domain may open others.
+    pub fn close(&self, domain: &str) {
+        for (connection, sender) in self.connections.entries.lock().values() {
+            if !connection.is_outgoing && connection.domains.iter().any(|of| **of == *domain) {
+                let _ = sender.try_send(IncomingS2sCommand::Close);
+            }
+        }
+    }
+
+    /// Replaces the settings. Connections that they forbid end at once. If the rule of a domain has changed, its entity
+    /// tries to connect, so that waiting messages are sent or refused.
+    pub fn replace_settings(&self, settings: FederationSettings) {
+        let settings = Arc::new(settings);
+        let before = self.settings.swap(Arc::clone(&settings));
+        let (before, rules) = (&before.streams.rules, &settings.streams.rules);
+        let is_forbidden = |connection: &S2sConnectionInfo| {
+            connection.domains.iter().any(|domain| match rules.for_domain(domain) {
+                PeerRule::Blocked => true,
+                PeerRule::Certificate => connection.by_certificate == Some(false),
+                PeerRule::Either => false,
+            })
+        };
+        let mut changed: BTreeSet<Box<str>> =
+            before.domains.keys().chain(rules.domains.keys()).cloned().collect();
+        changed.retain(|domain| before.for_domain(domain) != rules.for_domain(domain));
+        for (connection, sender) in
+            self.connections.entries.lock().values().filter(|(it, _)| is_forbidden(it))
+        {
+            if !connection.is_outgoing {
+                let _ = sender.try_send(IncomingS2sCommand::Forbid);
+            }
+            changed.extend(connection.domains.iter().cloned());
+        }
+        for ((domain, _), orders) in self.links.lock().iter() {
+            if rules.for_domain(domain.as_str()) == PeerRule::Blocked {
+                let _ = orders.try_send(OutgoingS2sCommand::Forbid);
+            } else if changed.contains(domain.as_str()) {
+                let _ = orders.try_send(OutgoingS2sCommand::Close);
+            }
+        }
+        let changed = changed.iter().filter_map(|domain| BareJid::new(None, domain).ok());
+        changed.for_each(|domain| self.administration.on_peer_connected(domain));
+    }
+
+    /// Closes all connections on which other servers send to this process, after their stanzas have been handled.
+    pub fn close_incoming(&self) {
+        let registration = self.connections.entries.lock();
+        registration.values().filter(|(it, _)| !it.is_outgoing).for_each(|(_, sender)| {
+            let _ = sender.try_send(IncomingS2sCommand::Close);
+        });
+    }
+
+    /// Closes all connections that this process has opened, after the stanzas that wait for them. Other servers may
+    /// send on them too (XEP-0288).
+    pub fn close_outgoing(&self) {
+        self.links.lock().values().for_each(|orders| {
+            let _ = orders.try_send(OutgoingS2sCommand::Close);
+        });
+    }
+
+    /// Tests whether a stream to a domain can be opened, in the name of a domain of this server. The stream is closed
+    /// at once.
+    pub async fn probe(&self, from: &str, domain: &str) -> S2sProbeResult {
+        let mut tried = Vec::new();
+        let reached = self.connect_recording(from, domain, &StreamPurpose::Stanzas, &mut tried).await;
+        let outcome = match reached {
+            Ok(EstablishedStream { mut wire, mut stream, mut output, by_certificate, .. }) => {
+                stream.close(&mut output);
+                let _ = wire.write(&mut output).await;
+                wire.shut_down().await;
+                Ok(by_certificate)
+            }
+            Err(failure) => Err(failure.to_string()),
+        };
+        S2sProbeResult { tried, outcome }
+    }
+}

@@ -1,0 +1,100 @@
+//! The places of one address for connections that have not authenticated. Many clients can share an address, and
+//! return at once. So further ones wait for a place, in order. They are only refused if all places are held by
+//! connections that are slow to log in.
+
+use std::collections::VecDeque;
+use tokio::sync::oneshot;
+
+#[derive(Debug, Default)]
+pub(crate) struct AddressPermits {
+    held: usize,
+    /// The places whose holders are slow.
+    slow: usize,
+    waiting: VecDeque<oneshot::Sender<()>>,
+    /// Counts the holders that have logged in, or that the server has kept waiting.
+    pub(crate) served: u64,
+}
+
+impl AddressPermits {
+    /// Takes a place, if fewer than `permits_max` are held and nobody waits.
+    pub(crate) fn try_acquire(&mut self, permits_max: usize) -> bool {
+        self.grant_waiting(permits_max);
+        let is_free = self.held < permits_max;
+        self.held += usize::from(is_free);
+        is_free
+    }
+
+    /// Waits for a place. The receiver fails if the connection is refused later. `None` if it is refused now.
+    pub(crate) fn wait(&mut self) -> Option<oneshot::Receiver<()>> {
+        let (given, place) = oneshot::channel();
+        (self.slow < self.held).then(|| self.waiting.push_back(given)).map(|()| place)
+    }
+
+    /// A holder turns out to be slow.
+    pub(crate) fn record_slow(&mut self) {
+        self.slow += 1;
+        if self.slow >= self.held {
+            self.refuse_waiting();
+        }
+    }
+
+    /// Refuses all connections that wait.
+    pub(crate) fn refuse_waiting(&mut self) {
+        self.waiting = VecDeque::new();
+    }
+
+    /// Returns a place. The next connection gets it.
+    pub(crate) fn release(&mut self, was_slow: bool, permits_max: usize) {
+        self.held = self.held.saturating_sub(1);
+        self.slow = self.slow.saturating_sub(usize::from(was_slow));
+        self.grant_waiting(permits_max);
+    }
+
+    fn grant_waiting(&mut self, permits_max: usize) {
+        while self.held < permits_max
+            && let Some(next) = self.waiting.pop_front()
+        {
+            // The connection may have ended.
+            self.held += usize::from(next.send(()).is_ok());
+        }
+    }
+
+    /// True if no place is held. Then nobody waits either.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.held == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use oneshot::error::TryRecvError::{Closed, Empty};
+
+    #[test]
+    fn places_are_passed_on_in_order() {
+        let mut permits = AddressPermits::default();
+        assert_eq!([(); 2].map(|()| permits.try_acquire(1)), [true, false]);
+        let [ended, mut first, mut second] = [(); 3].map(|()| permits.wait().unwrap());
+        drop(ended);
+        permits.release(false, 1);
+        assert_eq!((first.try_recv(), second.try_recv()), (Ok(()), Err(Empty)));
+        assert!(!permits.try_acquire(1));
+        permits.release(false, 1);
+        assert_eq!(second.try_recv(), Ok(()));
+        permits.release(false, 1);
+        assert!(permits.is_unused());
+    }
+
+    #[test]
+    fn nobody_waits_behind_slow_holders_alone() {
+        let mut permits = AddressPermits::default();
+        assert!(permits.try_acquire(2) && permits.try_acquire(2));
+        permits.record_slow();
+        let mut waiting = permits.wait().unwrap();
+        permits.record_slow();
+        assert_eq!(waiting.try_recv(), Err(Closed));
+        assert!(permits.wait().is_none());
+        permits.release(true, 2);
+        assert!(permits.try_acquire(2) && permits.wait().is_some());
+    }
+}

@@ -1,0 +1,57 @@
+//! A session moves once. When its account is known, it moves to the arbiter of its user, and stays there. From then
+//! on, their messages wake no other thread (see `docs/decisions/0008-a-session-lives-with-its-user.md`).
+
+use super::{ConnectionPhase, Session, SessionParts};
+use actix::Actor;
+use std::sync::Arc;
+
+/// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
+const LOG_TARGET: &str = "stentor_net::session::moving";
+
+impl Session {
+    /// Moves the connection to the user's arbiter, with its unread input. All output was written before. This actor
+    /// ends.
+    pub(super) fn move_to_user(&mut self) {
+        self.phase = ConnectionPhase::Closed;
+        self.is_moving = false;
+        let Some(user) = self.user.clone() else { return };
+        let transport = match self.transport.detach() {
+            Ok(transport) => transport,
+            Err(error) => {
+                return tracing::warn!(target: LOG_TARGET, %error, address = %self.address, "could not move a connection to another thread");
+            }
+        };
+        let (services, limits) = (Arc::clone(&self.services), Arc::clone(&self.limits));
+        let (stream, input, rate) = (self.stream.take(), std::mem::take(&mut self.input), self.rate.take());
+        let (websocket, address, entered) = (self.websocket.take(), self.address, self.entered.take());
+        let (key, login) = (user.clone(), self.login.take());
+        stentor_runtime::spawn_at(&key, move |load| {
+            let transport = match transport.attach() {
+                Ok(transport) => transport,
+                Err(error) => {
+                    return tracing::warn!(target: LOG_TARGET, %error, %address, "could not move a connection to another thread");
+                }
+            };
+            let mut session = Self::from(SessionParts {
+                services,
+                limits,
+                transport,
+                websocket,
+                stream,
+                handshake: None,
+                input,
+                output: Vec::new(),
+                user: Some(user),
+                rate,
+                login,
+                unauthenticated: None,
+                address,
+                entered,
+                load,
+            });
+            // With its authentication, the client may have requested more features (XEP-0388).
+            session.needs_poll = true;
+            Actor::start(session);
+        });
+    }
+}

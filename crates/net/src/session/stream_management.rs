@@ -1,0 +1,290 @@
+//! XEP-0198 1.6.3 in a session: when it requests acknowledgements, and when it sends them.
+
+use super::pump::uptime;
+use super::{Session, token};
+use crate::limits::{ACK_REQUEST_DELAY, RECHECK_DELAY_MIN, UNREQUESTED_MAX};
+use std::time::Duration;
+use stentor_engine::FromSession;
+use stentor_runtime::{LatencyMetric, RuntimeCounter};
+use stentor_stream::rfc_6455::write_ping;
+use stentor_xmpp::{IqType, Stanza, StanzaCounter, ns};
+
+/// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
+const LOG_TARGET: &str = "stentor_net::session::management";
+
+/// The state of acknowledgements in both directions.
+#[derive(Debug, Default)]
+pub(super) struct AckState {
+    /// When the client's first `<r/>` since the last question to the user was read, if it has sent one.
+    client_request_at: Option<Duration>,
+    /// The same time for the question that is under way.
+    in_flight_since: Option<Duration>,
+    /// The number of questions to the user without an answer.
+    pending_queries: u32,
+    /// True if the client has an `<r/>` without an answer.
+    is_requested: bool,
+    /// When the last `<r/>` was sent.
+    requested_at: Option<Duration>,
+    /// True if a message was sent since the last `<r/>`.
+    has_unrequested_message: bool,
+    /// True if a timer for the next `<r/>` is set.
+    is_timer_set: bool,
+    /// True if anything was received since the last `<r/>`.
+    has_received_input: bool,
+    /// True if the answer to the last `<r/>` was found missing, and the session has read once more since.
+    is_suspect: bool,
+}
+
+/// When to send an `<r/>`.
+#[derive(Debug, PartialEq, Eq)]
+enum AckRequestTiming {
+    /// Not at this time. There is nothing to acknowledge, an answer is awaited, or a timer runs.
+    Not,
+    /// With the next write.
+    Now,
+    /// After [`ACK_REQUEST_DELAY`].
+    Later,
+}
+
+impl AckState {
+    /// A question goes to the user.
+    fn record_query(&mut self) {
+        self.in_flight_since = self.in_flight_since.or(self.client_request_at.take());
+        self.pending_queries += 1;
+    }
+
+    /// Decides when to send an `<r/>`. `unacknowledged` includes the stanzas of the next write.
+    fn request_timing(&mut self, unacknowledged: usize, now: Duration) -> AckRequestTiming {
+        if unacknowledged == 0 {
+            self.has_unrequested_message = false;
+            return AckRequestTiming::Not;
+        }
+        if self.is_requested {
+            return AckRequestTiming::Not;
+        }
+        let was_asked_lately = self.requested_at.is_some_and(|at| now.saturating_sub(at) < ACK_REQUEST_DELAY);
+        if unacknowledged >= UNREQUESTED_MAX || (self.has_unrequested_message && !was_asked_lately) {
+            return AckRequestTiming::Now;
+        }
+        if std::mem::replace(&mut self.is_timer_set, true) {
+            AckRequestTiming::Not
+        } else {
+            AckRequestTiming::Later
+        }
+    }
+
+    fn record_request(&mut self, now: Duration) {
+        self.is_requested = true;
+        self.requested_at = Some(now);
+        self.has_unrequested_message = false;
+        (self.has_received_input, self.is_suspect) = (false, false);
+    }
+
+    /// True if the last `<r/>` was sent at least `timeout` ago, and nothing was received since.
+    fn is_timed_out(&self, now: Duration, timeout: Duration) -> bool {
+        let is_late = self.requested_at.is_some_and(|at| now.saturating_sub(at) >= timeout);
+        self.is_requested && !self.has_received_input && is_late
+    }
+}
+
+impl Session {
+    /// Handles an `<r/>`. Several in one read become one question, behind all stanzas of that read.
+    pub(super) fn on_ack_request(&mut self) {
+        self.acks.client_request_at.get_or_insert_with(uptime);
+    }
+
+    /// Asks the user which stanzas are handled, if the client has sent `<r/>` and no such question is under way.
+    pub(super) fn query_handled_count(&mut self) {
+        if let Some(attachment) = self.attachment.as_ref().map(|a| a.number())
+            && self.acks.client_request_at.is_some()
+            && self.acks.pending_queries == 0
+        {
+            self.acks.record_query();
+            self.send_to_user(FromSession::AckRequest { attachment });
+        }
+    }
+
+    /// Asks the last question, because the client has closed its stream (XEP-0198 1.6.3, 4).
+    pub(super) fn query_final_count(&mut self, attachment: u64) {
+        self.acks.record_query();
+        self.send_to_user(FromSession::AckRequest { attachment });
+    }
+
+    /// Repeats the questions that the lost user entity did not answer, as one question.
+    pub(super) fn retry_count_query(&mut self, attachment: u64) {
+        if self.acks.pending_queries > 0 {
+            self.acks.pending_queries = 1;
+            self.send_to_user(FromSession::AckRequest { attachment });
+        }
+    }
+
+    /// Handles the user's answer.
+    pub(super) fn on_handled_count(&mut self, inbound: u64) {
+        self.acks.pending_queries = self.acks.pending_queries.saturating_sub(1);
+        if let Some(since) = self.acks.in_flight_since.take() {
+            stentor_runtime::observe(LatencyMetric::Acknowledgement, uptime().saturating_sub(since));
+        }
+        let Some(attachment) = &mut self.attachment else { return };
+        attachment.confirmed(inbound);
+        if let Some(stream) = &mut self.stream
+            && attachment.is_managed()
+        {
+            stream.send_ack(attachment.handled().0, &mut self.output);
+        }
+        match self.is_closing {
+            true if self.acks.pending_queries == 0 => self.close(),
+            true => {}
+            false => self.query_handled_count(),
+        }
+    }
+
+    /// Handles an `<a/>`.
+    pub(super) fn on_ack(&mut self, h: StanzaCounter) {
+        self.acks.is_requested = false;
+        let Some(attachment) = &mut self.attachment else { return };
+        if let Err(error) = attachment.on_ack(h) {
+            if let Some(stream) = &mut self.stream {
+                stream.handled_count_too_high(error, &mut self.output);
+            }
+            return;
+        }
+        let attachment = attachment.number();
+        self.send_to_user(FromSession::Acknowledged { attachment, h });
+    }
+
+    /// Counts a stanza that is sent to the client.
+    pub(super) fn count_sent(&mut self, stanza: &[u8]) {
+        let metric = RuntimeCounter::sent(stanza);
+        stentor_runtime::increment(metric, 1);
+        self.acks.has_unrequested_message |= metric == RuntimeCounter::MessagesSent;
+    }
+
+    /// Called before each write. An `<r/>` is sent along with a message, because the client may disconnect right
+    /// after it, and would then get an unacknowledged message again. If there are many messages, not each gets one.
+    /// For other stanzas the `<r/>` follows a little later.
+    pub(super) fn maybe_request_ack(&mut self) {
+        let unacknowledged = self.attachment.as_ref().map_or(0, |a| a.unacknowledged().0);
+        match self.acks.request_timing(unacknowledged, uptime()) {
+            AckRequestTiming::Not => {}
+            AckRequestTiming::Now => self.send_ack_request(),
+            AckRequestTiming::Later => self.set_timer(ACK_REQUEST_DELAY, token::ACK_REQUEST),
+        }
+    }
+
+    /// The timer for the next `<r/>` has gone off.
+    pub(super) fn on_ack_request_timer(&mut self) {
+        self.acks.is_timer_set = false;
+        let is_due = self.attachment.as_ref().is_some_and(|a| a.unacknowledged().0 > 0);
+        if is_due && !self.acks.is_requested && !self.can_defer_output() {
+            self.send_ack_request();
+        }
+    }
+
+    fn send_ack_request(&mut self) {
+        if let Some(stream) = &mut self.stream {
+            stream.request_ack(&mut self.output);
+            self.acks.record_request(uptime());
+            self.set_timer(self.limits.response_timeout, token::ACK_TIMEOUT);
+        }
+    }
+
+    /// Something was received.
+    pub(super) fn record_input(&mut self) {
+        self.liveness.input_received(uptime());
+        self.acks.has_received_input = true;
+    }
+
+    /// Closes the connection if the client did not react to an `<r/>` in time.
+    pub(super) fn on_ack_timeout(&mut self) {
+        self.acks.has_received_input |= self.is_blocked_by_server();
+        // The timer may belong to an earlier `<r/>`.
+        if self.acks.is_timed_out(uptime(), self.limits.response_timeout) {
+            // On a busy arbiter the timer can overtake input that came in time.
+            if !std::mem::replace(&mut self.acks.is_suspect, true) {
+                return self.set_timer(RECHECK_DELAY_MIN, token::ACK_TIMEOUT);
+            }
+            tracing::debug!(target: LOG_TARGET, address = %self.address, "a client does not acknowledge; its connection is given up");
+            self.on_connection_lost();
+        }
+    }
+
+    /// Checks whether a silent client is still connected (XEP-0198 4, or XEP-0199 4.1).
+    pub(super) fn send_liveness_probe(&mut self) {
+        let Some(attachment) = &self.attachment else { return };
+        if self.websocket.is_some() {
+            return write_ping(&mut self.output);
+        }
+        if attachment.is_managed() {
+            return self.send_ack_request();
+        }
+        let mut ping = Stanza::iq(IqType::Get, "ping");
+        ping.set_to(Some(attachment.jid().clone().into()));
+        ping.push(&stentor_xml::ElementBuilder::new("ping", ns::PING).build());
+        self.write_stanza(&ping.to_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(milliseconds: u64) -> Duration {
+        Duration::from_millis(milliseconds)
+    }
+
+    fn with_message() -> AckState {
+        AckState { has_unrequested_message: true, ..AckState::default() }
+    }
+
+    #[test]
+    fn message_requests_an_acknowledgement_at_once() {
+        let mut acks = with_message();
+        assert_eq!(acks.request_timing(1, at(0)), AckRequestTiming::Now);
+        acks.record_request(at(0));
+        assert_eq!(acks.request_timing(2, at(0)), AckRequestTiming::Not, "it has not answered");
+    }
+
+    #[test]
+    fn other_stanzas_request_an_acknowledgement_later() {
+        let mut ack_state = AckState::default();
+        assert_eq!(ack_state.request_timing(0, at(0)), AckRequestTiming::Not);
+        assert_eq!(ack_state.request_timing(1, at(0)), AckRequestTiming::Later);
+        assert_eq!(
+            ack_state.request_timing(UNREQUESTED_MAX - 1, at(0)),
+            AckRequestTiming::Not,
+            "the timer runs"
+        );
+        assert_eq!(ack_state.request_timing(UNREQUESTED_MAX, at(0)), AckRequestTiming::Now);
+    }
+
+    #[test]
+    fn many_messages_cause_few_requests() {
+        let mut acks = with_message();
+        acks.record_request(at(7));
+        for n in 0..150 {
+            // Each `<r/>` is answered at once.
+            acks.is_requested = false;
+            acks.has_unrequested_message = true;
+            assert_ne!(acks.request_timing(1, at(7 + 10 * n)), AckRequestTiming::Now, "{n}");
+        }
+        assert_eq!(acks.request_timing(1, at(1_507)), AckRequestTiming::Now);
+    }
+
+    #[test]
+    fn acknowledged_stanzas_need_no_request() {
+        let mut acks = with_message();
+        assert_eq!(acks.request_timing(0, at(0)), AckRequestTiming::Not);
+        assert_eq!(acks.request_timing(1, at(0)), AckRequestTiming::Later, "presence");
+    }
+
+    #[test]
+    fn silence_after_a_request_counts_as_unanswered() {
+        let mut ack_state = AckState::default();
+        assert!(!ack_state.is_timed_out(at(60), at(30)), "nobody asked");
+        ack_state.record_request(at(60));
+        assert!(!ack_state.is_timed_out(at(89), at(30)));
+        assert!(ack_state.is_timed_out(at(90), at(30)));
+        ack_state.has_received_input = true;
+        assert!(!ack_state.is_timed_out(at(90), at(30)));
+    }
+}

@@ -1,0 +1,104 @@
+//! A connection on its way to the HTTP server, and its reader there.
+
+use super::limiter::HttpConnectionGuard;
+use crate::transport::{DetachedTransport, SessionTransport};
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// A connection on its way to another thread.
+pub struct DetachedHttpConnection {
+    transport: DetachedTransport,
+    read: Vec<u8>,
+    address: IpAddr,
+    is_proxied: bool,
+    is_bosh: bool,
+    guard: HttpConnectionGuard,
+}
+
+/// A connection whose first request must still be handled.
+pub struct HttpConnection {
+    transport: SessionTransport,
+    /// Bytes that were read already.
+    read: Vec<u8>,
+    position: usize,
+    _guard: HttpConnectionGuard,
+}
+
+impl DetachedHttpConnection {
+    pub(super) fn new(
+        mut transport: SessionTransport,
+        read: Vec<u8>,
+        address: IpAddr,
+        is_proxied: bool,
+        is_bosh: bool,
+        guard: HttpConnectionGuard,
+    ) -> io::Result<Self> {
+        Ok(Self { transport: transport.detach()?, read, address, is_proxied, is_bosh, guard })
+    }
+
+    /// The client's address, even behind a proxy.
+    pub fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    /// True if the connection comes from a proxy. A proxy may send requests of several clients on one connection, and
+    /// request a WebSocket after other requests. Only the first request of a connection can open one.
+    pub fn is_proxied(&self) -> bool {
+        self.is_proxied
+    }
+
+    /// True if the first request is for BOSH. Only then is the connection counted among those for BOSH.
+    pub fn is_bosh(&self) -> bool {
+        self.is_bosh
+    }
+
+    /// Registers the connection with this thread's reactor.
+    ///
+    /// # Errors
+    /// The system refused, and the connection is lost.
+    pub fn attach(self) -> io::Result<HttpConnection> {
+        let transport = self.transport.attach()?;
+        Ok(HttpConnection { transport, read: self.read, position: 0, _guard: self.guard })
+    }
+}
+
+impl AsyncRead for HttpConnection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let rest = self.read.get(self.position..).unwrap_or_default();
+        if rest.is_empty() {
+            return self.transport.poll_read(context, buffer);
+        }
+        let here = rest.get(..buffer.remaining()).unwrap_or(rest);
+        buffer.put_slice(here);
+        self.position += here.len();
+        if self.position == self.read.len() {
+            (self.read, self.position) = (Vec::new(), 0);
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for HttpConnection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.transport.poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.transport.poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.transport.poll_shutdown(context)
+    }
+}

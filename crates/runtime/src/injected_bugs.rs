@@ -1,0 +1,110 @@
+//! Switches a planted bug on in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`).
+//!
+//! The variable `STENTOR_PLANTED` names the bug. Only a program that was compiled for the tests reads it: that needs
+//! the feature `planted` and debug assertions, and a release has neither.
+
+use std::cell::Cell;
+use std::sync::LazyLock;
+use stentor_cluster::link::LinkLimits;
+use stentor_engine::{EntityEvent, FromSession, InjectedBugs, PeerCommand, StoreWrite, ToSession, WriteSet};
+use stentor_xmpp::{Jid, StanzaKind, ns};
+
+/// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
+const LOG_TARGET: &str = "stentor_runtime::planted";
+
+/// The script says why two of the simulator's bugs are missing.
+const BUGS: [(&str, InjectedBugs); 6] = [
+    ("ACKNOWLEDGE_BEFORE_COMMIT", InjectedBugs::ACKNOWLEDGE_BEFORE_COMMIT),
+    ("SKIP_THE_DEDUPE", InjectedBugs::SKIP_THE_DEDUPE),
+    ("FORGET_ON_DISCONNECT", InjectedBugs::FORGET_ON_DISCONNECT),
+    ("DROP_WHEN_FULL", InjectedBugs::DROP_WHEN_FULL),
+    ("RESUME_WITHOUT_RESENDING", InjectedBugs::RESUME_WITHOUT_RESENDING),
+    ("FORWARD_WITHOUT_PREDECESSOR", InjectedBugs::FORWARD_WITHOUT_PREDECESSOR),
+];
+
+/// A word of the variable that is no bug. It makes links as small as the simulator's, so that little traffic fills them.
+const SMALL_LINKS: &str = "SMALL_LINKS";
+const SMALL_LINK_EVENTS_MAX: usize = 24;
+
+/// The words of the variable, which commas separate.
+static WORDS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let has_bugs = BUGS.iter().all(|(_, bug)| bug.is_enabled(*bug));
+    let Some(words) = has_bugs.then(|| std::env::var("STENTOR_PLANTED").ok()).flatten() else {
+        return Vec::new();
+    };
+    tracing::warn!(target: LOG_TARGET, words, "STENTOR_PLANTED is set; this server may lose messages on purpose");
+    words.split(',').map(str::to_owned).collect()
+});
+
+fn is_enabled(name: &str) -> bool {
+    cfg!(debug_assertions) && WORDS.iter().any(|word| word == name)
+}
+
+/// The bug that is switched on in this process, if any.
+pub fn injected_bug() -> InjectedBugs {
+    BUGS.iter().find(|(name, _)| is_enabled(name)).map(|(_, bug)| *bug).unwrap_or_default()
+}
+
+/// The limits of this process's links.
+pub(crate) fn link_limits() -> LinkLimits {
+    let usual = LinkLimits { injected_bugs: injected_bug(), ..LinkLimits::default() };
+    if is_enabled(SMALL_LINKS) { LinkLimits { events_max: SMALL_LINK_EVENTS_MAX, ..usual } } else { usual }
+}
+
+/// Applies the bugs that change an event on its way to an entity. Returns `None` if it is lost.
+pub(crate) fn corrupt_event(mut event: EntityEvent) -> Option<EntityEvent> {
+    match &mut event {
+        EntityEvent::Session(_, FromSession::Acknowledged { .. })
+            if is_enabled("IGNORE_ACKNOWLEDGEMENTS") =>
+        {
+            return None;
+        }
+        EntityEvent::Relay(stanza) if is_enabled("DROP_PUSHES") && stanza.has_child("pubsub", ns::PUBSUB) => {
+            return None;
+        }
+        EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) if is_enabled("REFUSE_SOME_CHATS") => {
+            let is_chosen = |id: &str| id.ends_with('0');
+            for chat in stanzas
+                .iter_mut()
+                .filter(|it| it.kind() == StanzaKind::Message && it.id().is_some_and(is_chosen))
+            {
+                chat.set_to(chat.to().and_then(|to| Jid::parse(&format!("nobody@{}", to.domain())).ok()));
+            }
+        }
+        _ => {}
+    }
+    Some(event)
+}
+
+/// Applies the bug that loses the items of nodes.
+pub(crate) fn corrupt_writes(set: &mut WriteSet) {
+    if is_enabled("FORGET_ITEMS") {
+        set.writes
+            .retain(|write| !matches!(write, StoreWrite::Put { collection, .. } if collection.0 == "items"));
+    }
+}
+
+/// The order that the bug of repeated messages adds to this one.
+pub(crate) fn extra_command(command: &PeerCommand) -> Option<PeerCommand> {
+    let PeerCommand::Send(link, stanza) = command else { return None };
+    let is_chosen = is_enabled("SEND_TWICE_TO_SERVERS") && stanza.id().is_some_and(|id| id.ends_with('0'));
+    is_chosen.then(|| PeerCommand::Send(*link, stanza.clone()))
+}
+
+/// Passes a message for a session to `send`. With its bug, a notification that has waited changes places with the next
+/// stanza.
+pub(crate) fn send_to_session(serial: u64, message: ToSession, send: impl Fn(u64, ToSession)) {
+    thread_local!(static HELD: Cell<Option<(u64, ToSession)>> = const { Cell::new(None) });
+    let (true, ToSession::Outbound { stanza, .. }) = (is_enabled("SWAP_WAITING_NOTIFICATIONS"), &message)
+    else {
+        return send(serial, message);
+    };
+    let text = String::from_utf8_lossy(stanza);
+    let has_waited = text.contains("#event") && text.contains("<delay");
+    match HELD.take() {
+        None if has_waited => HELD.set(Some((serial, message))),
+        held => {
+            [(serial, message)].into_iter().chain(held).for_each(|(serial, message)| send(serial, message))
+        }
+    }
+}

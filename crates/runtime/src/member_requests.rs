@@ -1,0 +1,239 @@
+//! Questions to arbiters, and to other members themselves instead of their entities. The content of questions and
+//! answers between members is not read here.
+
+use crate::limits::{MEMBER_REQUESTS_MAX, MEMBER_RESPONSE_TIMEOUT};
+use crate::local::{self, LocalArbiter};
+use crate::requester::ResponseSender;
+use crate::router::ArbiterRouter;
+use crate::start::{RuntimeHandle, RuntimeShared};
+use actix::{Handler, Message, MessageResult};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use stentor_cluster::arbiter::{ArbiterDriver, ToMember};
+use stentor_engine::{EntityKey, MemberId, RequestId, RoutingTable, Slot};
+use stentor_xmpp::BareJid;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+/// Answers a question of another member. The answer is empty if there is none.
+type MemberRequestHandler = Box<dyn Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync>;
+type MemberResponseFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
+
+/// The function that answers, and the number of answers under way.
+pub(crate) struct MemberResponder {
+    handler: OnceLock<MemberRequestHandler>,
+    in_flight: Arc<Semaphore>,
+}
+
+impl MemberResponder {
+    pub(crate) fn new() -> Self {
+        Self { handler: OnceLock::new(), in_flight: Arc::new(Semaphore::new(MEMBER_REQUESTS_MAX)) }
+    }
+}
+
+/// Asks for the users whose entities are on this arbiter: the first `limit` after `after`.
+#[derive(Message)]
+#[rtype(result = "Vec<BareJid>")]
+pub(crate) struct ListLoadedUsers {
+    after: Option<EntityKey>,
+    limit: usize,
+}
+
+/// The names of the members, each with its future answer. The answer fails if its sender is dropped.
+type PendingMemberResponses = Vec<(Box<str>, oneshot::Receiver<Bytes>)>;
+
+/// A question to every other member that has slots.
+#[derive(Message)]
+#[rtype(result = "PendingMemberResponses")]
+pub(crate) struct BroadcastRequest(Bytes);
+
+impl Handler<ListLoadedUsers> for ArbiterRouter {
+    type Result = MessageResult<ListLoadedUsers>;
+
+    fn handle(
+        &mut self,
+        ListLoadedUsers { after, limit }: ListLoadedUsers,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        let page = |local: &mut LocalArbiter| {
+            let behind = local.entities.page(after.as_ref(), usize::MAX);
+            let users = behind.filter(|key| matches!(key, EntityKey::User(_)));
+            users.take(limit).map(|key| key.jid().clone()).collect()
+        };
+        MessageResult(local::with(page).unwrap_or_default())
+    }
+}
+
+impl Handler<BroadcastRequest> for ArbiterRouter {
+    type Result = MessageResult<BroadcastRequest>;
+
+    fn handle(&mut self, BroadcastRequest(request): BroadcastRequest, _: &mut Self::Context) -> Self::Result {
+        MessageResult(local::with(|local| local.request_all_members(&request)).unwrap_or_default())
+    }
+}
+
+impl LocalArbiter {
+    fn request_all_members(&mut self, request: &Bytes) -> PendingMemberResponses {
+        let (table, me) = (Arc::clone(self.state.table()), self.shared.member);
+        // A member without slots has no entities, and may have no link. If it were asked, an unreachable one would
+        // spoil the whole answer.
+        let has_slots = |member: MemberId| table.slots_of(member).next().is_some();
+        let others = table.members().iter().filter(|(member, _)| **member != me && has_slots(**member));
+        let responses = others
+            .map(|(member, entry)| (entry.info.name.clone(), self.request_member(*member, request.clone())));
+        let responses: PendingMemberResponses = responses.collect();
+        self.flush();
+        responses
+    }
+
+    fn request_member(&mut self, member: MemberId, request: Bytes) -> oneshot::Receiver<Bytes> {
+        let (answer, answered) = oneshot::channel();
+        self.decide().send_member_request(member, ResponseSender::Member(answer), request);
+        answered
+    }
+
+    /// Handles a question of another member. It always gets an answer, if only an empty one.
+    pub(crate) fn respond_to_member(&mut self, member: MemberId, request_id: RequestId, request: Bytes) {
+        if self.handle_relayed(member, request_id, &request) {
+            return;
+        }
+        let shared = Arc::clone(&self.shared);
+        let permit = Arc::clone(&shared.responder.in_flight).try_acquire_owned();
+        let (Some(handler), Ok(permit)) = (shared.responder.handler.get(), permit) else {
+            return self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+        };
+        let handler = handler(RuntimeHandle { shared: Arc::clone(&shared) }, request);
+        spawn_response(member, request_id, permit, handler);
+    }
+}
+
+/// Sends an answer to another member when it is ready, and then returns the permit.
+pub(crate) fn spawn_response(
+    member: MemberId,
+    request_id: RequestId,
+    permit: OwnedSemaphorePermit,
+    answer: impl Future<Output = Bytes> + 'static,
+) {
+    tokio::task::spawn_local(async move {
+        let answer = answer.await;
+        drop(permit);
+        local::with(|local| {
+            local.send_to_member(member, ToMember::Response(request_id, answer));
+            local.flush();
+        });
+    });
+}
+
+impl RuntimeShared {
+    /// Runs `work` on an arbiter, and returns its result. `None` if the arbiter has ended.
+    pub(crate) async fn on_arbiter<R: Send + 'static>(
+        &self,
+        arbiter: u16,
+        work: impl FnOnce(&mut LocalArbiter) -> R + Send + 'static,
+    ) -> Option<R> {
+        let (answer, answered) = oneshot::channel();
+        self.spawn_on(arbiter.into(), move || drop(answer.send(local::with(work))));
+        answered.await.ok().flatten()
+    }
+
+    /// Sets the function that answers questions of other members. Until then all answers are empty.
+    pub fn set_member_request_handler(
+        &self,
+        handler: impl Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync + 'static,
+    ) {
+        // Only the first call counts.
+        let _ = self.responder.handler.set(Box::new(handler));
+    }
+}
+
+impl RuntimeHandle {
+    /// Users whose entities are loaded at this member, in the order of their addresses: at most `limit` after
+    /// `after`. If there are fewer, the list is complete. It contains all users who have a session and live here.
+    pub async fn loaded_users(&self, after: Option<BareJid>, limit: usize) -> Vec<BareJid> {
+        let after = after.map(EntityKey::User);
+        let mut users = Vec::new();
+        for router in &self.shared.routers {
+            users.extend(
+                router.0.send(ListLoadedUsers { after: after.clone(), limit }).await.unwrap_or_default(),
+            );
+        }
+        users.sort();
+        users.truncate(limit);
+        users
+    }
+
+    /// Those of these users whose entities are loaded at this member.
+    pub async fn loaded_among(&self, users: &[BareJid]) -> BTreeSet<BareJid> {
+        let keys: Arc<[EntityKey]> = users.iter().cloned().map(EntityKey::User).collect();
+        let mut found = BTreeSet::new();
+        for arbiter in 0..self.shared.arbiters() {
+            let keys = Arc::clone(&keys);
+            let loaded = self.shared.on_arbiter(arbiter, move |local| {
+                let loaded = keys.iter().filter(|key| local.entities.contains_key(*key));
+                loaded.map(|key| key.jid().clone()).collect::<Vec<_>>()
+            });
+            found.extend(loaded.await.unwrap_or_default());
+        }
+        found
+    }
+
+    /// Those of these users whose slots other members own, by member.
+    pub async fn group_by_remote_member(&self, users: &[BareJid]) -> BTreeMap<MemberId, Vec<BareJid>> {
+        let mut shares = BTreeMap::<_, Vec<_>>::new();
+        let Some(table) = self.table().await else { return shares };
+        for user in users {
+            let owner = table.owner(EntityKey::User(user.clone()).slot()).member;
+            if let Some(member) = owner.filter(|member| *member != self.shared.member) {
+                shares.entry(member).or_default().push(user.clone());
+            }
+        }
+        shares
+    }
+
+    /// True if this member owns the slot of this name. Work that one member does for all uses this to choose it. While
+    /// a slot moves, two members or none may believe that they own it.
+    pub async fn is_in_charge_of(&self, name: &str) -> bool {
+        self.table().await.is_some_and(|table| {
+            table.owner(Slot::from_key_parts(b's', name)).member == Some(self.shared.member)
+        })
+    }
+
+    async fn table(&self) -> Option<Arc<RoutingTable>> {
+        self.shared.on_arbiter(0, |local| Arc::clone(local.state.table())).await
+    }
+
+    /// Asks each of these members a question of its own. Returns the answers in order, as [`Self::request_all_members`] does.
+    pub async fn request_each(&self, requests: Vec<(MemberId, Bytes)>) -> Vec<Option<Bytes>> {
+        let count = requests.len();
+        let asked = self.shared.on_arbiter(0, |local| {
+            let asked = requests.into_iter().map(|(member, request)| local.request_member(member, request));
+            let asked: Vec<_> = asked.collect();
+            local.flush();
+            asked
+        });
+        let mut answers = collect_responses(asked.await.unwrap_or_default()).await;
+        answers.resize(count, None);
+        answers
+    }
+
+    /// Asks every other member that has slots. Returns their names and answers. The answer is `None` if it is empty
+    /// or did not arrive.
+    pub async fn request_all_members(&self, request: Bytes) -> Vec<(Box<str>, Option<Bytes>)> {
+        let Some(router) = self.shared.routers.first() else { return Vec::new() };
+        let asked = router.0.send(BroadcastRequest(request)).await.unwrap_or_default();
+        let (names, asked): (Vec<_>, Vec<_>) = asked.into_iter().unzip();
+        names.into_iter().zip(collect_responses(asked).await).collect()
+    }
+}
+
+/// Waits for the answers of members, all within one time limit.
+async fn collect_responses(asked: Vec<oneshot::Receiver<Bytes>>) -> Vec<Option<Bytes>> {
+    let (mut collect_responses, end) = (Vec::new(), tokio::time::Instant::now() + MEMBER_RESPONSE_TIMEOUT);
+    for answered in asked {
+        let answer = tokio::time::timeout_at(end, answered).await.ok().and_then(Result::ok);
+        collect_responses.push(answer.filter(|answer| !answer.is_empty()));
+    }
+    collect_responses
+}

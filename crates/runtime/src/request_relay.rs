@@ -1,0 +1,129 @@
+//! Requests of clients that arrive at one member, but can only be answered by another. These are BOSH requests,
+//! because a BOSH session stays at the member where it began. They are sent as questions between members, and may
+//! take as long as the client waits.
+
+use crate::limits::RELAY_TIMEOUT;
+use crate::local::{self, LocalArbiter};
+use crate::member_requests::spawn_response;
+use crate::requester::ResponseSender;
+use crate::router::ArbiterRouter;
+use crate::start::{RuntimeHandle, RuntimeShared};
+use actix::{Handler, Message, MessageResult};
+use bytes::Bytes;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use stentor_cluster::arbiter::{ArbiterDriver, ToMember};
+use stentor_engine::{MemberId, RequestId};
+use tokio::sync::{Semaphore, oneshot};
+
+/// The first byte of such a question. All others are JSON, which has no NUL.
+const RELAY_PREFIX: u8 = 0;
+
+/// Answers a request that another member has sent on.
+pub type RelayHandler = Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
+
+/// The function that answers, and the number of requests under way, in both directions.
+pub(crate) struct RequestRelay {
+    handler: OnceLock<RelayHandler>,
+    in_flight: Arc<Semaphore>,
+}
+
+impl RequestRelay {
+    pub(crate) fn new() -> Self {
+        Self { handler: OnceLock::new(), in_flight: Arc::new(Semaphore::new(0)) }
+    }
+}
+
+/// Why there is no answer to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayError {
+    /// The member was removed.
+    MemberRemoved,
+    /// Too many requests are under way. It may be sent again.
+    Busy,
+}
+
+/// Sends a request to a member. The result is `None` if that is not possible.
+#[derive(Message)]
+#[rtype(result = "Option<oneshot::Receiver<Bytes>>")]
+pub(crate) struct RelayRequest(MemberId, Bytes);
+
+impl Handler<RelayRequest> for ArbiterRouter {
+    type Result = MessageResult<RelayRequest>;
+
+    fn handle(&mut self, RelayRequest(member, payload): RelayRequest, _: &mut Self::Context) -> Self::Result {
+        MessageResult(local::with(|local| local.relay(member, payload)).flatten())
+    }
+}
+
+impl LocalArbiter {
+    fn relay(&mut self, member: MemberId, payload: Bytes) -> Option<oneshot::Receiver<Bytes>> {
+        if !self.state.table().members().contains_key(&member) {
+            return None;
+        }
+        let (answer, answered) = oneshot::channel();
+        self.decide().send_member_request(member, ResponseSender::Member(answer), payload);
+        self.flush();
+        Some(answered)
+    }
+
+    /// Answers a question if it is such a request. Returns false for other questions. If too many are under way, the
+    /// answer is empty.
+    pub(crate) fn handle_relayed(
+        &mut self,
+        member: MemberId,
+        request_id: RequestId,
+        payload: &Bytes,
+    ) -> bool {
+        if payload.first() != Some(&RELAY_PREFIX) {
+            return false;
+        }
+        let shared = Arc::clone(&self.shared);
+        let permit = Arc::clone(&shared.relay.in_flight).try_acquire_owned();
+        let (Some(handler), Ok(permit)) = (shared.relay.handler.get(), permit) else {
+            self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+            return true;
+        };
+        spawn_response(member, request_id, permit, handler(payload.slice(1..)));
+        true
+    }
+}
+
+impl RuntimeShared {
+    /// Sets the function that answers requests from other members. Until then there are no answers. At most
+    /// `in_flight_max` requests are under way, in both directions together.
+    pub fn set_relay_handler(&self, handler: RelayHandler, in_flight_max: usize) {
+        // Only the first call counts.
+        if self.relay.handler.set(handler).is_ok() {
+            // Each waits as a question, and must not take the place of another.
+            self.requests.raise_limit(in_flight_max);
+            self.relay.in_flight.add_permits(in_flight_max);
+        }
+    }
+}
+
+impl RuntimeHandle {
+    /// This member.
+    pub fn member(&self) -> MemberId {
+        self.shared.member
+    }
+
+    /// Sends a request to the member that can answer it.
+    ///
+    /// # Errors
+    /// There is no answer.
+    pub async fn relay(&self, member: MemberId, request: &[u8]) -> Result<Bytes, RelayError> {
+        let _permit = self.shared.relay.in_flight.try_acquire().map_err(|_| RelayError::Busy)?;
+        let router = self.shared.routers.first().ok_or(RelayError::MemberRemoved)?;
+        let payload = [&[RELAY_PREFIX], request].concat().into();
+        let asked = router.0.send(RelayRequest(member, payload)).await;
+        let answered = asked.ok().flatten().ok_or(RelayError::MemberRemoved)?;
+        match tokio::time::timeout(RELAY_TIMEOUT, answered).await {
+            Ok(Ok(answer)) if answer.is_empty() => Err(RelayError::Busy),
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(_)) => Err(RelayError::MemberRemoved),
+            Err(_) => Err(RelayError::Busy),
+        }
+    }
+}

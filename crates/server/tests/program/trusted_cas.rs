@@ -1,0 +1,29 @@
+//! The certificate authorities that prove the identity of other servers.
+
+use std::fs;
+
+use stentor_testkit::program::{initialised, stentor};
+
+/// A server must not stop to start because its system has lost its list. So this is only a warning.
+#[test]
+fn check_finds_missing_authorities() {
+    const SETTING: &str = "STENTOR__FEDERATION__AUTHORITIES";
+    let folder = initialised();
+    fs::write(folder.path().join("empty.pem"), "").expect("written");
+    for (variable, value, code, expected) in [
+        (SETTING, "['nowhere.pem']", 3, "nowhere.pem cannot be read"),
+        (SETTING, "['empty.pem']", 3, "empty.pem has no certificate in it"),
+        ("SSL_CERT_FILE", "empty.pem", 0, "this system trusts no certificate authorities"),
+    ] {
+        let mut check = stentor(folder.path(), &["check"]);
+        let output = check
+            .env_remove("SSL_CERT_DIR")
+            .env("STENTOR__FEDERATION__ENABLED", "true")
+            .env(variable, value)
+            .output();
+        let output = output.expect("it runs");
+        let run_json = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert_eq!(output.status.code(), Some(code), "{value}: {run_json}");
+        assert!(run_json.contains(expected), "{value}: {run_json}");
+    }
+}

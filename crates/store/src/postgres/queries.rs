@@ -1,0 +1,69 @@
+//! Asks the database many questions at once. A question that fails does not take the others with it.
+
+use super::config::PostgresContext;
+use super::select::SelectStatement;
+use super::session::{DatabaseError, PostgresRetry, PostgresSession};
+use std::collections::VecDeque;
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+
+/// Passes the answers to each question to `on_result`, with the number of the question.
+///
+/// One statement asks all of them. If the database refuses it, or does not finish it in time, one owner's rows may be
+/// the cause. So each half is then asked by itself.
+pub(super) fn query_all(
+    session: &mut PostgresSession,
+    context: &PostgresContext,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+    on_result: &mut dyn FnMut(usize, Vec<QueryResult>),
+) {
+    let mut postgres_retry = PostgresRetry::until(context.retry_timeout);
+    let mut groups = VecDeque::from([(0, requests)]);
+    while let Some((first, group)) = groups.pop_front() {
+        let error = match attempt(session, context, group) {
+            Ok(answers) => {
+                (first..).zip(answers).for_each(|(at, query_result)| on_result(at, query_result));
+                continue;
+            }
+            Err(error) => error,
+        };
+        if !error.is_permanent() && !postgres_retry.wait() {
+            groups.push_front((first, group));
+            return groups.into_iter().for_each(|(first, group)| fail(first, group, &error, on_result));
+        }
+        match error {
+            DatabaseError::Permanent(_) | DatabaseError::Unknown(_) if group.len() > 1 => {
+                let (head, rest) = group.split_at(group.len() / 2);
+                groups.extend([(first, head), (first + head.len(), rest)]);
+            }
+            DatabaseError::Permanent(_) => fail(first, group, &error, on_result),
+            DatabaseError::Unknown(_) | DatabaseError::Transient(_) => groups.push_back((first, group)),
+        }
+    }
+}
+
+/// Answers all queries of these questions with an error. `first` is the number of the first question.
+pub(super) fn fail(
+    first: usize,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+    error: &DatabaseError,
+    on_result: &mut dyn FnMut(usize, Vec<QueryResult>),
+) {
+    for (at, (_, queries)) in (first..).zip(requests) {
+        on_result(at, vec![QueryResult::Failed(error.to_string()); queries.len()]);
+    }
+}
+
+fn attempt(
+    session: &mut PostgresSession,
+    context: &PostgresContext,
+    requests: &[(EntityKey, Vec<StoreQuery>)],
+) -> Result<Vec<Vec<QueryResult>>, DatabaseError> {
+    let select = SelectStatement::new(requests);
+    let Some(sql) = select.statement() else {
+        return select.results(&[]).map_err(|error| DatabaseError::from(&error));
+    };
+    session.run(context.statement_timeout, async |live| {
+        let statement = live.prepared(sql).await?;
+        select.results(&live.client.query(&statement, &select.parameters()).await?)
+    })
+}
